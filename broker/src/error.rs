@@ -64,9 +64,9 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
         AppendError::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
         AppendError::InvalidRecord { .. } => ErrorCode::INVALID_RECORD,
         // Producers split the batch, if they can.
-        AppendError::TooLarge { .. } | AppendError::GrowsTooLarge { .. } | AppendError::UnpacksTooLarge { .. } => {
-            ErrorCode::MESSAGE_TOO_LARGE
-        }
+        AppendError::TooLarge { .. }
+        | AppendError::RecompressedTooLarge { .. }
+        | AppendError::UncompressedTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
         AppendError::LargerThanSegment { .. } => ErrorCode::RECORD_LIST_TOO_LARGE,
         AppendError::InvalidTimestamp { .. } => ErrorCode::INVALID_TIMESTAMP,
         AppendError::UnsupportedCompression(_) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
@@ -78,8 +78,10 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
         AppendError::TooManyTransactions { .. } => ErrorCode::CONCURRENT_TRANSACTIONS,
         AppendError::Storage(error) => storage_code(partition, "append", error),
         // Normally not returned to a client, because the append is retried on another thread.
-        AppendError::TakesLong(_) => ErrorCode::REQUEST_TIMED_OUT,
-        AppendError::Closed | AppendError::NotLeader | AppendError::WrittenSince => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        AppendError::NeedsBlockingThread(_) => ErrorCode::REQUEST_TIMED_OUT,
+        AppendError::Closed | AppendError::NotLeader | AppendError::ConcurrentWrite => {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+        }
     };
     match code {
         ErrorCode::CORRUPT_MESSAGE | ErrorCode::INVALID_RECORD => {
@@ -110,7 +112,7 @@ pub(crate) fn read_code(partition: &impl Display, error: &ReadError) -> ErrorCod
 /// Logs a storage error and returns its error code.
 pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &StorageError) -> ErrorCode {
     match error {
-        StorageError::Closed | StorageError::Leads => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        StorageError::Closed | StorageError::IsLeader => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
         // Already logged when the directory went offline.
         StorageError::Offline { .. } => return ErrorCode::KAFKA_STORAGE_ERROR,
         _ => {}

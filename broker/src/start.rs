@@ -246,7 +246,7 @@ async fn enter(
     let is_new = quorum.image().broker(node_id).is_none();
     let broker_epoch = if is_broker { register(&quorum, &config, listeners, &log_dir).await? } else { UNREGISTERED };
     if needs_session {
-        log_dir.remember_machine_start()?;
+        log_dir.record_boot_id()?;
     }
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
     partitions.registered(broker_epoch);

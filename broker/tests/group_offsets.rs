@@ -14,13 +14,13 @@ use std::sync::Arc;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use protocol::{ErrorCode, Uuid};
-use simdisk::{SimDisk, over_seeds};
+use simdisk::{SimDisk, run_seeds};
 use state::group::{
     CommitPartition, CommitTopic, Committer, GroupConfig, GroupCoordinator, GroupRequest, GroupResponse,
     OffsetCommitRequest, OffsetFetchGroup, OffsetFetchRequest, Topics,
 };
 use state::machine::{Machine, Now, ReplyTo};
-use storage::{AppendOrigin, LogConfig, LogDir, Pace, PartitionLog, SharedLimits, StorageError, TopicPartition};
+use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler, TopicPartition};
 
 const SEEDS: u64 = 600;
 const LIVES: usize = 5;
@@ -35,13 +35,13 @@ type Stopped = Box<dyn std::error::Error>;
 
 #[test]
 fn offsets_that_were_acknowledged_are_there_and_none_goes_back() {
-    over_seeds("group offsets", SEEDS, 3_000, |seed| Run::new(seed).go());
+    run_seeds("group offsets", SEEDS, 3_000, |seed| Run::new(seed).go());
 }
 
 struct NoLimit;
 
-impl Pace for NoLimit {
-    fn spend(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for NoLimit {
+    fn throttle(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         !is_cancelled()
     }
 }

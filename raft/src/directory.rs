@@ -193,7 +193,7 @@ impl Directory {
         // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
         files::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
         // The stored SCRAM credentials are enough to guess passwords offline and to impersonate the server.
-        disk.close_to_others(&dir);
+        disk.restrict_permissions(&dir);
         let lock = lock(disk, &dir)?;
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
@@ -236,9 +236,9 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
 
 /// Removes temporary files left by a crash.
 fn remove_unfinished(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    for path in listing::list(disk, dir, files::UNFINISHED_SUFFIX)? {
+    for path in listing::list(disk, dir, files::TEMP_SUFFIX)? {
         // A quorum that this process just shut down may have renamed its last snapshot since the listing.
-        files::remove_if_there(disk, &path).map_err(RaftError::io("remove", &path))?;
+        files::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;
     }
     Ok(())
 }

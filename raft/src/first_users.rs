@@ -49,7 +49,7 @@ pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), R
     let path = config.dir.join(FILE_NAME);
     let content = serde_json::to_vec(&alterations).map_err(|error| RaftError::Config(error.to_string()))?;
     files::write_file(&*config.disk, &path, &content).map_err(RaftError::io("write", &path))?;
-    config.disk.close_to_others(&path);
+    config.disk.restrict_permissions(&path);
     Ok(())
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftEr
 /// Deletes the file once the users are committed.
 pub(crate) fn forget(config: &QuorumConfig) -> Result<(), RaftError> {
     let path = config.dir.join(FILE_NAME);
-    files::remove_if_there(&*config.disk, &path).map_err(RaftError::io("remove", &path))
+    files::remove_if_exists(&*config.disk, &path).map_err(RaftError::io("remove", &path))
 }
 
 /// Returns the credentials that are not in `image` yet. An interrupted start may have committed some of them.

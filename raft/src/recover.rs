@@ -205,7 +205,7 @@ impl Metadata {
         let old = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
         let positions = dir.join(crate::members::PEER_POSITIONS_FILE);
-        files::remove_if_there(disk, &positions).map_err(RaftError::io("remove", &positions))?;
+        files::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
         NodeState::intact(self.meta).write(disk, data_dir)?;
         Ok(old)
     }

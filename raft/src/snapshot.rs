@@ -73,7 +73,7 @@ pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
 pub(crate) fn receiving(dir: &Path) -> SnapshotFile {
     static RECEIVED: AtomicU64 = AtomicU64::new(0);
     let number = RECEIVED.fetch_add(1, Ordering::Relaxed);
-    SnapshotFile { path: dir.join(format!("received-{number}{}", files::UNFINISHED_SUFFIX)) }
+    SnapshotFile { path: dir.join(format!("received-{number}{}", files::TEMP_SUFFIX)) }
 }
 
 /// Writes a snapshot, durably, and removes those that are no longer needed. Blocks.

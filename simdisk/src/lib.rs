@@ -3,7 +3,7 @@
 //! Fsynced data survives a power failure. Every other change is recorded until it is synced, and a power failure keeps
 //! a random subset:
 //!
-//! - Directory entries (`names.rs`): each directory independently keeps a prefix of its changes, as a journal does. A
+//! - Directory entries (`dir_tree.rs`): each directory independently keeps a prefix of its changes, as a journal does. A
 //!   rename may survive while the renamed file's contents do not.
 //! - Contents (`content.rs`): each sector reverts to its state after any one of the writes to it. A file's length
 //!   reverts to any length that it had, or to a value between two of them. A file may therefore be too short, or
@@ -15,7 +15,7 @@
 //! `seeds.rs` runs a test with many random seeds.
 
 mod content;
-mod names;
+mod dir_tree;
 mod seeds;
 
 use std::collections::BTreeSet;
@@ -27,25 +27,25 @@ use bytes::Bytes;
 use fastrand::Rng;
 use storage::{Disk, DiskFile};
 
-use content::{Content, Leftovers, Weather};
-use names::{Inode, Names};
-pub use seeds::{number, over_seeds};
+use content::{Content, CrashBehavior, StaleData};
+use dir_tree::{DirTree, Inode};
+pub use seeds::{env_number, run_seeds};
 
 /// A simulated disk. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct SimDisk(Arc<Mutex<State>>);
+pub struct SimDisk(Arc<Mutex<DiskState>>);
 
 #[derive(Debug, Default)]
-struct State {
-    names: Names,
+struct DiskState {
+    tree: DirTree,
     /// File contents by inode. Empty for directories.
     contents: Vec<Content>,
     /// Stale data in unallocated space.
-    leftovers: Leftovers,
+    stale_data: StaleData,
     /// Whether stale data is never exposed.
-    hides_leftovers: bool,
+    hides_stale_data: bool,
     /// The number of changes until the power fails; `None` means never.
-    left: Option<u64>,
+    changes_left: Option<u64>,
     /// The number of successful file fsyncs before one fails; `None` means never.
     syncs_left: Option<u64>,
     /// Incremented when the process ends. Files opened in an earlier generation must not be used.
@@ -64,13 +64,13 @@ struct SimFile {
 
 struct Lock(SimFile);
 
-impl State {
+impl DiskState {
     /// Counts a change towards the power failure.
-    fn spend(&mut self) -> io::Result<()> {
-        match &mut self.left {
+    fn count_change(&mut self) -> io::Result<()> {
+        match &mut self.changes_left {
             Some(0) => Err(io::Error::other("no power")),
-            Some(left) => {
-                *left -= 1;
+            Some(changes_left) => {
+                *changes_left -= 1;
                 Ok(())
             }
             None => Ok(()),
@@ -87,20 +87,20 @@ impl State {
 
 impl SimDisk {
     /// Ignores lock poisoning, because a panic ends the test anyway.
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Creates a disk on which unwritten space always reads as zeros, never as stale data of other files.
-    pub fn without_leftovers() -> SimDisk {
+    pub fn without_stale_data() -> SimDisk {
         let disk = SimDisk::default();
-        disk.state().hides_leftovers = true;
+        disk.state().hides_stale_data = true;
         disk
     }
 
     /// Makes the power fail after `changes` more changes, including syncs. Every later modifying operation fails.
     pub fn fail_after(&self, changes: u64) {
-        self.state().left = Some(changes);
+        self.state().changes_left = Some(changes);
     }
 
     /// Makes one file fsync fail after `syncs` more have succeeded.
@@ -116,17 +116,17 @@ impl SimDisk {
     /// Reboots the machine into one of the states that the power failure could have left.
     pub fn restart(&self, rng: &mut Rng) {
         let state = &mut *self.state();
-        (state.left, state.generation) = (None, state.generation + 1);
+        (state.changes_left, state.generation) = (None, state.generation + 1);
         state.failures += 1;
         state.locked.clear();
-        let gone = state.names.lose_power(rng);
-        let weather = Weather::draw(rng, !state.hides_leftovers);
+        let unlinked = state.tree.lose_power(rng);
+        let behavior = CrashBehavior::random(rng, !state.hides_stale_data);
         for content in &mut state.contents {
-            content.lose_power(rng, &weather, &state.leftovers);
+            content.lose_power(rng, &behavior, &state.stale_data);
         }
-        for inode in gone {
+        for inode in unlinked {
             if let Some(content) = state.contents.get_mut(inode) {
-                state.leftovers.add(&std::mem::take(content).into_bytes());
+                state.stale_data.add(&std::mem::take(content).into_bytes());
             }
         }
     }
@@ -134,7 +134,7 @@ impl SimDisk {
     /// Simulates a process restart without a reboot: no data is lost, and unsynced data stays unsynced.
     pub fn end_process(&self) {
         let state = &mut *self.state();
-        (state.left, state.generation) = (None, state.generation + 1);
+        (state.changes_left, state.generation) = (None, state.generation + 1);
         state.locked.clear();
     }
 
@@ -146,26 +146,26 @@ impl SimDisk {
 impl Disk for SimDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        while let Some((parent, name)) = state.names.first_missing(path)? {
-            state.spend()?;
-            state.names.create(parent, name, true);
+        while let Some((parent, name)) = state.tree.first_missing(path)? {
+            state.count_change()?;
+            state.tree.create(parent, name, true);
         }
         Ok(())
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
-        self.state().names.list(path)
+        self.state().tree.list(path)
     }
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.state();
-        let (parent, name) = state.names.place(path)?;
-        let inode = match state.names.child(parent, &name) {
-            Some(inode) if state.names.is_dir(inode) => return Err(io::ErrorKind::IsADirectory.into()),
+        let (parent, name) = state.tree.parent_and_name(path)?;
+        let inode = match state.tree.child(parent, &name) {
+            Some(inode) if state.tree.is_dir(inode) => return Err(io::ErrorKind::IsADirectory.into()),
             Some(inode) => inode,
             None if create => {
-                state.spend()?;
-                state.names.create(parent, name, false)
+                state.count_change()?;
+                state.tree.create(parent, name, false)
             }
             None => return Err(io::ErrorKind::NotFound.into()),
         };
@@ -175,37 +175,37 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.spend()?;
-        state.names.rename(from, to)
+        state.count_change()?;
+        state.tree.rename(from, to)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.spend()?;
-        state.names.remove_file(path)
+        state.count_change()?;
+        state.tree.remove_file(path)
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.spend()?;
-        state.names.remove_dir(path)
+        state.count_change()?;
+        state.tree.remove_dir(path)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state();
-        state.spend()?;
-        state.names.sync(path)
+        state.count_change()?;
+        state.tree.sync(path)
     }
 
-    fn machine_start(&self) -> Option<String> {
+    fn boot_id(&self) -> Option<String> {
         Some(self.state().failures.to_string())
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         self.open(path, true)?;
         let mut state = self.state();
-        let (parent, name) = state.names.place(path)?;
-        let inode = state.names.child(parent, &name).ok_or(io::ErrorKind::NotFound)?;
+        let (parent, name) = state.tree.parent_and_name(path)?;
+        let inode = state.tree.child(parent, &name).ok_or(io::ErrorKind::NotFound)?;
         if !state.locked.insert(inode) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
@@ -223,17 +223,17 @@ impl Drop for Lock {
 }
 
 impl SimFile {
-    fn read<T>(&self, act: impl FnOnce(&Content) -> T) -> T {
+    fn read<T>(&self, action: impl FnOnce(&Content) -> T) -> T {
         let mut state = self.disk.state();
-        assert_eq!(state.generation, self.generation, "a file was used beyond the end of its machine");
-        act(state.content(self.inode))
+        assert_eq!(state.generation, self.generation, "a file was used after its process ended");
+        action(state.content(self.inode))
     }
 
-    fn change(&self, act: impl FnOnce(&mut Content, &mut Leftovers)) -> io::Result<()> {
+    fn change(&self, action: impl FnOnce(&mut Content, &mut StaleData)) -> io::Result<()> {
         let state = &mut *self.disk.state();
-        assert_eq!(state.generation, self.generation, "a file was used beyond the end of its machine");
-        state.spend()?;
-        act(&mut state.contents[self.inode], &mut state.leftovers);
+        assert_eq!(state.generation, self.generation, "a file was used after its process ended");
+        state.count_change()?;
+        action(&mut state.contents[self.inode], &mut state.stale_data);
         Ok(())
     }
 }
@@ -285,8 +285,8 @@ impl DiskFile for SimFile {
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
-        self.change(|content, leftovers| {
-            leftovers.add(content.bytes().get(length as usize..).unwrap_or_default());
+        self.change(|content, stale_data| {
+            stale_data.add(content.bytes().get(length as usize..).unwrap_or_default());
             content.truncate(length as usize);
         })
     }

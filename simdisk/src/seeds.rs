@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// Parses the environment variable `name` as a number, if it is set.
-pub fn number(name: &str) -> Option<u64> {
+pub fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
@@ -14,22 +14,22 @@ pub fn number(name: &str) -> Option<u64> {
 /// # Panics
 /// If a run panics, after printing its seed. Also if fewer than `states_min` states were checked and neither variable
 /// is set.
-pub fn over_seeds(what: &str, seeds: u64, states_min: u64, run: impl Fn(u64) -> u64) {
-    if let Some(seed) = number("OTTLA_SEED") {
+pub fn run_seeds(label: &str, seeds: u64, states_min: u64, run: impl Fn(u64) -> u64) {
+    if let Some(seed) = env_number("OTTLA_SEED") {
         let states = run(seed);
-        return println!("{what}: seed {seed}, {states} crash states");
+        return println!("{label}: seed {seed}, {states} crash states");
     }
-    let wanted = number("OTTLA_SEEDS");
+    let wanted = env_number("OTTLA_SEEDS");
     let mut states = 0;
     for seed in 0..wanted.unwrap_or(seeds) {
         match catch_unwind(AssertUnwindSafe(|| run(seed))) {
             Ok(seen) => states += seen,
             Err(panic) => {
-                eprintln!("{what}: seed {seed} failed; OTTLA_SEED={seed} runs it alone");
+                eprintln!("{label}: seed {seed} failed; OTTLA_SEED={seed} runs it alone");
                 resume_unwind(panic);
             }
         }
     }
-    println!("{what}: {states} crash states");
-    assert!(wanted.is_some() || states >= states_min, "{what}: only {states} crash states");
+    println!("{label}: {states} crash states");
+    assert!(wanted.is_some() || states >= states_min, "{label}: only {states} crash states");
 }

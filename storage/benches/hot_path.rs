@@ -50,21 +50,21 @@ fn orders(codec: Codec, records: usize) -> (Bytes, usize) {
 }
 
 /// A log in its own temporary directory, which is removed on drop.
-struct Rig {
+struct Fixture {
     log: PartitionLog,
     _dir: LogDir,
     _path: TempDir,
 }
 
-impl Rig {
-    fn new(tail_cache_bytes: usize) -> Rig {
+impl Fixture {
+    fn new(tail_cache_bytes: usize) -> Fixture {
         let path = tempfile::tempdir().unwrap();
         let limits = SharedLimits { tail_cache_bytes, ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(OsDisk), path.path(), limits).unwrap();
         let partition = TopicPartition { topic: "orders".into(), index: 0 };
         let config = LogConfig { retention_ms: None, timestamp_after_max_ms: None, ..LogConfig::default() };
         let log = dir.open_log(&partition, Uuid::from_random([1; 16]).unwrap(), config).unwrap();
-        Rig { log, _dir: dir, _path: path }
+        Fixture { log, _dir: dir, _path: path }
     }
 
     fn append(&self, batch: Bytes) {
@@ -77,7 +77,7 @@ fn append(criterion: &mut Criterion) {
     for (name, records, value_bytes) in BATCHES {
         let batch = batch(records, value_bytes);
         group.throughput(Throughput::Bytes(batch.len() as u64));
-        group.bench_function(BenchmarkId::from_parameter(name), |bencher| append_over_and_over(bencher, &batch));
+        group.bench_function(BenchmarkId::from_parameter(name), |bencher| append_repeatedly(bencher, &batch));
     }
 }
 
@@ -89,24 +89,24 @@ fn append_compressed(criterion: &mut Criterion) {
             let (batch, uncompressed_bytes) = orders(codec, records);
             group.throughput(Throughput::Bytes(uncompressed_bytes as u64));
             let name = BenchmarkId::new(codec.name(), records);
-            group.bench_function(name, |bencher| append_over_and_over(bencher, &batch));
+            group.bench_function(name, |bencher| append_repeatedly(bencher, &batch));
         }
     }
 }
 
-fn append_over_and_over(bencher: &mut Bencher<'_>, batch: &Bytes) {
-    let mut rig = Rig::new(SharedLimits::default().tail_cache_bytes);
+fn append_repeatedly(bencher: &mut Bencher<'_>, batch: &Bytes) {
+    let mut fixture = Fixture::new(SharedLimits::default().tail_cache_bytes);
     bencher.iter_custom(|count| {
         let mut spent = Duration::ZERO;
         for _ in 0..count {
-            if rig.log.size_bytes() > LOG_MAX_BYTES {
-                rig = Rig::new(SharedLimits::default().tail_cache_bytes);
+            if fixture.log.size_bytes() > LOG_MAX_BYTES {
+                fixture = Fixture::new(SharedLimits::default().tail_cache_bytes);
             }
             // Use a fresh buffer, as a socket read would: large batches are cached without a copy.
             let frame = Bytes::copy_from_slice(batch);
-            let begun = Instant::now();
-            rig.append(frame);
-            spent += begun.elapsed();
+            let started = Instant::now();
+            fixture.append(frame);
+            spent += started.elapsed();
         }
         spent
     });
@@ -117,17 +117,17 @@ fn read(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("read the last batch");
     for (name, records, value_bytes) in BATCHES {
         let batch = batch(records, value_bytes);
-        for (place, tail_cache_bytes) in [("tail cache", SharedLimits::default().tail_cache_bytes), ("mapped file", 0)]
+        for (source, tail_cache_bytes) in [("tail cache", SharedLimits::default().tail_cache_bytes), ("mapped file", 0)]
         {
-            let rig = Rig::new(tail_cache_bytes);
+            let fixture = Fixture::new(tail_cache_bytes);
             for _ in 0..100 {
                 // The tail cache only retains batches of logs that are being read.
-                rig.log.read(rig.log.log_end_offset(), 1, i64::MAX, true).unwrap();
-                rig.append(Bytes::copy_from_slice(&batch));
+                fixture.log.read(fixture.log.log_end_offset(), 1, i64::MAX, true).unwrap();
+                fixture.append(Bytes::copy_from_slice(&batch));
             }
-            let end = rig.log.log_end_offset();
-            group.bench_function(BenchmarkId::new(place, name), |bencher| {
-                bencher.iter(|| rig.log.read(black_box(end - 1), 1 << 20, end, true).unwrap());
+            let end = fixture.log.log_end_offset();
+            group.bench_function(BenchmarkId::new(source, name), |bencher| {
+                bencher.iter(|| fixture.log.read(black_box(end - 1), 1 << 20, end, true).unwrap());
             });
         }
     }

@@ -8,9 +8,9 @@ use protocol::records::{Batch, TimestampType, patch};
 
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
-use crate::log::{Appended, PartitionLog, Writer, lock};
-use crate::producers::{Sequence, TransactionCheck};
-use crate::segment::{Extent, Segment};
+use crate::log::{LogAppendInfo, PartitionLog, WriterState, lock};
+use crate::producers::{SequenceCheck, TransactionCheck};
+use crate::segment::{BatchSummary, Segment};
 use crate::validate::{self, AppendOrigin};
 
 impl PartitionLog {
@@ -19,28 +19,28 @@ impl PartitionLog {
     ///
     /// # Errors
     /// Nothing is written on error. A batch that would start a transaction is rejected; use
-    /// [`PartitionLog::append_in_transaction`] for that.
+    /// [`PartitionLog::append`] for that.
     pub fn append_as_leader(
         &self,
         bytes: Bytes,
         leader_epoch: i32,
         origin: AppendOrigin,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
-        self.append_in_transaction(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms)
+    ) -> Result<LogAppendInfo, AppendError> {
+        self.append(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms)
     }
 
     /// Whether an append of `size_bytes` fits into the open active segment, and so normally does not wait for a flush.
     /// This is only a hint: concurrent operations or a time-based roll can still block the append.
-    pub fn appends_at_once(&self, size_bytes: usize) -> bool {
+    pub fn can_append_without_blocking(&self, size_bytes: usize) -> bool {
         let config = self.config();
-        let is_roomy = |active: &Arc<Segment>| {
+        let has_capacity = |active: &Arc<Segment>| {
             active.size() > 0
                 && active.size() + size_bytes as u64 <= segment_bytes(&config)
                 && active.index_bytes() < config.segment_index_bytes
                 && active.is_open()
         };
-        self.segments().last().is_some_and(is_roomy)
+        self.segments().last().is_some_and(has_capacity)
     }
 
     /// Like [`PartitionLog::append_as_leader`], but the batch may start its producer's transaction on this partition
@@ -48,26 +48,26 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`AppendError::InvalidTxnState`] if `check` does not allow it. Nothing is written on error.
-    pub fn append_in_transaction(
+    pub fn append(
         &self,
         bytes: Bytes,
         leader_epoch: i32,
         origin: AppendOrigin,
         check: TransactionCheck,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<LogAppendInfo, AppendError> {
         let config = self.config();
-        let batch = prepared(bytes, &config, origin, now_ms)?;
-        let mut writer = self.writer_of(leader_epoch)?;
+        let batch = prepare_batch(bytes, &config, origin, now_ms)?;
+        let mut writer = self.leader_writer(leader_epoch)?;
         let parsed = Batch::parse(&batch)?;
         if parsed.has_producer_id()
             && !parsed.is_control()
-            && let Sequence::Duplicate { base_offset, last_offset, timestamp } =
+            && let SequenceCheck::Duplicate { base_offset, last_offset, timestamp } =
                 writer.producers.check(&parsed, origin, check)?
         {
-            let is_stamped = config.timestamp_type == TimestampType::LogAppendTime;
-            let log_append_time_ms = is_stamped.then_some(timestamp);
-            return Ok(Appended { base_offset, last_offset, log_append_time_ms, duplicate: true });
+            let uses_log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
+            let log_append_time_ms = uses_log_append_time.then_some(timestamp);
+            return Ok(LogAppendInfo { base_offset, last_offset, log_append_time_ms, duplicate: true });
         }
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
@@ -76,24 +76,24 @@ impl PartitionLog {
     /// batch on the whole log.
     ///
     /// # Errors
-    /// [`AppendError::WrittenSince`] if the log end offset differs. Nothing is written on error.
+    /// [`AppendError::ConcurrentWrite`] if the log end offset differs. Nothing is written on error.
     pub fn append_at(
         &self,
         offset: i64,
         bytes: Bytes,
         leader_epoch: i32,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
-        let batch = prepared(bytes, &self.config(), AppendOrigin::Coordinator, now_ms)?;
-        let mut writer = self.writer_of(leader_epoch)?;
+    ) -> Result<LogAppendInfo, AppendError> {
+        let batch = prepare_batch(bytes, &self.config(), AppendOrigin::Coordinator, now_ms)?;
+        let mut writer = self.leader_writer(leader_epoch)?;
         if self.log_end_offset() != offset {
-            return Err(AppendError::WrittenSince);
+            return Err(AppendError::ConcurrentWrite);
         }
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
 
     /// Takes the writer lock, failing if the log is not open.
-    pub(crate) fn writer(&self) -> Result<std::sync::MutexGuard<'_, Writer>, AppendError> {
+    pub(crate) fn writer(&self) -> Result<std::sync::MutexGuard<'_, WriterState>, AppendError> {
         let writer = lock(&self.writer);
         self.check_open().map_err(|error| match error {
             StorageError::Closed => AppendError::Closed,
@@ -103,52 +103,62 @@ impl PartitionLog {
     }
 
     /// Takes the writer lock on behalf of the leader of `leader_epoch`.
-    pub(crate) fn writer_of(&self, leader_epoch: i32) -> Result<std::sync::MutexGuard<'_, Writer>, AppendError> {
+    pub(crate) fn leader_writer(
+        &self,
+        leader_epoch: i32,
+    ) -> Result<std::sync::MutexGuard<'_, WriterState>, AppendError> {
         let writer = self.writer()?;
-        writer.office.check(leader_epoch)?;
+        writer.role.check_leader_epoch(leader_epoch)?;
         Ok(writer)
     }
 
     /// Writes a validated batch.
     pub(crate) fn write(
         &self,
-        writer: &mut Writer,
+        writer: &mut WriterState,
         mut batch: BytesMut,
         leader_epoch: i32,
         now_ms: i64,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<LogAppendInfo, AppendError> {
         let config = self.config();
         let base_offset = self.log_end_offset();
         patch::set_base_offset(&mut batch, base_offset);
         patch::set_partition_leader_epoch(&mut batch, leader_epoch);
         let parsed = Batch::parse(&batch)?;
-        let extent = Extent::of(&parsed);
+        let extent = BatchSummary::from_batch(&parsed);
         let segment = self.segment_for(writer, extent, &config, now_ms)?;
         // The epoch is persisted by the flush that makes the batch durable. Until then, recovery derives it from the
         // batches.
         lock(&self.epochs).assign(leader_epoch, base_offset);
         let disk = &*self.shared.disk;
-        let whole = config.preallocate.then_some(segment_bytes(&config));
-        segment.append(disk, &batch, extent, config.index_interval_bytes, whole)?;
+        let preallocate_bytes = config.preallocate.then_some(segment_bytes(&config));
+        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;
         segment.touch(now_ms);
-        self.note_producer(writer, &segment, &parsed, now_ms);
+        self.update_producer_state(writer, &segment, &parsed, now_ms);
         let log_append_time_ms =
             (parsed.timestamp_type() == TimestampType::LogAppendTime).then(|| parsed.max_timestamp());
         self.publish(batch, extent);
-        Ok(Appended { base_offset, last_offset: extent.last_offset, log_append_time_ms, duplicate: false })
+        Ok(LogAppendInfo { base_offset, last_offset: extent.last_offset, log_append_time_ms, duplicate: false })
     }
 
     /// Updates producer and transaction state. Must run before the offsets are published, so that a reader of the
     /// batch also sees its transaction as undecided.
-    pub(crate) fn note_producer(&self, writer: &mut Writer, segment: &Segment, batch: &Batch<'_>, now_ms: i64) {
-        let completed = writer.producers.note(batch, now_ms);
+    pub(crate) fn update_producer_state(
+        &self,
+        writer: &mut WriterState,
+        segment: &Segment,
+        batch: &Batch<'_>,
+        now_ms: i64,
+    ) {
+        let completed = writer.producers.apply(batch, now_ms);
         if let Some(completed) = completed.filter(|completed| !completed.committed) {
-            segment.note_aborted(&*self.shared.disk, &completed.txn);
+            segment.add_aborted(&*self.shared.disk, &completed.txn);
         }
-        lock(&self.unstable).follow(writer.producers.first_undecided(), completed.map(|completed| completed.txn));
+        lock(&self.unstable)
+            .on_append(writer.producers.first_open_txn_offset(), completed.map(|completed| completed.txn));
     }
 
-    fn publish(&self, batch: BytesMut, extent: Extent) {
+    fn publish(&self, batch: BytesMut, extent: BatchSummary) {
         let (base_offset, next_offset) = (self.log_end_offset(), extent.last_offset + 1);
         self.appended_bytes.fetch_add(extent.size as u64, Ordering::AcqRel);
         self.shared.cache.push(&self.tail, base_offset, next_offset, batch.freeze());
@@ -157,27 +167,27 @@ impl PartitionLog {
 
     pub(crate) fn segment_for(
         &self,
-        writer: &mut Writer,
-        extent: Extent,
+        writer: &mut WriterState,
+        extent: BatchSummary,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<Arc<Segment>, StorageError> {
         let segments = self.segments();
         if let Some(active) = segments.last()
-            && (active.size() == 0 || !self.is_full(active, extent, (0, 0), config, now_ms)?)
+            && (active.size() == 0 || !self.should_roll(active, extent, (0, 0), config, now_ms)?)
         {
             active.keep_open(&*self.shared.disk)?;
             return Ok(Arc::clone(active));
         }
-        self.roll_with(writer, now_ms)
+        self.roll(writer, now_ms)
     }
 
     /// Whether the active segment must roll, by size or age, before it takes this batch. `ahead_bytes` and
     /// `ahead_index_bytes` are pending writes that precede the batch.
-    pub(crate) fn is_full(
+    pub(crate) fn should_roll(
         &self,
         active: &Segment,
-        extent: Extent,
+        extent: BatchSummary,
         (ahead_bytes, ahead_index_bytes): (u64, u64),
         config: &LogConfig,
         now_ms: i64,
@@ -210,7 +220,7 @@ pub(crate) fn segment_bytes(config: &LogConfig) -> u64 {
 }
 
 /// Validates a batch and returns the bytes to write, without offsets assigned.
-fn prepared(bytes: Bytes, config: &LogConfig, origin: AppendOrigin, now_ms: i64) -> Result<BytesMut, AppendError> {
+fn prepare_batch(bytes: Bytes, config: &LogConfig, origin: AppendOrigin, now_ms: i64) -> Result<BytesMut, AppendError> {
     let batch = validate::prepare(bytes, config, origin, now_ms)?;
     if batch.len() as u64 > segment_bytes(config) {
         let limit = usize::try_from(segment_bytes(config)).unwrap_or(usize::MAX);

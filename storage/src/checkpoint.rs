@@ -12,7 +12,7 @@ use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::{place_file, read_file, write_file};
+use crate::files::{read_file, replace_without_dir_sync, write_file};
 use crate::log::PartitionLog;
 use crate::log_dir::TopicPartition;
 
@@ -29,34 +29,34 @@ type Offsets = BTreeMap<TopicPartition, i64>;
 /// The offset checkpoints of one log directory.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
-    known: Mutex<Known>,
+    tables: Mutex<CheckpointTables>,
 }
 
 #[derive(Debug)]
-struct Known {
-    recovery_points: Table,
-    log_starts: Table,
+struct CheckpointTables {
+    recovery_points: OffsetFile,
+    log_starts: OffsetFile,
     /// The offset below which each log is compacted.
-    cleaned: Table,
+    cleaner_offsets: OffsetFile,
     /// Only replicated logs have an entry.
-    high_watermarks: Table,
+    high_watermarks: OffsetFile,
     /// Partitions that were removed from memory but are still listed in the files.
     stale: BTreeSet<TopicPartition>,
 }
 
 /// One offset checkpoint file.
 #[derive(Debug)]
-struct Table {
+struct OffsetFile {
     path: PathBuf,
     offsets: Offsets,
     /// Whether `offsets` has changes that are not in the file yet.
     unsaved: bool,
 }
 
-impl Table {
-    fn open(disk: &dyn Disk, path: PathBuf) -> Result<Table, StorageError> {
+impl OffsetFile {
+    fn open(disk: &dyn Disk, path: PathBuf) -> Result<OffsetFile, StorageError> {
         let offsets = read_offsets(disk, &path)?;
-        Ok(Table { path, offsets, unsaved: false })
+        Ok(OffsetFile { path, offsets, unsaved: false })
     }
 
     /// Returns 0 if the partition has no entry.
@@ -65,7 +65,7 @@ impl Table {
     }
 
     fn set(&mut self, partition: &TopicPartition, offset: i64) {
-        self.unsaved |= note(&mut self.offsets, partition, offset);
+        self.unsaved |= set_offset(&mut self.offsets, partition, offset);
     }
 
     /// Caps the partition's entry at `offset`.
@@ -75,10 +75,10 @@ impl Table {
         }
     }
 
-    fn forget(&mut self, partition: &TopicPartition) -> bool {
-        let is_known = self.offsets.remove(partition).is_some();
-        self.unsaved |= is_known;
-        is_known
+    fn remove(&mut self, partition: &TopicPartition) -> bool {
+        let was_present = self.offsets.remove(partition).is_some();
+        self.unsaved |= was_present;
+        was_present
     }
 
     fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
@@ -93,26 +93,26 @@ impl Table {
 impl Checkpoints {
     /// Reads the checkpoint files of a log directory.
     pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Checkpoints, StorageError> {
-        let table = |name| Table::open(disk, dir.join(name));
-        let known = Known {
+        let table = |name| OffsetFile::open(disk, dir.join(name));
+        let tables = CheckpointTables {
             recovery_points: table(RECOVERY_POINTS_FILE)?,
             log_starts: table(LOG_STARTS_FILE)?,
-            cleaned: table(CLEANED_FILE)?,
+            cleaner_offsets: table(CLEANED_FILE)?,
             high_watermarks: table(HIGH_WATERMARKS_FILE)?,
             stale: BTreeSet::new(),
         };
-        Ok(Checkpoints { known: Mutex::new(known) })
+        Ok(Checkpoints { tables: Mutex::new(tables) })
     }
 
     /// Returns a partition's recovery point and log start offset.
-    pub(crate) fn of(&self, partition: &TopicPartition) -> (i64, i64) {
-        let known = self.lock();
-        (known.recovery_points.get(partition), known.log_starts.get(partition))
+    pub(crate) fn recovery_point_and_log_start(&self, partition: &TopicPartition) -> (i64, i64) {
+        let tables = self.lock();
+        (tables.recovery_points.get(partition), tables.log_starts.get(partition))
     }
 
     /// The offset below which a partition is compacted; 0 when it never was.
-    pub(crate) fn cleaned(&self, partition: &TopicPartition) -> i64 {
-        self.lock().cleaned.get(partition)
+    pub(crate) fn cleaned_offset(&self, partition: &TopicPartition) -> i64 {
+        self.lock().cleaner_offsets.get(partition)
     }
 
     /// Returns a partition's checkpointed high watermark, or 0 if there is none.
@@ -127,9 +127,9 @@ impl Checkpoints {
         partition: &TopicPartition,
         offset: i64,
     ) -> Result<(), StorageError> {
-        let mut known = self.lock();
-        known.cleaned.set(partition, offset);
-        known.cleaned.write(disk)
+        let mut tables = self.lock();
+        tables.cleaner_offsets.set(partition, offset);
+        tables.cleaner_offsets.write(disk)
     }
 
     /// Persists the current offsets of `logs`. Entries of logs that failed to open are kept; without them, the next
@@ -139,56 +139,56 @@ impl Checkpoints {
         disk: &dyn Disk,
         logs: impl Iterator<Item = &'a PartitionLog>,
     ) -> Result<(), StorageError> {
-        let mut known = self.lock();
+        let mut tables = self.lock();
         for log in logs.filter(|log| !log.is_deleted()) {
-            known.recovery_points.set(log.partition(), log.flushed_offset());
-            known.log_starts.set(log.partition(), log.log_start_offset());
+            tables.recovery_points.set(log.partition(), log.flushed_offset());
+            tables.log_starts.set(log.partition(), log.log_start_offset());
             if let Some(high_watermark) = log.high_watermark() {
-                known.high_watermarks.set(log.partition(), high_watermark);
+                tables.high_watermarks.set(log.partition(), high_watermark);
             }
         }
-        known.write(disk)
+        tables.write(disk)
     }
 
     /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
-    pub(crate) fn cut(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
-        let mut known = self.lock();
-        known.recovery_points.lower(partition, end);
-        known.cleaned.lower(partition, end);
-        known.high_watermarks.lower(partition, end);
-        known.write(disk)
+    pub(crate) fn truncate(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
+        let mut tables = self.lock();
+        tables.recovery_points.lower(partition, end);
+        tables.cleaner_offsets.lower(partition, end);
+        tables.high_watermarks.lower(partition, end);
+        tables.write(disk)
     }
 
     /// Durably records that a log is empty and starts at `start`.
-    pub(crate) fn begin(&self, disk: &dyn Disk, partition: &TopicPartition, start: i64) -> Result<(), StorageError> {
-        let mut known = self.lock();
-        known.recovery_points.forget(partition);
-        known.cleaned.forget(partition);
-        known.log_starts.set(partition, start);
-        known.high_watermarks.lower(partition, start);
-        known.write(disk)
+    pub(crate) fn reset(&self, disk: &dyn Disk, partition: &TopicPartition, start: i64) -> Result<(), StorageError> {
+        let mut tables = self.lock();
+        tables.recovery_points.remove(partition);
+        tables.cleaner_offsets.remove(partition);
+        tables.log_starts.set(partition, start);
+        tables.high_watermarks.lower(partition, start);
+        tables.write(disk)
     }
 
     /// Removes a deleted partition's entries. The files are updated on the next write.
-    pub(crate) fn forget(&self, partition: &TopicPartition) {
-        let mut known = self.lock();
-        let was_known = known.tables().map(|table| table.forget(partition));
-        if was_known.contains(&true) {
-            known.stale.insert(partition.clone());
+    pub(crate) fn remove(&self, partition: &TopicPartition) {
+        let mut tables = self.lock();
+        let was_present = tables.tables().map(|table| table.remove(partition));
+        if was_present.contains(&true) {
+            tables.stale.insert(partition.clone());
         }
     }
 
     /// Removes a partition's entries from memory and from the files.
-    pub(crate) fn forget_durably(&self, disk: &dyn Disk, partition: &TopicPartition) -> Result<(), StorageError> {
-        self.forget(partition);
-        let mut known = self.lock();
-        if known.stale.contains(partition) { known.write(disk) } else { Ok(()) }
+    pub(crate) fn remove_durably(&self, disk: &dyn Disk, partition: &TopicPartition) -> Result<(), StorageError> {
+        self.remove(partition);
+        let mut tables = self.lock();
+        if tables.stale.contains(partition) { tables.write(disk) } else { Ok(()) }
     }
 
     /// Whether the files have a row for the partition, or may get one.
     pub(crate) fn may_list(&self, partition: &TopicPartition) -> bool {
-        let mut known = self.lock();
-        known.stale.contains(partition) || known.tables().iter().any(|table| table.offsets.contains_key(partition))
+        let mut tables = self.lock();
+        tables.stale.contains(partition) || tables.tables().iter().any(|table| table.offsets.contains_key(partition))
     }
 
     /// Every partition that a checkpoint names.
@@ -198,12 +198,12 @@ impl Checkpoints {
 
     /// Withdraws every claim beyond the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
     pub(crate) fn limit_to_salvaged(&self, partition: &TopicPartition, end: i64) {
-        let mut known = self.lock();
-        known.recovery_points.lower(partition, end);
-        known.high_watermarks.lower(partition, end);
+        let mut tables = self.lock();
+        tables.recovery_points.lower(partition, end);
+        tables.high_watermarks.lower(partition, end);
         // The segments may be from before the last compaction, so all of them are compacted again. An entry stays, as the
         // sign that gaps in this log are expected.
-        known.cleaned.lower(partition, end.min(1));
+        tables.cleaner_offsets.lower(partition, end.min(1));
     }
 
     /// Writes the files that have changed.
@@ -212,14 +212,14 @@ impl Checkpoints {
     }
 
     /// Ignores lock poisoning: the maps have no invariant that a panic could break.
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, CheckpointTables> {
+        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Known {
-    fn tables(&mut self) -> [&mut Table; 4] {
-        [&mut self.cleaned, &mut self.log_starts, &mut self.high_watermarks, &mut self.recovery_points]
+impl CheckpointTables {
+    fn tables(&mut self) -> [&mut OffsetFile; 4] {
+        [&mut self.cleaner_offsets, &mut self.log_starts, &mut self.high_watermarks, &mut self.recovery_points]
     }
 
     fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
@@ -230,9 +230,9 @@ impl Known {
 }
 
 /// Sets a partition's offset and returns whether it changed. Offset 0 is stored as no entry.
-fn note(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) -> bool {
+fn set_offset(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) -> bool {
     match offsets.get_mut(partition) {
-        Some(known) if offset > 0 => std::mem::replace(known, offset) != offset,
+        Some(current) if offset > 0 => std::mem::replace(current, offset) != offset,
         Some(_) => offsets.remove(partition).is_some(),
         None if offset > 0 => offsets.insert(partition.clone(), offset).is_none(),
         None => false,
@@ -263,8 +263,8 @@ fn checksum_row(rows: &[String]) -> String {
 }
 
 fn parse_offset(row: &str) -> Option<(TopicPartition, i64)> {
-    let mut words = row.split(' ');
-    let (topic, index, offset) = (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let mut fields = row.split(' ');
+    let (topic, index, offset) = (fields.next()?, fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
     Some((TopicPartition { topic: Arc::from(topic), index }, offset))
 }
 
@@ -297,20 +297,20 @@ pub(crate) fn write_rows(
     path: &Path,
     rows: impl ExactSizeIterator<Item = String>,
 ) -> Result<(), StorageError> {
-    write_file(disk, path, text_of(rows).as_bytes()).map_err(StorageError::io("write", path))
+    write_file(disk, path, render(rows).as_bytes()).map_err(StorageError::io("write", path))
 }
 
 /// Like `write_rows`, but the caller must fsync the directory.
-pub(crate) fn place_rows(
+pub(crate) fn write_rows_without_dir_sync(
     disk: &dyn Disk,
     path: &Path,
     rows: impl ExactSizeIterator<Item = String>,
 ) -> Result<(), StorageError> {
-    let text = text_of(rows);
-    place_file(disk, path, |out| out.write_all(text.as_bytes())).map_err(StorageError::io("write", path))
+    let text = render(rows);
+    replace_without_dir_sync(disk, path, |out| out.write_all(text.as_bytes())).map_err(StorageError::io("write", path))
 }
 
-fn text_of(rows: impl ExactSizeIterator<Item = String>) -> String {
+fn render(rows: impl ExactSizeIterator<Item = String>) -> String {
     let mut text = format!("{VERSION}\n{}\n", rows.len());
     for row in rows {
         text.push_str(&row);

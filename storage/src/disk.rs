@@ -18,10 +18,10 @@ use bytes::Bytes;
 use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, fcntl_setfl, fdatasync, flock};
 use rustix::io::Errno;
 
+use crate::direct_io::read_direct;
 use crate::in_flight::IN_FLIGHT;
-use crate::map;
-use crate::uncached::read_direct;
-use crate::write_out::write_out;
+use crate::mmap;
+use crate::writeback::write_back;
 
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
@@ -47,9 +47,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// process holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
     /// Removes all permissions for users other than the owner and the group.
-    fn close_to_others(&self, _path: &Path) {}
+    fn restrict_permissions(&self, _path: &Path) {}
     /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
-    fn machine_start(&self) -> Option<String> {
+    fn boot_id(&self) -> Option<String> {
         fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
     }
 }
@@ -75,12 +75,12 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Maps a range within the file for reading. The range must not be truncated while it is mapped.
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes>;
     /// Returns the OS file for zero-copy sends, or `None` if this file does not support them.
-    fn to_send(&self) -> Option<Arc<File>> {
+    fn os_file(&self) -> Option<Arc<File>> {
         None
     }
     /// Writes a range of dirty pages back to the disk and waits for completion. This does not make the data durable,
     /// but shortens the next fsync.
-    fn write_out(&self, _part: Range<u64>) -> io::Result<()> {
+    fn write_back(&self, _range: Range<u64>) -> io::Result<()> {
         Ok(())
     }
     /// Makes the file's contents durable.
@@ -105,7 +105,7 @@ struct OsFile {
 
 impl Disk for OsDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("creating", path.into(), 0);
+        let _tracked = IN_FLIGHT.track("creating", path.into(), 0);
         fs::create_dir_all(path)
     }
 
@@ -124,7 +124,7 @@ impl Disk for OsDisk {
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
         let path: Arc<Path> = path.into();
-        let _tracked = IN_FLIGHT.begin("opening", Arc::clone(&path), 0);
+        let _tracked = IN_FLIGHT.track("opening", Arc::clone(&path), 0);
         let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
         // Otherwise a cached read could update the access time and block on the file system's journal. Only the file's
         // owner may set this flag, so failure is ignored.
@@ -133,7 +133,7 @@ impl Disk for OsDisk {
     }
 
     fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
-        let _tracked = IN_FLIGHT.begin("reading", path.into(), buffer.len() as u64);
+        let _tracked = IN_FLIGHT.track("reading", path.into(), buffer.len() as u64);
         match read_direct(path, buffer, position)? {
             Some(count) => Ok(count),
             None => self.open(path, false)?.read_at(buffer, position),
@@ -141,7 +141,7 @@ impl Disk for OsDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("renaming", from.into(), 0);
+        let _tracked = IN_FLIGHT.track("renaming", from.into(), 0);
         fs::rename(from, to)
     }
 
@@ -154,14 +154,14 @@ impl Disk for OsDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("flushing", path.into(), 0);
+        let _tracked = IN_FLIGHT.track("flushing", path.into(), 0);
         File::open(path)?.sync_all()
     }
 
-    fn close_to_others(&self, path: &Path) {
-        let closed = |found: fs::Metadata| Permissions::from_mode(found.permissions().mode() & !0o007);
+    fn restrict_permissions(&self, path: &Path) {
+        let restricted = |found: fs::Metadata| Permissions::from_mode(found.permissions().mode() & !0o007);
         // Ignore failure: the path may belong to another user, as a mounted volume often does.
-        let _ = fs::metadata(path).and_then(|found| fs::set_permissions(path, closed(found)));
+        let _ = fs::metadata(path).and_then(|found| fs::set_permissions(path, restricted(found)));
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
@@ -200,7 +200,7 @@ impl DiskFile for OsFile {
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("writing", Arc::clone(&self.path), bytes.len() as u64);
+        let _tracked = IN_FLIGHT.track("writing", Arc::clone(&self.path), bytes.len() as u64);
         self.unflushed_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         self.file.write_all_at(bytes, position)
     }
@@ -223,26 +223,26 @@ impl DiskFile for OsFile {
     }
 
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
-        map::map_range(&self.file, position, length)
+        mmap::map_range(&self.file, position, length)
     }
 
-    fn to_send(&self) -> Option<Arc<File>> {
+    fn os_file(&self) -> Option<Arc<File>> {
         Some(Arc::clone(&self.file))
     }
 
-    fn write_out(&self, part: Range<u64>) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("flushing", Arc::clone(&self.path), part.end.saturating_sub(part.start));
-        write_out(self.file.as_fd(), part)
+    fn write_back(&self, range: Range<u64>) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), range.end.saturating_sub(range.start));
+        write_back(self.file.as_fd(), range)
     }
 
     fn sync(&self) -> io::Result<()> {
         let bytes = self.unflushed_bytes.swap(0, Ordering::Relaxed);
-        let _tracked = IN_FLIGHT.begin("flushing", Arc::clone(&self.path), bytes);
+        let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), bytes);
         Ok(fdatasync(self.file.as_fd())?)
     }
 
     fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("reserving space in", Arc::clone(&self.path), 0);
+        let _tracked = IN_FLIGHT.track("reserving space in", Arc::clone(&self.path), 0);
         match fallocate(self.file.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
             // Appends still work on a file system without preallocation.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
@@ -251,7 +251,7 @@ impl DiskFile for OsFile {
     }
 
     fn truncate(&self, length: u64) -> io::Result<()> {
-        let _tracked = IN_FLIGHT.begin("truncating", Arc::clone(&self.path), 0);
+        let _tracked = IN_FLIGHT.track("truncating", Arc::clone(&self.path), 0);
         self.file.set_len(length)
     }
 }

@@ -54,7 +54,7 @@ pub enum StorageError {
     Closed,
     /// A follower operation was attempted on a log that this broker leads.
     #[error("this broker is the partition leader, not a follower")]
-    Leads,
+    IsLeader,
 }
 
 impl StorageError {
@@ -89,20 +89,20 @@ pub enum AppendError {
     },
     /// Larger than `max.message.bytes` after recompression to the topic's codec.
     #[error("after recompression to the topic's compression.type, the batch exceeds the max.message.bytes of {limit}")]
-    GrowsTooLarge {
+    RecompressedTooLarge {
         /// The limit.
         limit: usize,
     },
     /// The uncompressed records exceed the validation limit.
     #[error("the batch exceeds {limit} bytes uncompressed; send smaller batches")]
-    UnpacksTooLarge {
+    UncompressedTooLarge {
         /// The limit.
         limit: usize,
     },
     /// Validation is too expensive for this thread. The caller must retry with the returned batch on a blocking
     /// thread.
     #[error("validating the batch requires a blocking thread")]
-    TakesLong(Bytes),
+    NeedsBlockingThread(Bytes),
     /// Larger than `segment.bytes`.
     #[error("the batch is {size} bytes, which exceeds the topic's segment.bytes of {limit}")]
     LargerThanSegment {
@@ -176,7 +176,7 @@ pub enum AppendError {
     NotLeader,
     /// The log end offset is no longer the offset that the caller expected.
     #[error("the partition was written to concurrently")]
-    WrittenSince,
+    ConcurrentWrite,
     /// A storage failure.
     #[error(transparent)]
     Storage(#[from] StorageError),

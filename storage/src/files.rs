@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::disk::{Disk, DiskFile};
 
 /// The suffix of a temporary file. Such a file can be discarded after a crash.
-pub const UNFINISHED_SUFFIX: &str = ".tmp";
+pub const TEMP_SUFFIX: &str = ".tmp";
 
 /// The size of the I/O buffer.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -23,16 +23,16 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// another user and be inaccessible.
 pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     let is_missing = |dir: &Path| matches!(disk.list(dir), Err(error) if error.kind() == io::ErrorKind::NotFound);
-    let named: Vec<&Path> = dir.ancestors().filter(|dir| dir.file_name().is_some()).collect();
-    let missing = named.iter().take_while(|dir| is_missing(dir)).count();
+    let ancestors: Vec<&Path> = dir.ancestors().filter(|dir| dir.file_name().is_some()).collect();
+    let missing = ancestors.iter().take_while(|dir| is_missing(dir)).count();
     if missing > 0 {
         disk.create_dir(dir)?;
     }
-    for (i, dir) in named.into_iter().enumerate().rev() {
+    for (i, dir) in ancestors.into_iter().enumerate().rev() {
         // Fsync existing directories too, because a killed process may have created them without an fsync. A disk
         // failure is reported only once: the next fsync of the directory can succeed although its entries are lost.
         match disk.sync_dir(parent(dir)) {
-            Err(error) if i < missing || !is_not_ours_to_flush(&error) => return Err(error),
+            Err(error) if i < missing || !is_dir_sync_unsupported(&error) => return Err(error),
             _ => {}
         }
     }
@@ -41,7 +41,7 @@ pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 
 /// Whether a directory fsync failed for a reason other than a disk failure: no permission, a read-only file system, or
 /// no support for directory fsync.
-fn is_not_ours_to_flush(error: &io::Error) -> bool {
+fn is_dir_sync_unsupported(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     matches!(error.kind(), InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported)
 }
@@ -120,26 +120,26 @@ pub fn replace_file(
     path: &Path,
     write: impl FnOnce(&mut BufWriter<FileWriter>) -> io::Result<()>,
 ) -> io::Result<()> {
-    place_file(disk, path, write)?;
+    replace_without_dir_sync(disk, path, write)?;
     disk.sync_dir(parent(path))
 }
 
 /// Like `replace_file`, but the rename is not durable until the caller fsyncs the directory.
-pub(crate) fn place_file(
+pub(crate) fn replace_without_dir_sync(
     disk: &dyn Disk,
     path: &Path,
     write: impl FnOnce(&mut BufWriter<FileWriter>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut unfinished = path.as_os_str().to_owned();
-    unfinished.push(UNFINISHED_SUFFIX);
-    let unfinished = PathBuf::from(unfinished);
-    let file = disk.open(&unfinished, true)?;
+    let mut temp_path = path.as_os_str().to_owned();
+    temp_path.push(TEMP_SUFFIX);
+    let temp_path = PathBuf::from(temp_path);
+    let file = disk.open(&temp_path, true)?;
     file.truncate(0)?;
     let mut out = FileWriter::buffered(Arc::clone(&file), 0);
     write(&mut out)?;
     out.flush()?;
     file.sync()?;
-    disk.rename(&unfinished, path)
+    disk.rename(&temp_path, path)
 }
 
 /// Replaces a file without an fsync. After a power failure the file may contain anything, so it must have a checksum,
@@ -155,7 +155,7 @@ pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> i
 }
 
 /// Removes a file if it exists.
-pub fn remove_if_there(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub fn remove_if_exists(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     match disk.remove_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -45,13 +45,13 @@ pub fn slowest_disk_operation() -> Option<PendingOperation> {
 pub(crate) struct InFlight(Mutex<Vec<Option<PendingOperation>>>);
 
 /// Keeps an operation registered until it is dropped.
-pub(crate) struct Tracked<'a> {
-    all: &'a InFlight,
+pub(crate) struct InFlightGuard<'a> {
+    registry: &'a InFlight,
     slot: usize,
 }
 
 impl InFlight {
-    pub(crate) fn begin(&self, action: &'static str, path: Arc<Path>, bytes: u64) -> Tracked<'_> {
+    pub(crate) fn track(&self, action: &'static str, path: Arc<Path>, bytes: u64) -> InFlightGuard<'_> {
         let allowance = Duration::from_secs_f64(bytes as f64 / SLOW_DISK_BYTES_PER_SECOND).min(ALLOWANCE_MAX);
         let operation = PendingOperation { action, path, due: Instant::now() + allowance };
         let mut slots = lock(&self.0);
@@ -60,7 +60,7 @@ impl InFlight {
             slots.len() - 1
         });
         slots[slot] = Some(operation);
-        Tracked { all: self, slot }
+        InFlightGuard { registry: self, slot }
     }
 
     fn slowest(&self) -> Option<PendingOperation> {
@@ -68,9 +68,9 @@ impl InFlight {
     }
 }
 
-impl Drop for Tracked<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.all.0)[self.slot] = None;
+        lock(&self.registry.0)[self.slot] = None;
     }
 }
 
@@ -79,15 +79,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_operation_is_judged_by_its_size() {
-        let all = InFlight(Mutex::default());
-        let slowest = || all.slowest().map(|operation| operation.action);
-        let large = all.begin("large", Path::new("a").into(), 1 << 30);
-        let small = all.begin("small", Path::new("b").into(), 0);
+    fn slowest_operation_accounts_for_its_size() {
+        let registry = InFlight(Mutex::default());
+        let slowest = || registry.slowest().map(|operation| operation.action);
+        let large = registry.track("large", Path::new("a").into(), 1 << 30);
+        let small = registry.track("small", Path::new("b").into(), 0);
         assert_eq!(slowest(), Some("small"));
         drop(small);
         assert_eq!(slowest(), Some("large"));
-        assert_eq!(all.slowest().unwrap().delay(), Duration::ZERO);
+        assert_eq!(registry.slowest().unwrap().delay(), Duration::ZERO);
         drop(large);
         assert_eq!(slowest(), None);
     }

@@ -14,18 +14,18 @@ use tracing::warn;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::files::read_exact;
-use crate::restart::IndexMark;
+use crate::restart_point::IndexMark;
 
 /// The size of the buffer for new entries.
 const PENDING_BYTES: usize = 4096;
 /// The read size for validating or scanning an index.
-const CHECKED_BYTES: usize = 48 << 10;
+const SCAN_BLOCK_BYTES: usize = 48 << 10;
 
 /// The read size for a binary search step.
-const SEARCHED_BYTES: usize = 1024;
+const SEARCH_BLOCK_BYTES: usize = 1024;
 
 /// The suffix of an index that is being rebuilt. Recovery removes such files.
-const ASIDE_SUFFIX: &str = ".tmp";
+const REBUILD_SUFFIX: &str = ".tmp";
 
 /// Bytes of an entry of the offset index: relative offset and position, 4 bytes each.
 pub(crate) const OFFSET_ENTRY_BYTES: usize = 8;
@@ -42,7 +42,7 @@ pub(crate) struct IndexFile<const N: usize> {
     pending: Vec<[u8; N]>,
     last: Option<[u8; N]>,
     /// Whether the file may contain stale entries after `written`, such as those of an earlier process.
-    leftover: bool,
+    has_stale_tail: bool,
     /// The file, held open because another file is about to take its name.
     pinned: Option<Arc<dyn DiskFile>>,
 }
@@ -50,7 +50,7 @@ pub(crate) struct IndexFile<const N: usize> {
 impl<const N: usize> IndexFile<N> {
     /// Creates an empty index. The file is created by the first write.
     pub(crate) fn create(path: PathBuf) -> IndexFile<N> {
-        IndexFile { path, written: 0, pending: Vec::new(), last: None, leftover: false, pinned: None }
+        IndexFile { path, written: 0, pending: Vec::new(), last: None, has_stale_tail: false, pinned: None }
     }
 
     /// Opens an existing index. Returns `None` if the file is missing or ends with a partial entry.
@@ -74,14 +74,14 @@ impl<const N: usize> IndexFile<N> {
 
     /// Opens the index up to `mark`. Returns `None` unless the file has all those entries in order. Entries after the
     /// mark are compared with the entries pushed later. An empty mark accepts any file.
-    pub(crate) fn open_to(
+    pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
         mark: &IndexMark<N>,
-        follows: impl Fn(&[u8; N], &[u8; N]) -> bool,
+        is_ordered: impl Fn(&[u8; N], &[u8; N]) -> bool,
     ) -> Result<Option<IndexFile<N>>, StorageError> {
         let mut index = IndexFile::create(path);
-        index.leftover = true;
+        index.has_stale_tail = true;
         if mark.count == 0 {
             return Ok(Some(index));
         }
@@ -91,7 +91,7 @@ impl<const N: usize> IndexFile<N> {
             Err(error) => return Err(StorageError::io("open", &index.path)(error)),
         };
         let end = u64::from(mark.count) * N as u64;
-        let (mut position, mut before, mut block) = (0, None, vec![0; CHECKED_BYTES / N * N]);
+        let (mut position, mut before, mut block) = (0, None, vec![0; SCAN_BLOCK_BYTES / N * N]);
         while position < end {
             let wanted = usize::try_from(end - position).unwrap_or(usize::MAX).min(block.len());
             let count = file.read_at(&mut block[..wanted], position).map_err(StorageError::io("read", &index.path))?;
@@ -99,7 +99,7 @@ impl<const N: usize> IndexFile<N> {
                 return Ok(None);
             }
             for entry in block[..wanted].as_chunks::<N>().0 {
-                if before.as_ref().is_some_and(|before| !follows(before, entry)) {
+                if before.as_ref().is_some_and(|before| !is_ordered(before, entry)) {
                     return Ok(None);
                 }
                 before = Some(*entry);
@@ -150,8 +150,8 @@ impl<const N: usize> IndexFile<N> {
     /// Writes the buffered entries, creating the file if necessary.
     pub(crate) fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.open_file(disk, true)?;
-        if self.leftover {
-            self.compare_leftover(&*file)?;
+        if self.has_stale_tail {
+            self.check_stale_tail(&*file)?;
         }
         file.write_at(self.pending.as_flattened(), (self.written * N) as u64)
             .map_err(StorageError::io("write", &self.path))?;
@@ -166,37 +166,37 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Truncates stale entries from the file. Called after recovery has pushed all its entries.
-    pub(crate) fn settle(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if !self.leftover {
+    pub(crate) fn truncate_stale_tail(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if !self.has_stale_tail {
             return Ok(());
         }
         if !self.pending.is_empty() {
             self.write(disk)?;
         }
         let file = self.open_file(disk, true)?;
-        if self.leftover && file.len().map_err(StorageError::io("read", &self.path))? > self.end_bytes() {
-            self.drop_leftover(&*file)?;
+        if self.has_stale_tail && file.len().map_err(StorageError::io("read", &self.path))? > self.end_bytes() {
+            self.drop_stale_tail(&*file)?;
         }
-        self.leftover = false;
+        self.has_stale_tail = false;
         Ok(())
     }
 
     /// Truncates the stale entries unless they match the buffered entries that will overwrite them.
-    fn compare_leftover(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
+    fn check_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         let pending = self.pending.as_flattened();
         let mut found = vec![0; pending.len()];
         let count = file.read_at(&mut found, self.end_bytes()).map_err(StorageError::io("read", &self.path))?;
         if found[..count] != pending[..count] {
-            self.drop_leftover(file)?;
+            self.drop_stale_tail(file)?;
         }
         Ok(())
     }
 
     /// Truncates durably: entries for removed batches must not reappear after a power failure and be taken as valid.
-    fn drop_leftover(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
+    fn drop_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         file.truncate(self.end_bytes()).map_err(StorageError::io("truncate", &self.path))?;
         file.sync().map_err(StorageError::io("flush", &self.path))?;
-        self.leftover = false;
+        self.has_stale_tail = false;
         Ok(())
     }
 
@@ -205,7 +205,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Writes the buffered entries and fsyncs the file.
-    pub(crate) fn complete(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn write_and_sync(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.write(disk)?;
         self.open_file(disk, false)?.sync().map_err(StorageError::io("flush", &self.path))
     }
@@ -214,36 +214,36 @@ impl<const N: usize> IndexFile<N> {
     pub(crate) fn reset(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.open_file(disk, true)?;
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
-        (self.written, self.last, self.leftover) = (0, None, false);
+        (self.written, self.last, self.has_stale_tail) = (0, None, false);
         self.pending.clear();
         Ok(())
     }
 
     /// Starts an in-place rebuild: the file's entries are compared with the entries pushed from now on.
-    pub(crate) fn begin_again(&mut self) {
-        self.leftover = true;
+    pub(crate) fn start_rebuild_in_place(&mut self) {
+        self.has_stale_tail = true;
     }
 
     /// Starts a rebuild in a temporary file. A crash must leave the old index or none, never a partial index that
     /// looks complete.
-    pub(crate) fn begin_aside(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        self.path = IndexFile::<N>::aside(&self.path);
+    pub(crate) fn start_rebuild_in_temp_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.path = IndexFile::<N>::rebuild_path(&self.path);
         self.reset(disk)
     }
 
     /// Returns the path of the temporary file for a rebuild.
-    pub(crate) fn aside(place: &Path) -> PathBuf {
-        let mut aside = place.as_os_str().to_owned();
-        aside.push(ASIDE_SUFFIX);
-        aside.into()
+    pub(crate) fn rebuild_path(path: &Path) -> PathBuf {
+        let mut name = path.as_os_str().to_owned();
+        name.push(REBUILD_SUFFIX);
+        name.into()
     }
 
     /// Renames the rebuilt index into place. The caller must fsync the directory.
-    pub(crate) fn move_in_place(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        self.complete(disk)?;
-        let place = self.path.with_extension("");
-        disk.rename(&self.path, &place).map_err(StorageError::io("rename", &self.path))?;
-        self.path = place;
+    pub(crate) fn finish_rebuild(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.write_and_sync(disk)?;
+        let final_path = self.path.with_extension("");
+        disk.rename(&self.path, &final_path).map_err(StorageError::io("rename", &self.path))?;
+        self.path = final_path;
         Ok(())
     }
 
@@ -253,37 +253,37 @@ impl<const N: usize> IndexFile<N> {
         disk: &dyn Disk,
         is_before: impl Fn(&[u8; N]) -> bool,
     ) -> Result<Option<[u8; N]>, StorageError> {
-        if let Some(place) = self.pending.partition_point(&is_before).checked_sub(1) {
-            return Ok(Some(self.pending[place]));
+        if let Some(slot) = self.pending.partition_point(&is_before).checked_sub(1) {
+            return Ok(Some(self.pending[slot]));
         }
         if self.written == 0 {
             return Ok(None);
         }
-        Ok(self.place_of(&*self.open_file(disk, false)?, is_before)?.1)
+        Ok(self.search_file(&*self.open_file(disk, false)?, is_before)?.1)
     }
 
-    /// Like `last_where`, for a caller that supplies its own non-blocking `read`. `part` estimates the entry's
+    /// Like `last_where`, for a caller that supplies its own non-blocking `read`. `fraction` estimates the entry's
     /// position as a fraction of the index. Returns `None` if the read fails.
     pub(crate) fn last_where_near(
         &self,
-        part: f64,
+        fraction: f64,
         read: impl Fn(&mut [u8], u64) -> std::io::Result<()>,
         is_before: impl Fn(&[u8; N]) -> bool,
     ) -> Option<Option<[u8; N]>> {
-        if let Some(place) = self.pending.partition_point(&is_before).checked_sub(1) {
-            return Some(Some(self.pending[place]));
+        if let Some(slot) = self.pending.partition_point(&is_before).checked_sub(1) {
+            return Some(Some(self.pending[slot]));
         }
-        let near = (part * self.len() as f64) as usize;
+        let near = (fraction * self.len() as f64) as usize;
         search(self.written, near, read, is_before).ok().map(|(_, found)| found)
     }
 
     /// Returns the index file, if it has entries and supports non-blocking reads.
-    pub(crate) fn file_to_read(&self, disk: &dyn Disk) -> Option<Arc<std::fs::File>> {
-        self.is_on_disk().then(|| self.open_file(disk, false).ok()?.to_send())?
+    pub(crate) fn os_file(&self, disk: &dyn Disk) -> Option<Arc<std::fs::File>> {
+        self.is_on_disk().then(|| self.open_file(disk, false).ok()?.os_file())?
     }
 
     /// Calls `visit` with each entry after those that satisfy `is_before`, until `visit` breaks.
-    pub(crate) fn each_from(
+    pub(crate) fn for_each_from(
         &self,
         disk: &dyn Disk,
         is_before: impl Fn(&[u8; N]) -> bool,
@@ -291,15 +291,15 @@ impl<const N: usize> IndexFile<N> {
     ) -> Result<ControlFlow<()>, StorageError> {
         if self.written > 0 {
             let file = self.open_file(disk, false)?;
-            let (mut place, _) = self.place_of(&*file, &is_before)?;
-            while place < self.written {
-                let mut block = vec![[0; N]; (self.written - place).min(CHECKED_BYTES / N)];
-                read_exact(&*file, block.as_flattened_mut(), (place * N) as u64)
+            let (mut slot, _) = self.search_file(&*file, &is_before)?;
+            while slot < self.written {
+                let mut block = vec![[0; N]; (self.written - slot).min(SCAN_BLOCK_BYTES / N)];
+                read_exact(&*file, block.as_flattened_mut(), (slot * N) as u64)
                     .map_err(StorageError::io("read", &self.path))?;
                 if block.iter().try_for_each(&mut visit).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
-                place += block.len();
+                slot += block.len();
             }
         }
         let pending = &self.pending[self.pending.partition_point(&is_before)..];
@@ -319,25 +319,25 @@ impl<const N: usize> IndexFile<N> {
         if self.written == 0 {
             return Ok((0, None));
         }
-        self.place_of(&*self.open_file(disk, false)?, is_before)
+        self.search_file(&*self.open_file(disk, false)?, is_before)
     }
 
-    /// Truncates the in-memory state to `count` entries, ending with `last`. Call [`IndexFile::end_file`] before the
+    /// Truncates the in-memory state to `count` entries, ending with `last`. Call [`IndexFile::truncate_file`] before the
     /// next write to the file.
-    pub(crate) fn keep_first(&mut self, count: usize, last: Option<[u8; N]>) {
-        self.leftover |= count < self.written;
+    pub(crate) fn truncate_in_memory(&mut self, count: usize, last: Option<[u8; N]>) {
+        self.has_stale_tail |= count < self.written;
         self.pending.truncate(count.saturating_sub(self.written));
         self.written = self.written.min(count);
         self.last = last;
     }
 
     /// Durably truncates the file to the index's length.
-    pub(crate) fn end_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if !self.leftover {
+    pub(crate) fn truncate_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if !self.has_stale_tail {
             return Ok(());
         }
         match disk.open(&self.path, false) {
-            Ok(file) => self.drop_leftover(&*file),
+            Ok(file) => self.drop_stale_tail(&*file),
             // The index never had entries.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
             Err(error) => Err(StorageError::io("open", &self.path)(error)),
@@ -345,7 +345,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Like `count_where`, but only for the entries in the file.
-    fn place_of(
+    fn search_file(
         &self,
         file: &dyn DiskFile,
         is_before: impl Fn(&[u8; N]) -> bool,
@@ -384,9 +384,9 @@ impl<const N: usize> IndexFile<N> {
         disk.open(&self.path, create).map_err(StorageError::io("open", &self.path))
     }
 
-    fn entry(&self, file: &dyn DiskFile, place: usize) -> Result<[u8; N], StorageError> {
+    fn entry(&self, file: &dyn DiskFile, slot: usize) -> Result<[u8; N], StorageError> {
         let mut entry = [0; N];
-        read_exact(file, &mut entry, (place * N) as u64).map_err(StorageError::io("read", &self.path))?;
+        read_exact(file, &mut entry, (slot * N) as u64).map_err(StorageError::io("read", &self.path))?;
         Ok(entry)
     }
 
@@ -404,9 +404,9 @@ fn search<const N: usize>(
     is_before: impl Fn(&[u8; N]) -> bool,
 ) -> std::io::Result<(usize, Option<[u8; N]>)> {
     let (mut low, mut high, mut found) = (0, count, None);
-    let mut block = [0; SEARCHED_BYTES];
+    let mut block = [0; SEARCH_BLOCK_BYTES];
     while low < high {
-        let length = (high - low).min(SEARCHED_BYTES / N);
+        let length = (high - low).min(SEARCH_BLOCK_BYTES / N);
         let first = near.saturating_sub(length / 2).clamp(low, high - length);
         let block = &mut block[..length * N];
         read(block, (first * N) as u64)?;
@@ -457,7 +457,7 @@ mod tests {
     use crate::disk::OsDisk;
 
     #[test]
-    fn lookups_agree_with_a_scan_wherever_the_entry_is() {
+    fn lookups_match_a_linear_scan_for_written_and_buffered_entries() {
         let dir = tempfile::tempdir().unwrap();
         let mut index = IndexFile::<8>::create(dir.path().join("i"));
         for offset in 0..1300u32 {
@@ -474,8 +474,8 @@ mod tests {
     }
 
     #[test]
-    fn a_search_finds_the_place_wherever_it_begins_and_at_once_when_that_is_near() {
-        let entries: Vec<[u8; 8]> = (0..5000).map(|place| offset_entry(place, place)).collect();
+    fn search_is_correct_for_any_hint_and_takes_one_read_for_a_close_hint() {
+        let entries: Vec<[u8; 8]> = (0..5000).map(|slot| offset_entry(slot, slot)).collect();
         let reads = std::cell::Cell::new(0);
         let read = |block: &mut [u8], position: u64| {
             reads.set(reads.get() + 1);
@@ -485,16 +485,16 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5000 {
             let count = rng.usize(..=entries.len()) >> rng.u8(..12);
-            let (place, is_near) = (rng.usize(..=count), rng.bool());
-            let near = if is_near { place + rng.usize(..30) } else { rng.usize(..2 * entries.len()) };
-            let found = search(count, near, read, |entry| (parse_offset_entry(entry).0 as usize) < place).unwrap();
-            assert_eq!(found, (place, place.checked_sub(1).map(|last| entries[last])), "{count} from {near}");
+            let (slot, is_near) = (rng.usize(..=count), rng.bool());
+            let near = if is_near { slot + rng.usize(..30) } else { rng.usize(..2 * entries.len()) };
+            let found = search(count, near, read, |entry| (parse_offset_entry(entry).0 as usize) < slot).unwrap();
+            assert_eq!(found, (slot, slot.checked_sub(1).map(|last| entries[last])), "{count} from {near}");
             assert!(reads.take() <= if is_near { 1 } else { 8 });
         }
     }
 
     #[test]
-    fn an_index_of_broken_entries_is_none() {
+    fn missing_index_or_partial_entry_opens_as_none() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("i");
         assert!(IndexFile::<8>::open(&OsDisk, path.clone()).unwrap().is_none());

@@ -8,19 +8,19 @@ use protocol::records::{Batch, HEADER_LEN};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::files::read_exact;
-use crate::recovery::offset_of;
+use crate::recovery::parse_file_offset;
 use crate::scan::scan;
 use crate::segment::file_name;
 
 /// How much is searched for a batch header at a time.
 const SEARCH_BYTES: usize = 256 << 10;
 /// The position of the magic byte in a batch.
-const MAGIC_AT: usize = 16;
+const MAGIC_POSITION: usize = 16;
 
 /// The base offsets of the segments in a directory, in ascending order.
 pub(crate) fn segment_bases(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, StorageError> {
     let names = disk.list(dir).map_err(StorageError::io("list", dir))?;
-    let mut bases: Vec<i64> = names.iter().filter_map(|(name, _)| offset_of(name, ".log")).collect();
+    let mut bases: Vec<i64> = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".log")).collect();
     bases.sort_unstable();
     Ok(bases)
 }
@@ -37,17 +37,17 @@ pub(crate) fn visit_intact(
     let length = file.len().map_err(StorageError::io("read", &path))?;
     let (mut position, mut is_done) = (0, false);
     loop {
-        let ended = scan(&*file, &path, position..length, true, |batch, at| {
+        let scan_end = scan(&*file, &path, position..length, true, |batch, at| {
             if !belongs_to(base, batch.base_offset()) {
                 return Err("the offset does not belong to the segment".to_owned());
             }
             is_done = visit(batch, at).is_break();
             if is_done { Err("the scan was stopped".to_owned()) } else { Ok(()) }
         })?;
-        if is_done || ended.invalid.is_none() {
+        if is_done || scan_end.invalid.is_none() {
             return Ok(());
         }
-        match next_header(&*file, base, ended.position + 1, length).map_err(StorageError::io("read", &path))? {
+        match next_header(&*file, base, scan_end.position + 1, length).map_err(StorageError::io("read", &path))? {
             Some(next) => position = next,
             None => return Ok(()),
         }
@@ -63,9 +63,9 @@ fn next_header(file: &dyn DiskFile, base: i64, mut start: u64, length: u64) -> s
     let is_header = |bytes: &[u8]| {
         let offset = bytes.first_chunk().map(|offset| i64::from_be_bytes(*offset));
         let size = bytes[8..].first_chunk().map(|size| u64::from(u32::from_be_bytes(*size)));
-        bytes[MAGIC_AT] == 2
+        bytes[MAGIC_POSITION] == 2
             && offset.is_some_and(|offset| belongs_to(base, offset))
-            && size.is_some_and(|size| (MAGIC_AT as u64..length).contains(&size))
+            && size.is_some_and(|size| (MAGIC_POSITION as u64..length).contains(&size))
     };
     let mut block = Vec::new();
     while start + HEADER_LEN as u64 <= length {

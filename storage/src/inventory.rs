@@ -25,24 +25,24 @@ const FILE: &str = "ottla-partition-inventory";
 
 /// The inventory entry of one partition directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct InventoryEntry {
     pub(crate) topic_id: Uuid,
     pub(crate) epochs_checksum: u32,
 }
 
 /// Marks a directory that the broker itself has removed.
-const REMOVED: Entry = Entry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
+const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
 
 /// The inventory of one data directory.
 #[derive(Debug)]
 pub(crate) struct Inventory {
     path: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<InventoryState>,
 }
 
 #[derive(Debug)]
-struct State {
-    entries: BTreeMap<TopicPartition, Entry>,
+struct InventoryState {
+    entries: BTreeMap<TopicPartition, InventoryEntry>,
     is_saved: bool,
 }
 
@@ -52,12 +52,12 @@ impl Inventory {
         let path = dir.join(FILE);
         let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
         let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
-        let is_saved = text_of(&entries).as_bytes() == content;
-        Ok(Inventory { path, state: Mutex::new(State { entries, is_saved }) })
+        let is_saved = render(&entries).as_bytes() == content;
+        Ok(Inventory { path, state: Mutex::new(InventoryState { entries, is_saved }) })
     }
 
     /// The entry of a partition that should have a directory.
-    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<Entry> {
+    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<InventoryEntry> {
         lock(&self.state).entries.get(partition).copied().filter(|entry| *entry != REMOVED)
     }
 
@@ -73,14 +73,14 @@ impl Inventory {
     }
 
     /// Records a directory. The directory must be durable.
-    pub(crate) fn record(&self, disk: &dyn Disk, partition: &TopicPartition, entry: Entry) {
+    pub(crate) fn record(&self, disk: &dyn Disk, partition: &TopicPartition, entry: InventoryEntry) {
         let mut state = lock(&self.state);
         if state.entries.insert(partition.clone(), entry) == Some(entry) {
             return;
         }
         state.is_saved = false;
         // The leading newline ends a torn line.
-        let line = format!("\n{}", line_of(partition, entry));
+        let line = format!("\n{}", render_line(partition, entry));
         let appended = disk.open(&self.path, true).and_then(|file| file.write_at(line.as_bytes(), file.len()?));
         if let Err(error) = appended {
             debug!(%partition, %error, "cannot append to the partition inventory; the next checkpoint rewrites it");
@@ -88,7 +88,7 @@ impl Inventory {
     }
 
     /// Records that the broker has removed a directory, or has accepted its loss.
-    pub(crate) fn forget(&self, disk: &dyn Disk, partition: &TopicPartition) {
+    pub(crate) fn mark_removed(&self, disk: &dyn Disk, partition: &TopicPartition) {
         self.record(disk, partition, REMOVED);
     }
 
@@ -98,7 +98,7 @@ impl Inventory {
         let mut state = lock(&self.state);
         if !state.is_saved {
             state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_list(partition));
-            let text = text_of(&state.entries);
+            let text = render(&state.entries);
             write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
             state.is_saved = true;
         }
@@ -106,23 +106,26 @@ impl Inventory {
     }
 }
 
-fn text_of(entries: &BTreeMap<TopicPartition, Entry>) -> String {
-    entries.iter().map(|(partition, entry)| line_of(partition, *entry)).collect()
+fn render(entries: &BTreeMap<TopicPartition, InventoryEntry>) -> String {
+    entries.iter().map(|(partition, entry)| render_line(partition, *entry)).collect()
 }
 
-fn line_of(partition: &TopicPartition, entry: Entry) -> String {
+fn render_line(partition: &TopicPartition, entry: InventoryEntry) -> String {
     let fields = format!("{} {} {} {}", partition.topic, partition.index, entry.topic_id, entry.epochs_checksum);
     format!("{fields} {}\n", crc32c::crc32c(fields.as_bytes()))
 }
 
-fn parse_line(line: &str) -> Option<(TopicPartition, Entry)> {
+fn parse_line(line: &str) -> Option<(TopicPartition, InventoryEntry)> {
     let (fields, checksum) = line.rsplit_once(' ')?;
     if checksum.parse() != Ok(crc32c::crc32c(fields.as_bytes())) {
         return None;
     }
-    let mut words = fields.split(' ');
-    let partition = TopicPartition { topic: Arc::from(words.next()?), index: words.next()?.parse().ok()? };
-    Some((partition, Entry { topic_id: words.next()?.parse().ok()?, epochs_checksum: words.next()?.parse().ok()? }))
+    let mut parts = fields.split(' ');
+    let partition = TopicPartition { topic: Arc::from(parts.next()?), index: parts.next()?.parse().ok()? };
+    Some((
+        partition,
+        InventoryEntry { topic_id: parts.next()?.parse().ok()?, epochs_checksum: parts.next()?.parse().ok()? },
+    ))
 }
 
 #[cfg(test)]
@@ -138,15 +141,15 @@ mod tests {
         let checkpoints = Checkpoints::open(&OsDisk, dir.path()).unwrap();
         let inventory = Inventory::open(&OsDisk, dir.path()).unwrap();
         let is_marked_after_restart = || {
-            inventory.record(&OsDisk, &partition, Entry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
-            inventory.forget(&OsDisk, &partition);
+            inventory.record(&OsDisk, &partition, InventoryEntry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
+            inventory.mark_removed(&OsDisk, &partition);
             inventory.save(&OsDisk, &checkpoints).unwrap();
             Inventory::open(&OsDisk, dir.path()).unwrap().mentions(&partition)
         };
         assert!(is_marked_after_restart());
-        checkpoints.forget(&partition);
+        checkpoints.remove(&partition);
         assert!(is_marked_after_restart(), "the file still has the row");
-        checkpoints.forget_durably(&OsDisk, &partition).unwrap();
+        checkpoints.remove_durably(&OsDisk, &partition).unwrap();
         assert!(!is_marked_after_restart());
     }
 }

@@ -14,46 +14,46 @@ use tracing::warn;
 
 use crate::checkpoint::Checkpoints;
 use crate::cleaner::CleanerState;
-use crate::committed::Replacements;
 use crate::config::{LogConfig, SharedLimits};
+use crate::deferred_sync::{self, UnsyncedDirs, UnsyncedNames};
 use crate::disk::Disk;
-use crate::doomed::Doomed;
-use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
-use crate::files::remove_if_there;
+use crate::files::remove_if_exists;
 use crate::inventory::Inventory;
+use crate::leader_epochs::LeaderEpochs;
 use crate::log_dir::TopicPartition;
 use crate::log_dir_state::LogDirState;
 use crate::manifest::{self, LastSegment};
-use crate::new_names::{self, NewDirs, NewNames};
-use crate::office::Office;
-use crate::producers::{Producers, snapshot_path};
-use crate::restart::Restarts;
+use crate::map_budget::MapBudget;
+use crate::pending_deletes::PendingDeletes;
+use crate::producers::{ProducerStates, snapshot_path};
+use crate::read_committed::SegmentSeqlock;
+use crate::restart_point::RestartPoints;
 use crate::segment::Segment;
-use crate::tail_cache::{Tail, TailCache};
-use crate::transactions::Unstable;
-use crate::window::WindowBudget;
+use crate::tail_cache::{CachedTail, TailCache};
+use crate::transactions::UnstableTxns;
+use crate::writer_role::WriterRole;
 use crate::{partition_metadata, recovery};
 
 /// State shared by all logs of a log directory.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct LogDirShared {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) cache: TailCache,
-    pub(crate) windows: WindowBudget,
+    pub(crate) windows: MapBudget,
     pub(crate) limits: SharedLimits,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) inventory: Inventory,
     pub(crate) state: Arc<LogDirState>,
-    pub(crate) new_dirs: NewDirs,
-    pub(crate) doomed: Doomed,
+    pub(crate) unsynced_dirs: UnsyncedDirs,
+    pub(crate) pending_deletes: PendingDeletes,
     /// Bytes that were flushed since the recovery points were written.
     pub(crate) uncheckpointed_bytes: AtomicU64,
 }
 
 /// The result of a leader append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub struct LogAppendInfo {
     /// Offset of the first record.
     pub base_offset: i64,
     /// Offset of the last record.
@@ -72,7 +72,7 @@ pub struct ReadBatches {
     /// The bytes of memory that the batches hold. Memory-mapped and zero-copy data do not count.
     pub held_bytes: usize,
     /// Whether the size limit left out data below the upper bound.
-    pub is_cut: bool,
+    pub hit_size_limit: bool,
     /// The offset after the last batch, or `None` if there are no batches.
     pub(crate) next_offset: Option<i64>,
 }
@@ -80,7 +80,7 @@ pub struct ReadBatches {
 /// A partition's log. It has no files until the first append.
 #[derive(Debug)]
 pub struct PartitionLog {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<LogDirShared>,
     pub(crate) partition: TopicPartition,
     pub(crate) topic_id: Uuid,
     pub(crate) dir: PathBuf,
@@ -95,21 +95,21 @@ pub struct PartitionLog {
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     /// Held only briefly. The next flush persists changes.
     pub(crate) epochs: Mutex<LeaderEpochs>,
-    pub(crate) new_names: NewNames,
-    pub(crate) writer: Mutex<Writer>,
+    pub(crate) unsynced_names: UnsyncedNames,
+    pub(crate) writer: Mutex<WriterState>,
     /// The transactions that hold back the last stable offset.
-    pub(crate) unstable: Mutex<Unstable>,
+    pub(crate) unstable: Mutex<UnstableTxns>,
     /// Lock order: after `writer`.
-    pub(crate) restarts: Mutex<Restarts>,
+    pub(crate) restart_points: Mutex<RestartPoints>,
     pub(crate) cleaner: CleanerState,
-    pub(crate) replacements: Replacements,
+    pub(crate) segment_seqlock: SegmentSeqlock,
     /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
-    pub(crate) flushing: Mutex<()>,
-    pub(crate) tail: Arc<Tail>,
+    pub(crate) flush_lock: Mutex<()>,
+    pub(crate) tail: Arc<CachedTail>,
     poisoned: AtomicBool,
     pub(crate) closed: AtomicBool,
     /// Whether the log was closed cleanly, with all files complete.
-    complete: AtomicBool,
+    closed_cleanly: AtomicBool,
     deleted: AtomicBool,
     /// The high watermark as last set by the replication layer, or [`ALL_COMMITTED`] before that.
     pub(crate) high_watermark: AtomicI64,
@@ -120,20 +120,20 @@ pub(crate) const ALL_COMMITTED: i64 = i64::MAX;
 
 /// State guarded by the writer lock.
 #[derive(Debug)]
-pub(crate) struct Writer {
-    pub(crate) producers: Producers,
-    pub(crate) office: Office,
+pub(crate) struct WriterState {
+    pub(crate) producers: ProducerStates,
+    pub(crate) role: WriterRole,
     /// Whether the partition directory exists.
     pub(crate) has_dir: bool,
 }
 
 /// The state recovered when a log is opened.
-pub(crate) struct Recovered {
+pub(crate) struct RecoveredLog {
     pub(crate) segments: Vec<Arc<Segment>>,
     pub(crate) log_start_offset: i64,
     pub(crate) log_end_offset: i64,
     pub(crate) epochs: LeaderEpochs,
-    pub(crate) producers: Producers,
+    pub(crate) producers: ProducerStates,
     pub(crate) has_dir: bool,
     /// Bytes that recovery had to read because they follow the last restart point.
     pub(crate) reread_bytes: u64,
@@ -141,17 +141,17 @@ pub(crate) struct Recovered {
 
 impl PartitionLog {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<LogDirShared>,
         partition: TopicPartition,
         topic_id: Uuid,
         dir: PathBuf,
         config: LogConfig,
-        recovered: Recovered,
+        recovered: RecoveredLog,
     ) -> PartitionLog {
-        let cleaned = shared.checkpoints.cleaned(&partition);
+        let cleaned = shared.checkpoints.cleaned_offset(&partition);
         PartitionLog {
             cleaner: CleanerState::new(cleaned),
-            replacements: Replacements::default(),
+            segment_seqlock: SegmentSeqlock::default(),
             shared,
             partition,
             topic_id,
@@ -164,19 +164,19 @@ impl PartitionLog {
             flushed_bytes: AtomicU64::new(recovered.reread_bytes),
             segments: RwLock::new(Arc::new(recovered.segments)),
             epochs: Mutex::new(recovered.epochs),
-            new_names: NewNames::default(),
-            unstable: Mutex::new(Unstable::new(recovered.producers.first_undecided())),
-            writer: Mutex::new(Writer {
+            unsynced_names: UnsyncedNames::default(),
+            unstable: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
+            writer: Mutex::new(WriterState {
                 producers: recovered.producers,
-                office: Office::Anybodys,
+                role: WriterRole::Unassigned,
                 has_dir: recovered.has_dir,
             }),
-            restarts: Mutex::default(),
-            flushing: Mutex::new(()),
+            restart_points: Mutex::default(),
+            flush_lock: Mutex::new(()),
             tail: Arc::default(),
             poisoned: AtomicBool::new(false),
             closed: AtomicBool::new(false),
-            complete: AtomicBool::new(false),
+            closed_cleanly: AtomicBool::new(false),
             deleted: AtomicBool::new(false),
             high_watermark: AtomicI64::new(ALL_COMMITTED),
         }
@@ -278,12 +278,17 @@ impl PartitionLog {
     }
 
     /// Rolls the log. The active segment is made durable first, so that only the last segment of a log can be torn.
-    pub(crate) fn roll_with(&self, writer: &mut Writer, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
+    pub(crate) fn roll(&self, writer: &mut WriterState, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
         self.roll_at(writer, self.log_end_offset(), now_ms)
     }
 
-    /// Like `roll_with`, but with a base offset that may differ from the log end offset.
-    pub(crate) fn roll_at(&self, writer: &mut Writer, base: i64, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
+    /// Like `roll`, but with a base offset that may differ from the log end offset.
+    pub(crate) fn roll_at(
+        &self,
+        writer: &mut WriterState,
+        base: i64,
+        now_ms: i64,
+    ) -> Result<Arc<Segment>, StorageError> {
         let disk = &*self.shared.disk;
         if !writer.has_dir {
             self.create_dir()?;
@@ -295,13 +300,13 @@ impl PartitionLog {
             active.seal(disk)?;
             {
                 // A concurrent flush of this segment must have succeeded before the roll continues.
-                let _one_at_a_time = lock(&self.flushing);
+                let _flush_guard = lock(&self.flush_lock);
                 self.check_open()?;
-                self.settle_names()?;
+                self.sync_names_and_epochs()?;
                 active.flush(disk)?;
             }
-            let mut restarts = lock(&self.restarts);
-            restarts.drop_waiting();
+            let mut restart_points = lock(&self.restart_points);
+            restart_points.discard_pending();
             // Write a snapshot even without producers. Otherwise crash recovery would scan all earlier segments for
             // producer state.
             writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
@@ -309,7 +314,7 @@ impl PartitionLog {
         let next = Arc::new(Segment::create(disk, &self.dir, base, now_ms)?);
         let is_first = segments.is_empty();
         if is_first {
-            self.new_names.note(new_names::FILES);
+            self.unsynced_names.mark(deferred_sync::FILES);
         } else {
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }
@@ -325,11 +330,11 @@ impl PartitionLog {
     fn create_dir(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         // After a crash, the checkpoints of an earlier topic with this name must not be applied to this log.
-        self.shared.checkpoints.forget_durably(disk, &self.partition)?;
+        self.shared.checkpoints.remove_durably(disk, &self.partition)?;
         disk.create_dir(&self.dir).map_err(StorageError::io("create", &self.dir))?;
-        self.shared.new_dirs.note();
+        self.shared.unsynced_dirs.record_created();
         partition_metadata::write(disk, &self.dir, self.topic_id)?;
-        self.new_names.note(new_names::DIRECTORY);
+        self.unsynced_names.mark(deferred_sync::DIRECTORY);
         Ok(())
     }
 
@@ -339,12 +344,12 @@ impl PartitionLog {
     }
 
     /// Removes the files of a segment that was renamed for deletion, now or after `file.delete.delay.ms`.
-    pub(crate) fn remove_aside(&self, segment: &Segment) -> Result<(), StorageError> {
+    pub(crate) fn delete_renamed_segment(&self, segment: &Segment) -> Result<(), StorageError> {
         let delay = self.file_delete_delay();
         if delay.is_zero() {
-            return segment.remove(&*self.shared.disk);
+            return segment.remove_deleted_files(&*self.shared.disk);
         }
-        self.shared.doomed.add_files(segment.files_aside(), delay);
+        self.shared.pending_deletes.add_files(segment.deleted_files(), delay);
         Ok(())
     }
 
@@ -354,23 +359,23 @@ impl PartitionLog {
     }
 
     /// Evicts cached batches that end before `offset`, so that reads of them go to the files.
-    pub(crate) fn trim_tail(&self, offset: i64) {
+    pub(crate) fn trim_tail_cache(&self, offset: i64) {
         self.tail.trim_below(offset);
     }
 
     /// Whether a read at `offset` is served from memory: the end of the log, or its cached tail.
-    pub fn is_hot(&self, offset: i64) -> bool {
+    pub fn is_in_memory(&self, offset: i64) -> bool {
         offset >= self.log_end_offset() || offset < self.log_start_offset() || self.tail.covers(offset)
     }
 
     /// The leader epoch that wrote `offset`.
     pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
-        lock(&self.epochs).of_offset(offset)
+        lock(&self.epochs).epoch_for_offset(offset)
     }
 
     /// The largest known epoch not above `epoch`, and the offset where its records end.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
-        lock(&self.epochs).end_of(epoch, self.log_end_offset())
+        lock(&self.epochs).end_offset_for(epoch, self.log_end_offset())
     }
 
     /// Returns each segment's base offset and last append time in ms, newest first, for ListOffsets v0.
@@ -383,7 +388,7 @@ impl PartitionLog {
     ///
     /// # Errors
     /// As for [`PartitionLog::flush`].
-    pub fn write_out(&self, mut pause: impl FnMut()) -> Result<(), StorageError> {
+    pub fn write_back(&self, mut pause: impl FnMut()) -> Result<(), StorageError> {
         let segments = self.segments();
         let Some(active) = segments.last() else { return Ok(()) };
         let end = active.size();
@@ -391,11 +396,11 @@ impl PartitionLog {
         while position < end {
             {
                 // The kernel reports a writeback error only once. A concurrent flush would miss the error and succeed.
-                let _one_at_a_time = lock(&self.flushing);
+                let _flush_guard = lock(&self.flush_lock);
                 if self.deleted.load(Ordering::Acquire) {
                     return Ok(());
                 }
-                let next = active.write_out(&*self.shared.disk, position)?;
+                let next = active.write_back(&*self.shared.disk, position)?;
                 if next <= position {
                     // The rest of the segment was truncated.
                     return Ok(());
@@ -413,13 +418,13 @@ impl PartitionLog {
     /// After a failed fsync, the kernel may drop the data and report success next time. The log directory therefore
     /// rejects writes until a restart recovers it.
     pub fn flush(&self) -> Result<i64, StorageError> {
-        let _one_at_a_time = lock(&self.flushing);
+        let _flush_guard = lock(&self.flush_lock);
         if self.deleted.load(Ordering::Acquire) {
             return Err(StorageError::Closed);
         }
         self.check_writable()?;
         let (end, bytes) = (self.log_end_offset(), self.appended_bytes());
-        self.settle_names()?;
+        self.sync_names_and_epochs()?;
         let segments = self.segments();
         let active = segments.last().map_or(-1, |segment| segment.base_offset());
         for segment in segments.iter() {
@@ -461,17 +466,17 @@ impl PartitionLog {
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }
         if writer.has_dir {
-            let mut restarts = lock(&self.restarts);
-            restarts.drop_waiting();
-            self.write_last_snapshot(&writer.producers)?;
+            let mut restart_points = lock(&self.restart_points);
+            restart_points.discard_pending();
+            self.write_final_snapshot(&writer.producers)?;
         }
-        self.complete.store(true, Ordering::Release);
+        self.closed_cleanly.store(true, Ordering::Release);
         Ok(())
     }
 
     /// Whether the log was closed cleanly.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.complete.load(Ordering::Acquire)
+    pub(crate) fn is_closed_cleanly(&self) -> bool {
+        self.closed_cleanly.load(Ordering::Acquire)
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -483,15 +488,15 @@ impl PartitionLog {
     }
 
     /// Closes the log for deletion, without flushing. Returns whether it has a directory.
-    pub(crate) fn abandon(&self) -> bool {
+    pub(crate) fn close_without_flush(&self) -> bool {
         // A running compaction sees this flag and aborts. A later compaction would write into the directory of the
         // next topic with this name.
         self.closed.store(true, Ordering::Release);
         let _compacting = self.cleaner.wait();
         let writer = lock(&self.writer);
         // Wait for a running flush, which still needs the files.
-        let _flushing = lock(&self.flushing);
-        lock(&self.restarts).drop_waiting();
+        let _flushing = lock(&self.flush_lock);
+        lock(&self.restart_points).discard_pending();
         self.deleted.store(true, Ordering::Release);
         self.tail.clear();
         self.segments().iter().for_each(|segment| segment.close());
@@ -505,7 +510,7 @@ impl PartitionLog {
 
 /// Removes a file if it exists.
 pub(crate) fn remove_file(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
-    remove_if_there(disk, path).map_err(StorageError::io("remove", path))
+    remove_if_exists(disk, path).map_err(StorageError::io("remove", path))
 }
 
 /// Locks a mutex, ignoring poisoning. A writer publishes as its last step, so a panic leaves nothing half published.

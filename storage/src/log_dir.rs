@@ -1,7 +1,7 @@
 //! A log directory: its partitions, and the state that persists across restarts.
 
-mod kept_copies;
-mod loss;
+mod data_loss;
+mod set_aside_logs;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,27 +15,27 @@ use tracing::warn;
 
 use crate::checkpoint::Checkpoints;
 use crate::config::{LogConfig, SharedLimits};
+use crate::deferred_sync::UnsyncedDirs;
 use crate::disk::Disk;
-use crate::doomed::Doomed;
 use crate::error::StorageError;
 use crate::files::{self, read_file, write_file};
-use crate::inventory::{Entry, Inventory};
-use crate::log::{PartitionLog, Shared, remove_file};
-use crate::log_dir_state::{LogDirState, WatchedDisk};
-use crate::new_names::NewDirs;
+use crate::inventory::{Inventory, InventoryEntry};
+use crate::log::{LogDirShared, PartitionLog, remove_file};
+use crate::log_dir_state::{FailStopDisk, LogDirState};
+use crate::map_budget::MapBudget;
+use crate::pending_deletes::PendingDeletes;
 use crate::recovery::{self, Checkpointed};
 use crate::tail_cache::TailCache;
-use crate::window::WindowBudget;
-use crate::{machine_start, partition_metadata, runs};
+use crate::{boot_id, incarnations, partition_metadata};
 
-pub use kept_copies::DamagedCopy;
+pub use set_aside_logs::DamagedCopy;
 
 const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 /// Logged at each start while stray directories exist.
-const STRAYS_KEPT: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
+const STRAYS_WARNING: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
      need its records";
 /// The maximum file name length on common file systems.
 const NAME_MAX_BYTES: usize = 255;
@@ -57,7 +57,7 @@ impl fmt::Display for TopicPartition {
 
 /// A partition directory that was found on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoundPartition {
+pub struct PartitionDir {
     /// The partition, according to the directory's name.
     pub partition: TopicPartition,
     /// The topic ID, according to `partition.metadata`.
@@ -68,11 +68,11 @@ pub struct FoundPartition {
 #[derive(Debug)]
 pub struct LogDir {
     path: PathBuf,
-    shared: Arc<Shared>,
+    shared: Arc<LogDirShared>,
     clean: bool,
-    lost_memory: AtomicBool,
+    lost_page_cache: AtomicBool,
     /// Logs that still need recovery: they were not opened since an unclean shutdown, or failed to open.
-    unchecked: Mutex<BTreeSet<TopicPartition>>,
+    needs_recovery: Mutex<BTreeSet<TopicPartition>>,
     /// Held while deleted directories are removed.
     removing: Mutex<()>,
     _lock: LockGuard,
@@ -96,7 +96,7 @@ impl LogDir {
         // Use the unwatched disk, because the broker may not be permitted to fsync the parent directories.
         files::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
         let state = Arc::<LogDirState>::default();
-        let disk: Arc<dyn Disk> = Arc::new(WatchedDisk::new(disk, Arc::clone(&state)));
+        let disk: Arc<dyn Disk> = Arc::new(FailStopDisk::new(disk, Arc::clone(&state)));
         let lock_path = path.join(LOCK_FILE);
         let lock = disk.lock(&lock_path).map_err(|error| match error.kind() {
             std::io::ErrorKind::WouldBlock => StorageError::Locked { path: path.to_owned() },
@@ -113,10 +113,10 @@ impl LogDir {
         // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
         // later.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
-        let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), WindowBudget::new(limits.mapped_bytes));
+        let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
         let uncheckpointed_bytes = AtomicU64::new(0);
-        let (new_dirs, doomed) = (NewDirs::default(), Doomed::default());
-        let shared = Shared {
+        let (unsynced_dirs, pending_deletes) = (UnsyncedDirs::default(), PendingDeletes::default());
+        let shared = LogDirShared {
             disk,
             cache,
             windows,
@@ -124,8 +124,8 @@ impl LogDir {
             checkpoints,
             inventory,
             state,
-            new_dirs,
-            doomed,
+            unsynced_dirs,
+            pending_deletes,
             uncheckpointed_bytes,
         };
         let shared = Arc::new(shared);
@@ -133,18 +133,18 @@ impl LogDir {
             path: path.to_owned(),
             shared,
             clean,
-            lost_memory: AtomicBool::new(false),
-            unchecked: Mutex::default(),
+            lost_page_cache: AtomicBool::new(false),
+            needs_recovery: Mutex::default(),
             removing: Mutex::new(()),
             _lock: LockGuard(lock),
         };
         dir.remove_deleted()?;
-        dir.look_through_strays()?;
+        dir.check_strays()?;
         if !clean {
             let found = dir.partitions()?;
-            let is_another = machine_start::is_another(&*dir.shared.disk, path, !found.is_empty())?;
-            dir.lost_memory.store(is_another, Ordering::Release);
-            dir.unchecked().extend(found.into_iter().map(|found| found.partition));
+            let has_rebooted = boot_id::has_rebooted(&*dir.shared.disk, path, !found.is_empty())?;
+            dir.lost_page_cache.store(has_rebooted, Ordering::Release);
+            dir.needs_recovery().extend(found.into_iter().map(|found| found.partition));
         }
         Ok(dir)
     }
@@ -172,29 +172,29 @@ impl LogDir {
     }
 
     /// Whether acknowledged records may be lost, because the machine rebooted after an unclean shutdown and unflushed
-    /// data went with it. Stays true, across restarts too, until [`LogDir::remember_machine_start`] is called.
-    pub fn lost_memory(&self) -> bool {
-        self.lost_memory.load(Ordering::Acquire)
+    /// data went with it. Stays true, across restarts too, until [`LogDir::record_boot_id`] is called.
+    pub fn lost_page_cache(&self) -> bool {
+        self.lost_page_cache.load(Ordering::Acquire)
     }
 
-    /// Records the current boot ID. Call this after the cluster has been informed of [`LogDir::lost_memory`], and
+    /// Records the current boot ID. Call this after the cluster has been informed of [`LogDir::lost_page_cache`], and
     /// before writing records that other nodes rely on. A single-node broker need not call it.
-    pub fn remember_machine_start(&self) -> Result<(), StorageError> {
-        machine_start::remember(&*self.shared.disk, &self.path)?;
-        self.lost_memory.store(false, Ordering::Release);
+    pub fn record_boot_id(&self) -> Result<(), StorageError> {
+        boot_id::record(&*self.shared.disk, &self.path)?;
+        self.lost_page_cache.store(false, Ordering::Release);
         Ok(())
     }
 
-    /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::remember_runs`];
+    /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::record_incarnations`];
     /// empty if none were stored. If the cluster knows a later incarnation, the directory is a stale copy that lacks
     /// newer writes.
-    pub fn runs(&self) -> Result<Vec<Uuid>, StorageError> {
-        runs::read(&*self.shared.disk, &self.path)
+    pub fn incarnations(&self) -> Result<Vec<Uuid>, StorageError> {
+        incarnations::read(&*self.shared.disk, &self.path)
     }
 
-    /// Durably stores the incarnation IDs for [`LogDir::runs`].
-    pub fn remember_runs(&self, runs: &[Uuid]) -> Result<(), StorageError> {
-        runs::write(&*self.shared.disk, &self.path, runs)
+    /// Durably stores the incarnation IDs for [`LogDir::incarnations`].
+    pub fn record_incarnations(&self, incarnations: &[Uuid]) -> Result<(), StorageError> {
+        incarnations::write(&*self.shared.disk, &self.path, incarnations)
     }
 
     /// Returns the directory's state, which tells whether it accepts writes.
@@ -203,18 +203,18 @@ impl LogDir {
     }
 
     /// Whether anything was flushed since [`LogDir::checkpoint`].
-    pub fn is_checkpoint_old(&self) -> bool {
+    pub fn needs_checkpoint(&self) -> bool {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
     }
 
     /// Lists the partitions that have a directory.
-    pub fn partitions(&self) -> Result<Vec<FoundPartition>, StorageError> {
+    pub fn partitions(&self) -> Result<Vec<PartitionDir>, StorageError> {
         let disk = &*self.shared.disk;
         let mut found = Vec::new();
         for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
             if let (true, Some(partition)) = (is_dir, parse_dir_name(&name)) {
-                let topic_id = self.topic_id_of(&partition)?;
-                found.push(FoundPartition { partition, topic_id });
+                let topic_id = self.stored_topic_id(&partition)?;
+                found.push(PartitionDir { partition, topic_id });
             }
         }
         Ok(found)
@@ -231,16 +231,16 @@ impl LogDir {
         topic_id: Uuid,
         config: LogConfig,
     ) -> Result<PartitionLog, StorageError> {
-        let opened = self.open_checked(partition, topic_id, config);
-        let mut unchecked = self.unchecked();
+        let opened = self.open_and_recover(partition, topic_id, config);
+        let mut needs_recovery = self.needs_recovery();
         match &opened {
-            Ok(_) => unchecked.remove(partition),
-            Err(_) => unchecked.insert(partition.clone()),
+            Ok(_) => needs_recovery.remove(partition),
+            Err(_) => needs_recovery.insert(partition.clone()),
         };
         opened
     }
 
-    fn open_checked(
+    fn open_and_recover(
         &self,
         partition: &TopicPartition,
         topic_id: Uuid,
@@ -248,26 +248,26 @@ impl LogDir {
     ) -> Result<PartitionLog, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
-        let found = self.topic_id_of(partition)?;
-        let clean = self.clean && !self.unchecked().contains(partition);
+        let found = self.stored_topic_id(partition)?;
+        let clean = self.clean && !self.needs_recovery().contains(partition);
         if found != Some(topic_id) {
             // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
-            self.clear_away(partition, &dir, found.is_some())?;
-        } else if !self.clean && self.shared.checkpoints.of(partition).0 == 0 {
+            self.move_foreign_dir(partition, &dir, found.is_some())?;
+        } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
             // Without a recovery point, the last run may have been killed before it flushed the file, or failed to.
-            partition_metadata::sync_again(disk, &dir)?;
+            partition_metadata::resync(disk, &dir)?;
         }
-        let (recovery_point, log_start_offset) = self.shared.checkpoints.of(partition);
+        let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
         let recorded = self.shared.inventory.get(partition).filter(|entry| entry.topic_id == topic_id);
         let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
-        let known = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
-        let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, known, wall_ms())?;
-        if self.shared.checkpoints.cleaned(partition) > recovered.log_end_offset {
+        let checkpointed = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
+        let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
+        if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
             // The cleaner offset refers to lost records, and must not apply to new records that reuse their offsets.
             self.shared.checkpoints.set_cleaned(disk, partition, 0)?;
         }
         if recovered.has_dir {
-            let entry = Entry { topic_id, epochs_checksum: recovered.epochs.checksum() };
+            let entry = InventoryEntry { topic_id, epochs_checksum: recovered.epochs.checksum() };
             self.shared.inventory.record(disk, partition, entry);
         }
         let shared = Arc::clone(&self.shared);
@@ -277,19 +277,19 @@ impl LogDir {
     /// Moves aside an existing directory that does not belong to this topic. If it has another topic ID, it is
     /// deleted, because a name can be reused only after its topic was deleted. Records of an unknown topic are kept in
     /// a stray directory.
-    fn clear_away(&self, partition: &TopicPartition, dir: &Path, is_known: bool) -> Result<(), StorageError> {
+    fn move_foreign_dir(&self, partition: &TopicPartition, dir: &Path, has_topic_id: bool) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         match disk.list(dir) {
             Ok(_) => {}
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                self.shared.checkpoints.forget(partition);
+                self.shared.checkpoints.remove(partition);
                 return Ok(());
             }
             Err(error) => return Err(StorageError::io("list", dir)(error)),
         }
-        let suffix = if is_known || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
-        let aside = self.rename_away(partition, suffix, Duration::ZERO)?;
-        self.shared.inventory.forget(disk, partition);
+        let suffix = if has_topic_id || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
+        let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
+        self.shared.inventory.mark_removed(disk, partition);
         warn!(
             log = %dir.display(), aside = %aside.display(),
             "partition directory set aside: its topic id does not match the topic"
@@ -297,15 +297,15 @@ impl LogDir {
         Ok(())
     }
 
-    fn unchecked(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.unchecked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn needs_recovery(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.needs_recovery.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
     pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
-        if log.abandon() && log.path().starts_with(&self.path) {
-            self.shared.inventory.forget(&*self.shared.disk, log.partition());
-            drop(self.rename_away(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
+        if log.close_without_flush() && log.path().starts_with(&self.path) {
+            self.shared.inventory.mark_removed(&*self.shared.disk, log.partition());
+            drop(self.rename_aside(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
         }
         Ok(())
     }
@@ -317,15 +317,15 @@ impl LogDir {
         let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
         // If the inventory expects another topic's directory here, keep its entry: that directory is missing.
         let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
-        if recorded.is_some() && recorded == self.topic_id_of(partition)? {
-            self.shared.inventory.forget(&*self.shared.disk, partition);
+        if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
+            self.shared.inventory.mark_removed(&*self.shared.disk, partition);
         }
         let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
-        Ok(Some(self.rename_away(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
+        Ok(Some(self.rename_aside(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
     }
 
     /// Deletes stray directories without records, and logs a warning about the others.
-    fn look_through_strays(&self) -> Result<(), StorageError> {
+    fn check_strays(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let mut kept = Vec::new();
         for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
@@ -341,22 +341,22 @@ impl LogDir {
         }
         if let Some(first) = kept.first() {
             let (dir, count) = (self.path.display(), kept.len());
-            warn!(%dir, count, first, "{STRAYS_KEPT}");
+            warn!(%dir, count, first, "{STRAYS_WARNING}");
         }
         Ok(())
     }
 
-    fn rename_away(&self, partition: &TopicPartition, suffix: &str, delay: Duration) -> Result<PathBuf, StorageError> {
+    fn rename_aside(&self, partition: &TopicPartition, suffix: &str, delay: Duration) -> Result<PathBuf, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
         let renamed = self.path.join(aside_name(partition, suffix));
         if !delay.is_zero() {
-            // Register the delay before the rename, because `remove_doomed` finds directories by their new name.
-            self.shared.doomed.add_dir(renamed.clone(), delay);
+            // Register the delay before the rename, because `remove_pending` finds directories by their new name.
+            self.shared.pending_deletes.add_dir(renamed.clone(), delay);
         }
         disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
-        self.shared.checkpoints.forget(partition);
-        self.unchecked().remove(partition);
+        self.shared.checkpoints.remove(partition);
+        self.needs_recovery().remove(partition);
         disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
         Ok(renamed)
     }
@@ -364,33 +364,33 @@ impl LogDir {
     /// Removes deleted segments and logs whose `file.delete.delay.ms` has passed, including directories deleted before
     /// a crash.
     pub fn remove_deleted(&self) -> Result<(), StorageError> {
-        self.remove_doomed(false)
+        self.remove_pending(false)
     }
 
     /// Like [`LogDir::remove_deleted`], but ignores the delay in order to free disk space.
     pub fn remove_all_deleted(&self) -> Result<(), StorageError> {
-        self.remove_doomed(true)
+        self.remove_pending(true)
     }
 
     /// Returns when the next pending deletion is due, if there is one.
     pub fn next_removal(&self) -> Option<Instant> {
-        self.shared.doomed.next_due()
+        self.shared.pending_deletes.next_due()
     }
 
-    fn remove_doomed(&self, is_hurried: bool) -> Result<(), StorageError> {
-        let _one_at_a_time = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
+    fn remove_pending(&self, ignore_delay: bool) -> Result<(), StorageError> {
+        let _guard = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
         let disk = &*self.shared.disk;
         // A file that cannot be removed stays until the next start, and does not prevent the other removals.
-        let files = self.shared.doomed.take_due(is_hurried);
+        let files = self.shared.pending_deletes.take_due(ignore_delay);
         let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
         // Read the pending set after the listing, because a directory is registered before it is renamed.
-        let waiting = self.shared.doomed.dirs();
+        let not_due = self.shared.pending_deletes.dirs();
         for (name, is_dir) in names {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
-                let doomed = self.path.join(name);
-                if !waiting.contains(&doomed) {
-                    disk.remove_dir(&doomed).map_err(StorageError::io("remove", &doomed))?;
+                let dir = self.path.join(name);
+                if !not_due.contains(&dir) {
+                    disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir))?;
                 }
             }
         }
@@ -406,7 +406,7 @@ impl LogDir {
         self.shared.state.check()?;
         self.shared.uncheckpointed_bytes.store(0, Ordering::Release);
         let logs = logs.inspect(|log| {
-            if let Err(error) = log.keep_restart_point() {
+            if let Err(error) = log.update_restart_point() {
                 warn!(
                     partition = %log.partition(), %error,
                     "failed to write a recovery point; crash recovery will take longer"
@@ -424,11 +424,11 @@ impl LogDir {
         self.shared.state.check()?;
         self.shared.checkpoints.update(&*self.shared.disk, logs.iter().copied())?;
         self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)?;
-        let open = logs.iter().filter(|log| !log.is_complete()).count();
-        let unchecked = self.unchecked().len();
-        if open + unchecked > 0 {
+        let open = logs.iter().filter(|log| !log.is_closed_cleanly()).count();
+        let needs_recovery = self.needs_recovery().len();
+        if open + needs_recovery > 0 {
             warn!(
-                dir = %self.path.display(), open, unchecked,
+                dir = %self.path.display(), open, unchecked = needs_recovery,
                 "some logs were not closed cleanly; they will be recovered at the next start"
             );
             return Ok(());
@@ -444,8 +444,8 @@ impl LogDir {
 pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
     let unique = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
     let tail = format!("-{}.{unique:032x}{suffix}", partition.index);
-    let room = NAME_MAX_BYTES.saturating_sub(tail.len());
-    let topic = &partition.topic[..partition.topic.floor_char_boundary(room)];
+    let topic_max_bytes = NAME_MAX_BYTES.saturating_sub(tail.len());
+    let topic = &partition.topic[..partition.topic.floor_char_boundary(topic_max_bytes)];
     format!("{topic}{tail}")
 }
 
@@ -459,11 +459,12 @@ fn is_aside_name(name: &str, suffix: &str) -> bool {
 /// Whether a partition directory may contain records; true if it cannot be read. A crash during creation leaves no
 /// segments or only empty segments.
 fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
-    let is_filled = |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
+    let is_non_empty =
+        |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
     // After an interrupted compaction, a `.swap` file holds the records of all the segments that it replaces.
-    let of_records = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
+    let is_data_file = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
     match disk.list(dir) {
-        Ok(names) => names.iter().any(|(name, _)| of_records(name) && is_filled(name).unwrap_or(true)),
+        Ok(names) => names.iter().any(|(name, _)| is_data_file(name) && is_non_empty(name).unwrap_or(true)),
         Err(_) => true,
     }
 }
@@ -486,7 +487,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_that_are_given_to_partitions_are_partitions() {
+    fn only_canonical_directory_names_parse_as_partitions() {
         for (name, expected) in [("orders-0", Some(("orders", 0))), ("a-b.c-12", Some(("a-b.c", 12)))] {
             let found = parse_dir_name(name).map(|found| (found.topic.to_string(), found.index));
             assert_eq!(found, expected.map(|(topic, index)| (topic.to_owned(), index)), "{name}");
@@ -497,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_topic_can_be_put_aside() {
+    fn aside_name_of_the_longest_topic_fits_the_file_name_limit() {
         let partition = TopicPartition { topic: "t".repeat(249).into(), index: 12 };
         let name = aside_name(&partition, DELETE_SUFFIX);
         assert_eq!(name.len(), NAME_MAX_BYTES);

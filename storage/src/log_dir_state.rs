@@ -56,7 +56,7 @@ impl LogDirState {
         }
         let flushed = flush();
         if let Err(error) = &flushed
-            && !was_not_tried(error)
+            && !failed_before_fsync(error)
         {
             let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
             // Only the first of several concurrent failures is logged.
@@ -74,32 +74,32 @@ impl LogDirState {
 
 /// Whether a directory flush failed before the fsync, because the directory is missing or no file descriptor was
 /// available. No data is lost in that case.
-fn was_not_tried(error: &io::Error) -> bool {
+fn failed_before_fsync(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound
         || Errno::from_io_error(error).is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
 }
 
 /// Wraps the disk of one log directory, and rejects every fsync after the first failure.
 #[derive(Debug)]
-pub(crate) struct WatchedDisk {
+pub(crate) struct FailStopDisk {
     disk: Arc<dyn Disk>,
     state: Arc<LogDirState>,
 }
 
 #[derive(Debug)]
-struct WatchedFile {
+struct FailStopFile {
     file: Arc<dyn DiskFile>,
     path: Box<Path>,
     state: Arc<LogDirState>,
 }
 
-impl WatchedDisk {
-    pub(crate) fn new(disk: Arc<dyn Disk>, state: Arc<LogDirState>) -> WatchedDisk {
-        WatchedDisk { disk, state }
+impl FailStopDisk {
+    pub(crate) fn new(disk: Arc<dyn Disk>, state: Arc<LogDirState>) -> FailStopDisk {
+        FailStopDisk { disk, state }
     }
 }
 
-impl Disk for WatchedDisk {
+impl Disk for FailStopDisk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         self.disk.create_dir(path)
     }
@@ -108,7 +108,7 @@ impl Disk for WatchedDisk {
     }
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.disk.open(path, create)?;
-        Ok(Arc::new(WatchedFile { file, path: path.into(), state: Arc::clone(&self.state) }))
+        Ok(Arc::new(FailStopFile { file, path: path.into(), state: Arc::clone(&self.state) }))
     }
     fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.disk.read_uncached(path, buffer, position)
@@ -128,12 +128,12 @@ impl Disk for WatchedDisk {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         self.disk.lock(path)
     }
-    fn machine_start(&self) -> Option<String> {
-        self.disk.machine_start()
+    fn boot_id(&self) -> Option<String> {
+        self.disk.boot_id()
     }
 }
 
-impl DiskFile for WatchedFile {
+impl DiskFile for FailStopFile {
     fn len(&self) -> io::Result<u64> {
         self.file.len()
     }
@@ -149,12 +149,12 @@ impl DiskFile for WatchedFile {
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
         self.file.map(position, length)
     }
-    fn to_send(&self) -> Option<Arc<File>> {
-        self.file.to_send()
+    fn os_file(&self) -> Option<Arc<File>> {
+        self.file.os_file()
     }
     /// Counts as a flush: a writeback error is reported only once, so a later fsync would not see it.
-    fn write_out(&self, part: Range<u64>) -> io::Result<()> {
-        self.state.flush(&self.path, || self.file.write_out(part))
+    fn write_back(&self, range: Range<u64>) -> io::Result<()> {
+        self.state.flush(&self.path, || self.file.write_back(range))
     }
     fn sync(&self) -> io::Result<()> {
         self.state.flush(&self.path, || self.file.sync())
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_one_flush_has_failed_no_other_is_tried() {
+    fn no_flush_is_attempted_after_one_has_failed() {
         let (state, path) = (LogDirState::default(), Path::new("log"));
         assert!(state.flush(path, || Err(Errno::IO.into())).is_err());
         let mut tried = false;

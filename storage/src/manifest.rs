@@ -20,7 +20,7 @@ use crate::segment::{Segment, file_name};
 const FILE: &str = "segment-manifest";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Entry {
+struct ManifestEntry {
     base_offset: i64,
     /// The file has at least this many bytes. It is 0 for a segment that is still being written.
     size_bytes: u64,
@@ -30,7 +30,7 @@ struct Entry {
 
 /// The manifest of one log; empty if the file is missing or damaged.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Manifest(Vec<Entry>);
+pub(crate) struct Manifest(Vec<ManifestEntry>);
 
 /// Whether the last segment of a log can still grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +52,9 @@ impl Manifest {
             return None;
         }
         let entry = |row: &str| {
-            let mut words = row.split(' ');
-            let (base_offset, size_bytes) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-            Some(Entry { base_offset, size_bytes, index_checksum: words.next()?.parse().ok()? })
+            let mut fields = row.split(' ');
+            let (base_offset, size_bytes) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+            Some(ManifestEntry { base_offset, size_bytes, index_checksum: fields.next()?.parse().ok()? })
         };
         rows.lines().map(entry).collect::<Option<_>>().map(Manifest)
     }
@@ -63,7 +63,7 @@ impl Manifest {
         self.0.is_empty()
     }
 
-    fn entry(&self, base_offset: i64) -> Option<&Entry> {
+    fn entry(&self, base_offset: i64) -> Option<&ManifestEntry> {
         self.0.binary_search_by_key(&base_offset, |entry| entry.base_offset).ok().map(|index| &self.0[index])
     }
 
@@ -109,9 +109,9 @@ impl Manifest {
 /// transactions.
 fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageError> {
     let mut checksum = crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes());
-    let _all = segment.each_aborted(disk, 0, |txn| {
-        let words = [txn.producer_id, txn.first_offset, txn.last_offset, txn.last_stable_offset];
-        checksum = crc32c::crc32c_append(checksum, words.map(i64::to_be_bytes).as_flattened());
+    let _all = segment.for_each_aborted(disk, 0, |txn| {
+        let fields = [txn.producer_id, txn.first_offset, txn.last_offset, txn.last_stable_offset];
+        checksum = crc32c::crc32c_append(checksum, fields.map(i64::to_be_bytes).as_flattened());
         ControlFlow::Continue(())
     })?;
     Ok(checksum)

@@ -10,7 +10,7 @@ use rustix::fs::sendfile;
 use rustix::io::Errno;
 
 /// `/dev/null`, if it is a character device. A regular file with that name would store the data.
-static NOWHERE: LazyLock<Option<File>> = LazyLock::new(|| {
+static DEV_NULL: LazyLock<Option<File>> = LazyLock::new(|| {
     let file = File::options().write(true).open("/dev/null").ok()?;
     file.metadata().ok()?.file_type().is_char_device().then_some(file)
 });
@@ -20,12 +20,12 @@ static NOWHERE: LazyLock<Option<File>> = LazyLock::new(|| {
 /// The range is sent to `/dev/null`. The kernel treats that as a sequential read and reads ahead in large pages. This
 /// takes a fifth of the work of the 4 KiB pages that a map or an advice call loads, and also makes the later send
 /// cheaper.
-pub(crate) fn page_in(file: &File, part: Range<u64>) -> io::Result<bool> {
-    let Some(nowhere) = NOWHERE.as_ref() else { return Ok(false) };
-    let mut position = part.start;
-    while position < part.end {
-        let length = usize::try_from(part.end - position).unwrap_or(usize::MAX);
-        match sendfile(nowhere, file, Some(&mut position), length) {
+pub(crate) fn page_in(file: &File, range: Range<u64>) -> io::Result<bool> {
+    let Some(dev_null) = DEV_NULL.as_ref() else { return Ok(false) };
+    let mut position = range.start;
+    while position < range.end {
+        let length = usize::try_from(range.end - position).unwrap_or(usize::MAX);
+        match sendfile(dev_null, file, Some(&mut position), length) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
             Ok(_) | Err(Errno::INTR) => {}
             Err(Errno::INVAL | Errno::NOSYS | Errno::PERM) => return Ok(false),
@@ -42,10 +42,10 @@ mod tests {
     use rustix::fs::{Advice, fadvise};
 
     use super::*;
-    use crate::map::FileMap;
+    use crate::mmap::FileMap;
 
     #[test]
-    fn what_was_forgotten_comes_back_as_far_as_the_file_goes() {
+    fn evicted_pages_are_loaded_up_to_the_end_of_the_file() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&vec![7; 3_000_000]).unwrap();
         file.sync_all().unwrap();

@@ -28,7 +28,7 @@ pub(crate) fn sync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
 }
 
 /// Like [`sync`], for a file that an earlier process may have failed to flush.
-pub(crate) fn sync_again(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+pub(crate) fn resync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     rewrite_and_sync(&*file, 0..u64::MAX).map_err(StorageError::io("flush", &path))

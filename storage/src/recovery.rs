@@ -1,6 +1,6 @@
 //! Opens a log after a clean shutdown or a crash.
 //!
-//! Each segment is flushed before the next is created. The recovery point and the restart points (`restart.rs`) tell
+//! Each segment is flushed before the next is created. The recovery point and the restart points (`restart_point.rs`) tell
 //! how far the active segment was flushed. Recovery scans it from the newest restart point.
 //!
 //! An invalid batch beyond the flushed data is a torn write, and the log is truncated there. An invalid batch anywhere
@@ -12,24 +12,24 @@ use std::sync::Arc;
 
 use tracing::warn;
 
-use crate::cleaner::finish_interrupted;
+use crate::cleaner::finish_interrupted_swaps;
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
-use crate::epochs::LeaderEpochs;
 use crate::error::StorageError;
-use crate::log::{Recovered, remove_file};
+use crate::leader_epochs::LeaderEpochs;
+use crate::log::{RecoveredLog, remove_file};
 use crate::manifest::{self, Manifest};
-use crate::producers::{Producers, snapshot_path};
-use crate::recovery_segment::{CheckedActive, Opening};
-use crate::restart;
+use crate::producers::{ProducerStates, snapshot_path};
+use crate::restart_point;
 use crate::scan::scan;
 use crate::segment::{DELETED_SUFFIX, Segment};
+use crate::segment_recovery::{RecoveredActiveSegment, SegmentLoader};
 
 /// Suffixes of files that a crash may leave half created or half removed.
 const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
 
 /// The number of producer snapshots to keep, in case the newest is damaged.
-const SNAPSHOTS_KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 
 /// Suffixes of files that are useless without their segment's data file.
 pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
@@ -46,7 +46,7 @@ pub(crate) struct Checkpointed {
 }
 
 impl Checkpointed {
-    fn has_epochs(&self, epochs: &LeaderEpochs) -> bool {
+    fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
         self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
     }
 }
@@ -57,71 +57,72 @@ pub(crate) fn open(
     dir: &Path,
     config: &LogConfig,
     limits: &SharedLimits,
-    known: Checkpointed,
+    checkpointed: Checkpointed,
     now_ms: i64,
-) -> Result<Recovered, StorageError> {
-    let start = known.log_start_offset.max(0);
-    let nothing = |has_dir| Recovered {
+) -> Result<RecoveredLog, StorageError> {
+    let start = checkpointed.log_start_offset.max(0);
+    let empty_log = |has_dir| RecoveredLog {
         segments: Vec::new(),
         log_start_offset: start,
         log_end_offset: start,
         epochs: LeaderEpochs::default(),
-        producers: Producers::new(limits.producers_per_log),
+        producers: ProducerStates::new(limits.producers_per_log),
         has_dir,
         reread_bytes: 0,
     };
     let names = match disk.list(dir) {
         Ok(names) => names,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(nothing(false)),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(empty_log(false)),
         Err(error) => return Err(StorageError::io("list", dir)(error)),
     };
-    if !known.clean {
+    if !checkpointed.clean {
         // The previous process may have been killed between creating these files and fsyncing the directory.
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
     }
-    let names = finish_interrupted(disk, dir, names, now_ms)?;
+    let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
     let bases = segment_bases(disk, dir, names)?;
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_present(dir, &bases)?;
-    let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| known.has_epochs(epochs));
+    let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| checkpointed.matches_epochs(epochs));
     let (Some(first), Some((active, older))) = (bases.first().copied(), bases.split_last()) else {
-        if known.recovery_point > start {
+        if checkpointed.recovery_point > start {
             let reason = "its segments are missing".to_owned();
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
-        return Ok(Recovered { epochs: forget_epochs(disk, dir, known_epochs)?, ..nothing(true) });
+        return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, known_epochs)?, ..empty_log(true) });
     };
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
-    let recovery_point = known.recovery_point;
-    let opening = Opening { disk, dir, config, limits, manifest, now_ms, next: None, recovery_point, epochs_known };
+    let recovery_point = checkpointed.recovery_point;
+    let loader =
+        SegmentLoader { disk, dir, config, limits, manifest, now_ms, next: None, recovery_point, epochs_known };
     let mut segments = Vec::with_capacity(bases.len());
     for (base, next) in older.iter().zip(&bases[1..]) {
-        let trusted = epochs_known && (known.clean || *next <= known.recovery_point);
-        let opening = Opening { next: Some(*next), ..opening };
-        segments.push(open_closed(&opening, *base, trusted, &mut epochs, &segments)?);
+        let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
+        let loader = SegmentLoader { next: Some(*next), ..loader };
+        segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
-    let trusted = if epochs_known && known.clean { opening.open_trusted(*active)? } else { None };
+    let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
     let (end, mut producers, reread_bytes) = match trusted {
         Some((segment, end)) => {
             segments.push(segment);
-            (end, producers_after_clean_stop(&opening, &segments, end)?, 0)
+            (end, producers_after_clean_shutdown(&loader, &segments, end)?, 0)
         }
         None => {
-            let checked = check_active(&opening, *active, &segments, &mut epochs)?;
+            let checked = recover_active(&loader, *active, &segments, &mut epochs)?;
             segments.push(Arc::new(checked.segment));
             (checked.end, checked.producers, checked.read_bytes)
         }
     };
     if end < start {
-        let begun = Recovered { epochs: forget_epochs(disk, dir, Some(epochs))?, ..nothing(true) };
-        return begin_at(disk, dir, &segments, now_ms, begun);
+        let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
+        return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
-    epochs.forget_from(end);
+    epochs.truncate_from_end(end);
     epochs.save(disk, dir)?;
     remove_snapshots_beyond(disk, dir, end)?;
     manifest.extend(disk, dir, &segments);
     producers.expire(now_ms, config.producer_id_expiration_ms);
-    Ok(Recovered {
+    Ok(RecoveredLog {
         segments,
         log_start_offset: start.max(first),
         log_end_offset: end,
@@ -132,107 +133,107 @@ pub(crate) fn open(
     })
 }
 
-fn producers_after_clean_stop(
-    opening: &Opening<'_>,
+fn producers_after_clean_shutdown(
+    loader: &SegmentLoader<'_>,
     segments: &[Arc<Segment>],
     end: i64,
-) -> Result<Producers, StorageError> {
-    let mut producers = Producers::new(opening.limits.producers_per_log);
+) -> Result<ProducerStates, StorageError> {
+    let mut producers = ProducerStates::new(loader.limits.producers_per_log);
     // A clean shutdown without a snapshot means that there were no producers. If a manifest exists, however, the
     // snapshot was lost.
-    if !opening.manifest.is_empty() || !snapshot_offsets(opening.disk, opening.dir)?.is_empty() {
-        load_producers(opening.disk, opening.dir, segments, end, opening.now_ms, &mut producers)?;
+    if !loader.manifest.is_empty() || !snapshot_offsets(loader.disk, loader.dir)?.is_empty() {
+        load_producers(loader.disk, loader.dir, segments, end, loader.now_ms, &mut producers)?;
     }
     Ok(producers)
 }
 
 /// Clears the leader epochs of an empty log. Stale entries would apply to future records, which may have older epochs.
-fn forget_epochs(disk: &dyn Disk, dir: &Path, known: Option<LeaderEpochs>) -> Result<LeaderEpochs, StorageError> {
-    let mut epochs = known.unwrap_or_default();
-    epochs.forget_from(i64::MIN);
+fn clear_epochs(disk: &dyn Disk, dir: &Path, stored: Option<LeaderEpochs>) -> Result<LeaderEpochs, StorageError> {
+    let mut epochs = stored.unwrap_or_default();
+    epochs.truncate_from_end(i64::MIN);
     epochs.save(disk, dir)?;
     Ok(epochs)
 }
 
 /// Opens a closed segment, rebuilding its indexes unless they can be trusted.
 fn open_closed(
-    opening: &Opening<'_>,
+    loader: &SegmentLoader<'_>,
     base: i64,
     trusted: bool,
     epochs: &mut LeaderEpochs,
     older: &[Arc<Segment>],
 ) -> Result<Arc<Segment>, StorageError> {
-    if trusted && let Some((segment, _)) = opening.open_trusted(base)? {
+    if trusted && let Some((segment, _)) = loader.open_trusted(base)? {
         return Ok(segment);
     }
-    opening.rebuild(base, epochs, older)
+    loader.rebuild(base, epochs, older)
 }
 
 /// Recovers the active segment, starting at the last position known to be intact.
-fn check_active(
-    opening: &Opening<'_>,
+fn recover_active(
+    loader: &SegmentLoader<'_>,
     base: i64,
     older: &[Arc<Segment>],
     epochs: &mut LeaderEpochs,
-) -> Result<CheckedActive, StorageError> {
-    let (disk, dir) = (opening.disk, opening.dir);
-    let (length, _) = opening.examine(base)?;
-    let fresh = || (Segment::at(dir, base, 0, opening.now_ms), Producers::new(opening.limits.producers_per_log));
-    let (mut resumed, flushed) = restart::resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
-    if !opening.epochs_known {
+) -> Result<RecoveredActiveSegment, StorageError> {
+    let (disk, dir) = (loader.disk, loader.dir);
+    let (length, _) = loader.stat(base)?;
+    let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
+    let (mut resumed, flushed) = restart_point::resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
+    if !loader.epochs_known {
         // The leader epochs must be rebuilt from every batch.
         resumed = None;
     }
-    let mut producers = Producers::new(opening.limits.producers_per_log);
+    let mut producers = ProducerStates::new(loader.limits.producers_per_log);
     if resumed.is_none() {
-        load_producers(disk, dir, older, base, opening.now_ms, &mut producers)?;
+        load_producers(disk, dir, older, base, loader.now_ms, &mut producers)?;
     }
-    let opening = Opening { recovery_point: opening.recovery_point.max(flushed), ..*opening };
-    opening.check_active(base, epochs, resumed, producers)
+    let loader = SegmentLoader { recovery_point: loader.recovery_point.max(flushed), ..*loader };
+    loader.recover_active(base, epochs, resumed, producers)
 }
 
 /// Resets the log to its start offset, when a crash lost the end of the log and all surviving records had been
 /// deleted. This prevents offsets from being reused.
-fn begin_at(
+fn reset_to_start_offset(
     disk: &dyn Disk,
     dir: &Path,
     segments: &[Arc<Segment>],
     now_ms: i64,
-    mut begun: Recovered,
-) -> Result<Recovered, StorageError> {
-    let start = begun.log_start_offset;
+    mut reset: RecoveredLog,
+) -> Result<RecoveredLog, StorageError> {
+    let start = reset.log_start_offset;
     warn!(log = %dir.display(), start, "log reset to its start offset: all its records were deleted before the crash");
     manifest::remove(disk, dir)?;
     for segment in segments {
-        segment.put_aside(disk)?;
+        segment.rename_for_deletion(disk)?;
     }
     for offset in snapshot_offsets(disk, dir)? {
         remove_file(disk, &snapshot_path(dir, offset))?;
     }
-    begun.segments = vec![Arc::new(Segment::create(disk, dir, start, now_ms)?)];
+    reset.segments = vec![Arc::new(Segment::create(disk, dir, start, now_ms)?)];
     disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
-    segments.iter().try_for_each(|segment| segment.remove(disk))?;
-    Ok(begun)
+    segments.iter().try_for_each(|segment| segment.remove_deleted_files(disk))?;
+    Ok(reset)
 }
 
 /// Returns the segments' base offsets in ascending order, and removes files left over from a crash.
 fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Result<Vec<i64>, StorageError> {
     let mut bases = Vec::new();
-    let mut beside = Vec::new();
+    let mut index_files = Vec::new();
     for (name, is_dir) in names {
         if is_dir {
             continue;
         }
         if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
             remove_file(disk, &dir.join(&name))?;
-        } else if let Some(base) = offset_of(&name, ".log") {
+        } else if let Some(base) = parse_file_offset(&name, ".log") {
             bases.push(base);
-        } else if let Some(base) = INDEX_SUFFIXES.iter().find_map(|suffix| offset_of(&name, suffix)) {
-            beside.push((base, name));
+        } else if let Some(base) = INDEX_SUFFIXES.iter().find_map(|suffix| parse_file_offset(&name, suffix)) {
+            index_files.push((base, name));
         }
     }
     bases.sort_unstable();
-    for (base, name) in beside {
+    for (base, name) in index_files {
         if bases.binary_search(&base).is_err() {
             remove_file(disk, &dir.join(&name))?;
         }
@@ -241,7 +242,7 @@ fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Res
 }
 
 /// Parses the 20-digit offset in a file name.
-pub(crate) fn offset_of(name: &str, suffix: &str) -> Option<i64> {
+pub(crate) fn parse_file_offset(name: &str, suffix: &str) -> Option<i64> {
     let digits = name.strip_suffix(suffix)?;
     let all_digits = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
     if all_digits { digits.parse().ok() } else { None }
@@ -254,7 +255,7 @@ pub(crate) fn load_producers(
     segments: &[Arc<Segment>],
     end: i64,
     now_ms: i64,
-    producers: &mut Producers,
+    producers: &mut ProducerStates,
 ) -> Result<(), StorageError> {
     let mut from = segments.first().map_or(end, |segment| segment.base_offset());
     for offset in snapshot_offsets(disk, dir)?.into_iter().rev() {
@@ -280,29 +281,29 @@ fn replay(
     segment: &Segment,
     from: i64,
     now_ms: i64,
-    producers: &mut Producers,
+    producers: &mut ProducerStates,
 ) -> Result<(), StorageError> {
     let file = segment.file(disk)?;
     let mut start = segment.position_before(disk, from)?;
     loop {
         let mut is_first = true;
-        let ended = scan(&*file, segment.path(), start..segment.size(), false, |batch, _| {
+        let scan_end = scan(&*file, segment.path(), start..segment.size(), false, |batch, _| {
             if is_first && start > 0 && batch.base_offset() > from {
                 return Err("the index points past the requested batch".to_owned());
             }
             is_first = false;
             // Treat the producer as seen now, regardless of record timestamps, because a retry may be in flight.
             if batch.base_offset() >= from {
-                producers.note(batch, now_ms);
+                producers.apply(batch, now_ms);
             }
             Ok(())
         })?;
-        match ended.invalid {
+        match scan_end.invalid {
             None => return Ok(()),
             Some(_) if start > 0 => start = 0,
             Some(reason) => {
                 let path = segment.path().to_owned();
-                return Err(StorageError::Corrupt { path, position: ended.position, reason });
+                return Err(StorageError::Corrupt { path, position: scan_end.position, reason });
             }
         }
     }
@@ -310,7 +311,7 @@ fn replay(
 
 fn snapshot_offsets(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, StorageError> {
     let names = disk.list(dir).map_err(StorageError::io("list", dir))?;
-    let mut offsets: Vec<i64> = names.iter().filter_map(|(name, _)| offset_of(name, ".snapshot")).collect();
+    let mut offsets: Vec<i64> = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).collect();
     offsets.sort_unstable();
     Ok(offsets)
 }
@@ -328,7 +329,7 @@ pub(crate) fn remove_snapshots_beyond(disk: &dyn Disk, dir: &Path, end: i64) -> 
 pub(crate) fn remove_old_snapshots(disk: &dyn Disk, dir: &Path, active_base: i64) -> Result<(), StorageError> {
     let offsets = snapshot_offsets(disk, dir)?;
     let durable = offsets.iter().rev().find(|offset| **offset <= active_base);
-    for offset in offsets.iter().rev().skip(SNAPSHOTS_KEPT).filter(|offset| Some(*offset) != durable) {
+    for offset in offsets.iter().rev().skip(RETAINED_SNAPSHOTS).filter(|offset| Some(*offset) != durable) {
         remove_file(disk, &snapshot_path(dir, *offset))?;
     }
     Ok(())

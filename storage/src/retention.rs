@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::log::{PartitionLog, Writer, lock};
+use crate::log::{PartitionLog, WriterState, lock};
 use crate::manifest;
 use crate::segment::Segment;
 
@@ -30,27 +30,27 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         let start = self.log_start_offset().max(offset.min(self.log_end_offset()));
-        self.move_start(&writer, start)?;
+        self.move_log_start(&writer, start)?;
         let active_has_records = self.segments().last().is_some_and(|active| active.size() > 0);
         if start == self.log_end_offset() && active_has_records {
-            self.roll_with(&mut writer, now_ms)?;
+            self.roll(&mut writer, now_ms)?;
         }
-        let doomed = self.wholly_below(start);
-        self.remove_first(doomed)?;
+        let delete_count = self.count_segments_below(start);
+        self.delete_oldest_segments(delete_count)?;
         Ok(start)
     }
 
     /// Returns the number of closed segments that lie entirely below `start`.
-    fn wholly_below(&self, start: i64) -> usize {
+    fn count_segments_below(&self, start: i64) -> usize {
         self.segments().windows(2).take_while(|pair| pair[1].base_offset() <= start).count()
     }
 
-    fn move_start(&self, writer: &Writer, start: i64) -> Result<(), StorageError> {
+    fn move_log_start(&self, writer: &WriterState, start: i64) -> Result<(), StorageError> {
         self.log_start_offset.fetch_max(start, Ordering::AcqRel);
-        lock(&self.epochs).truncate_until(start);
+        lock(&self.epochs).truncate_from_start(start);
         if writer.has_dir {
-            let _one_at_a_time = lock(&self.flushing);
-            self.settle_names()?;
+            let _flush_guard = lock(&self.flush_lock);
+            self.sync_names_and_epochs()?;
         }
         Ok(())
     }
@@ -63,24 +63,25 @@ impl PartitionLog {
         self.check_open()?;
         writer.producers.expire(now_ms, config.producer_id_expiration_ms);
         let segments = self.segments();
-        let mut doomed = self.wholly_below(self.log_start_offset());
+        let mut delete_count = self.count_segments_below(self.log_start_offset());
         if config.delete {
-            doomed = doomed.max(expired(&segments, &config, now_ms)).max(over_size(&segments, &config));
+            delete_count =
+                delete_count.max(count_expired(&segments, &config, now_ms)).max(count_over_size(&segments, &config));
         }
-        doomed = doomed.min(self.wholly_committed(&segments));
-        if doomed == segments.len() && doomed > 0 {
+        delete_count = delete_count.min(self.count_committed_segments(&segments));
+        if delete_count == segments.len() && delete_count > 0 {
             if segments.last().is_some_and(|active| active.size() == 0) {
-                doomed -= 1;
+                delete_count -= 1;
             } else {
-                self.roll_with(&mut writer, now_ms)?;
+                self.roll(&mut writer, now_ms)?;
             }
         }
-        if doomed > 0 {
-            let start = self.segments()[doomed].base_offset();
-            self.move_start(&writer, start)?;
-            self.remove_first(doomed)?;
+        if delete_count > 0 {
+            let start = self.segments()[delete_count].base_offset();
+            self.move_log_start(&writer, start)?;
+            self.delete_oldest_segments(delete_count)?;
         }
-        Ok(doomed)
+        Ok(delete_count)
     }
 
     /// Returns the closed, fully committed segments, oldest first. Empty if `cleanup.policy` lacks `delete` or the log
@@ -95,7 +96,7 @@ impl PartitionLog {
             newest_ms: pair[0].newest_ms(),
         };
         let segments = self.segments();
-        segments.windows(2).take(self.wholly_committed(&segments)).map(closed).collect()
+        segments.windows(2).take(self.count_committed_segments(&segments)).map(closed).collect()
     }
 
     /// Removes the closed segments that end at or before `end_offset`, as retention does. Returns their total size.
@@ -105,27 +106,27 @@ impl PartitionLog {
     pub fn delete_segments_below(&self, end_offset: i64) -> Result<u64, StorageError> {
         let writer = lock(&self.writer);
         self.check_open()?;
-        let doomed = self.wholly_below(end_offset).min(self.wholly_committed(&self.segments()));
-        if doomed == 0 {
+        let delete_count = self.count_segments_below(end_offset).min(self.count_committed_segments(&self.segments()));
+        if delete_count == 0 {
             return Ok(0);
         }
         let segments = self.segments();
-        self.move_start(&writer, segments[doomed].base_offset())?;
-        self.remove_first(doomed)?;
-        Ok(segments[..doomed].iter().map(|segment| segment.size()).sum())
+        self.move_log_start(&writer, segments[delete_count].base_offset())?;
+        self.delete_oldest_segments(delete_count)?;
+        Ok(segments[..delete_count].iter().map(|segment| segment.size()).sum())
     }
 
     /// Returns the number of segments entirely below the high watermark. Other replicas may still need the rest.
-    fn wholly_committed(&self, segments: &[Arc<Segment>]) -> usize {
+    fn count_committed_segments(&self, segments: &[Arc<Segment>]) -> usize {
         match self.high_watermark() {
-            Some(high_watermark) if high_watermark < self.log_end_offset() => self.wholly_below(high_watermark),
+            Some(high_watermark) if high_watermark < self.log_end_offset() => self.count_segments_below(high_watermark),
             _ => segments.len(),
         }
     }
 
     /// Removes the first `count` segments. This makes the new log start offset durable without a checkpoint, because a
     /// log never starts below its first segment's base offset.
-    fn remove_first(&self, count: usize) -> Result<(), StorageError> {
+    fn delete_oldest_segments(&self, count: usize) -> Result<(), StorageError> {
         if count == 0 {
             return Ok(());
         }
@@ -133,16 +134,16 @@ impl PartitionLog {
         manifest::remove(disk, &self.dir)?;
         self.publish_segments(segments[count..].to_vec());
         for segment in &segments[..count] {
-            segment.put_aside(disk)?;
+            segment.rename_for_deletion(disk)?;
         }
         disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         self.update_manifest();
-        segments[..count].iter().try_for_each(|segment| self.remove_aside(segment))
+        segments[..count].iter().try_for_each(|segment| self.delete_renamed_segment(segment))
     }
 }
 
 /// Returns the number of leading segments whose newest record is older than `retention.ms`.
-fn expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize {
+fn count_expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize {
     let Some(retention_ms) = config.retention_ms else { return 0 };
     let is_old = |segment: &&Arc<Segment>| {
         u64::try_from(now_ms.saturating_sub(segment.newest_ms())).is_ok_and(|age| age > retention_ms)
@@ -151,14 +152,14 @@ fn expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize 
 }
 
 /// Returns how many leading segments can be deleted while the log keeps at least `retention.bytes`.
-fn over_size(segments: &[Arc<Segment>], config: &LogConfig) -> usize {
+fn count_over_size(segments: &[Arc<Segment>], config: &LogConfig) -> usize {
     let Some(limit) = config.retention_bytes else { return 0 };
-    let mut over = segments.iter().map(|segment| segment.size()).sum::<u64>().saturating_sub(limit);
+    let mut excess_bytes = segments.iter().map(|segment| segment.size()).sum::<u64>().saturating_sub(limit);
     let fits = |segment: &&Arc<Segment>| {
         let size = segment.size();
-        let goes = size <= over && over > 0;
-        over = over.saturating_sub(size);
-        goes
+        let is_deletable = size <= excess_bytes && excess_bytes > 0;
+        excess_bytes = excess_bytes.saturating_sub(size);
+        is_deletable
     };
     segments.iter().take_while(fits).count()
 }

@@ -7,7 +7,7 @@
 //!
 //! No broker may use the directory. These functions do not lock it, so that the caller can hold the lock for other work too.
 
-mod survey;
+mod analysis;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,10 +22,10 @@ use crate::files::{self, FileReader};
 use crate::inventory::Inventory;
 use crate::log::remove_file;
 use crate::log_dir::{CLEAN_SHUTDOWN_FILE, TopicPartition, aside_name, parse_dir_name};
-use crate::recovery::{INDEX_SUFFIXES, offset_of};
+use crate::recovery::{INDEX_SUFFIXES, parse_file_offset};
 use crate::segment::file_name;
-use crate::{epochs, manifest, partition_metadata};
-use survey::{SegmentFile, Survey};
+use crate::{leader_epochs, manifest, partition_metadata};
+use analysis::{PartitionAnalysis, SegmentFile};
 
 /// The suffix of the directory that receives a partition's discarded data.
 const SALVAGED_SUFFIX: &str = "-salvaged";
@@ -66,7 +66,7 @@ pub struct SetAside {
 /// Reports what [`apply`] would do to each partition of `data_dir`. Reads every segment and changes nothing.
 pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
     let checkpoints = Checkpoints::open(disk, data_dir)?;
-    let plan_one = |partition| Ok(Survey::of(disk, data_dir, partition, &checkpoints)?.plan);
+    let plan_one = |partition| Ok(PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?.plan);
     partitions(disk, data_dir, &checkpoints)?.into_iter().map(plan_one).collect()
 }
 
@@ -79,19 +79,19 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     let checkpoints = Checkpoints::open(disk, data_dir)?;
     let mut plans = Vec::new();
     for partition in partitions(disk, data_dir, &checkpoints)? {
-        let mut survey = Survey::of(disk, data_dir, partition, &checkpoints)?;
-        if !survey.names.is_empty() {
-            let dir = data_dir.join(survey.plan.partition.to_string());
-            remove_derived_files(disk, &dir, &survey)?;
-            survey.plan.set_aside_dir = move_aside(disk, data_dir, &dir, &survey.plan)?;
-            survey.kept.iter().try_for_each(|segment| keep(disk, &dir, segment))?;
-            if survey.plan.topic_id.is_some() {
+        let mut analysis = PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?;
+        if !analysis.names.is_empty() {
+            let dir = data_dir.join(analysis.plan.partition.to_string());
+            remove_derived_files(disk, &dir, &analysis)?;
+            analysis.plan.set_aside_dir = move_aside(disk, data_dir, &dir, &analysis.plan)?;
+            analysis.kept.iter().try_for_each(|segment| finalize_segment(disk, &dir, segment))?;
+            if analysis.plan.topic_id.is_some() {
                 partition_metadata::sync(disk, &dir)?;
             }
             sync_dir(disk, &dir)?;
         }
-        checkpoints.limit_to_salvaged(&survey.plan.partition, survey.plan.end_offset);
-        plans.push(survey.plan);
+        checkpoints.limit_to_salvaged(&analysis.plan.partition, analysis.plan.end_offset);
+        plans.push(analysis.plan);
     }
     checkpoints.save(disk)?;
     // A directory that the copy lacks is an accepted loss, so its partition opens empty.
@@ -99,7 +99,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
     let present: BTreeSet<_> = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect();
     for missing in inventory.partitions().iter().filter(|partition| !present.contains(partition)) {
-        inventory.forget(disk, missing);
+        inventory.mark_removed(disk, missing);
     }
     inventory.save(disk, &checkpoints)?;
     Ok(plans)
@@ -118,12 +118,12 @@ fn partitions(
 
 /// Removes the files that recovery rebuilds from the segments. A snapshot has a checksum and is valid for its offset,
 /// so it is kept if the log reaches that offset.
-fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<(), StorageError> {
+fn remove_derived_files(disk: &dyn Disk, dir: &Path, analysis: &PartitionAnalysis) -> Result<(), StorageError> {
     manifest::remove(disk, dir)?;
-    for name in &survey.names {
-        let is_index = INDEX_SUFFIXES.iter().any(|suffix| offset_of(name, suffix).is_some());
-        let is_ahead = offset_of(name, ".snapshot").is_some_and(|offset| offset > survey.plan.end_offset);
-        if is_index || is_ahead || name == epochs::FILE {
+    for name in &analysis.names {
+        let is_index = INDEX_SUFFIXES.iter().any(|suffix| parse_file_offset(name, suffix).is_some());
+        let is_ahead = parse_file_offset(name, ".snapshot").is_some_and(|offset| offset > analysis.plan.end_offset);
+        if is_index || is_ahead || name == leader_epochs::FILE {
             remove_file(disk, &dir.join(name))?;
         }
     }
@@ -131,7 +131,7 @@ fn remove_derived_files(disk: &dyn Disk, dir: &Path, survey: &Survey) -> Result<
 }
 
 /// Durably moves the data that the plan sets aside into a new directory, and returns its path. File ends are copied
-/// here and truncated by [`keep`].
+/// here and truncated by [`finalize_segment`].
 fn move_aside(
     disk: &dyn Disk,
     data_dir: &Path,
@@ -160,15 +160,15 @@ fn move_aside(
 }
 
 /// Truncates a segment after its intact batches and makes it durable under its proper name.
-fn keep(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
-    let (path, proper) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
+fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
+    let (path, final_path) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     if segment.intact_bytes < segment.bytes {
         file.truncate(segment.intact_bytes).map_err(StorageError::io("truncate", &path))?;
     }
     file.sync().map_err(StorageError::io("flush", &path))?;
-    if path != proper {
-        disk.rename(&path, &proper).map_err(StorageError::io("rename", &path))?;
+    if path != final_path {
+        disk.rename(&path, &final_path).map_err(StorageError::io("rename", &path))?;
     }
     Ok(())
 }

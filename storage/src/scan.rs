@@ -36,18 +36,18 @@ pub(crate) fn scan(
         let left = range.end - position;
         block.resize(usize::try_from(left).unwrap_or(usize::MAX).min(BLOCK_BYTES), 0);
         read_exact(file, &mut block, position).map_err(read_error)?;
-        let (taken, mut reason) = walk(&block, position, check_crc, &mut visit);
-        position += taken as u64;
-        if taken == 0 && reason.is_none() {
+        let (consumed, mut reason) = visit_block(&block, position, check_crc, &mut visit);
+        position += consumed as u64;
+        if consumed == 0 && reason.is_none() {
             // Map a batch that is larger than a block: its length may be corrupt, so it must not drive an allocation.
-            let needed = announced(&block);
+            let needed = declared_size(&block);
             if needed as u64 > left {
                 let invalid = Some(format!("the batch header declares {needed} bytes, but only {left} remain"));
                 return Ok(ScanEnd { position, invalid });
             }
             let map = file.map(position, needed).map_err(read_error)?;
-            let (taken, found) = walk(&map, position, check_crc, &mut visit);
-            position += taken as u64;
+            let (consumed, found) = visit_block(&map, position, check_crc, &mut visit);
+            position += consumed as u64;
             reason = found;
         }
         if reason.is_some() {
@@ -58,7 +58,7 @@ pub(crate) fn scan(
 }
 
 /// Visits the whole batches in `block`. Returns their total size, and the reason if an invalid batch follows.
-fn walk(
+fn visit_block(
     block: &[u8],
     position: u64,
     check_crc: bool,
@@ -82,7 +82,7 @@ fn walk(
 }
 
 /// Returns the batch size that the header declares.
-fn announced(block: &[u8]) -> usize {
+fn declared_size(block: &[u8]) -> usize {
     if block.len() < HEADER_LEN {
         return HEADER_LEN;
     }

@@ -1,12 +1,12 @@
 //! A log segment: one `.log` file and its indexes.
 
-mod cutting;
 mod damage;
+mod file_names;
 mod indexing;
 mod locate;
-mod names;
 mod read;
-mod resuming;
+mod restart_point;
+mod truncation;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -18,19 +18,19 @@ use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::files::{read_exact, remove_if_there};
+use crate::files::{read_exact, remove_if_exists};
 use crate::index::{
     IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
 };
 use crate::scrub::Damage;
-use crate::sendable::Showing;
 use crate::txn_index::{AbortedTxn, TxnIndex};
+use crate::zero_copy::MappingSlot;
 
-pub(crate) use cutting::Kept;
-use locate::Ends;
-use names::with_suffix;
-pub(crate) use names::{DELETED_SUFFIX, file_name};
-pub(crate) use read::ReadRange;
+use file_names::with_suffix;
+pub(crate) use file_names::{DELETED_SUFFIX, file_name};
+use locate::ReadEnds;
+pub(crate) use read::ReadParams;
+pub(crate) use truncation::TruncationPlan;
 
 /// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
 const RESERVE_MIN_BYTES: u64 = 64 * 1024;
@@ -40,14 +40,14 @@ const RESERVE_MAX_BYTES: u64 = 4 << 20;
 const RESERVED_FLUSH_MAX_BYTES: u64 = 1 << 20;
 
 /// The writeback chunk size, which bounds how long other disk operations are delayed.
-const PIECE_BYTES: u64 = 2 << 20;
+const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
 
 /// Marks a timestamp that has not been read from the file yet.
 const NOT_READ: i64 = i64::MIN;
 /// Marks an unknown position of the last batch.
 const NO_BATCH: u64 = u64::MAX;
 /// The position of the maximum timestamp in a batch header.
-const MAX_TIMESTAMP_AT: usize = 35;
+const MAX_TIMESTAMP_POSITION: usize = 35;
 
 /// A log segment. It has one writer and any number of readers.
 #[derive(Debug)]
@@ -74,20 +74,20 @@ pub(crate) struct Segment {
     /// Whether the file may have a partial batch after the published end that still must be truncated.
     torn: AtomicBool,
     /// Whether an index error has been logged, so that it is logged only once.
-    astray: AtomicBool,
+    index_error_logged: AtomicBool,
     /// Whether the files are held open because other files are taking their names.
     pinned: AtomicBool,
     /// The data file, kept open while the segment is written.
     file: Mutex<Option<Arc<dyn DiskFile>>>,
     indexes: Mutex<Indexes>,
     /// The file's mapping for zero-copy sends.
-    showing: Showing,
+    send_mapping: MappingSlot,
     /// The end positions of recent zero-copy reads, where those readers will continue.
-    ends: Mutex<Ends>,
+    read_ends: Mutex<ReadEnds>,
     /// Held shared while searching the file for batches, and exclusively while truncating.
-    cutting: RwLock<()>,
+    truncation_lock: RwLock<()>,
     /// The end of the furthest range that was handed out as mapped file memory.
-    lent_until: AtomicU64,
+    mapped_until: AtomicU64,
     /// Damage found by the scrubber, in file order.
     damage: Mutex<Vec<Damage>>,
     truncations: AtomicU64,
@@ -103,7 +103,7 @@ struct Indexes {
 
 /// The properties of a batch that a segment needs for indexing and rolling.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Extent {
+pub(crate) struct BatchSummary {
     /// The offset of the last record.
     pub(crate) last_offset: i64,
     /// The maximum timestamp.
@@ -112,12 +112,12 @@ pub(crate) struct Extent {
     pub(crate) size: usize,
 }
 
-impl Extent {
+impl BatchSummary {
     /// The batch must have its final offsets.
-    pub(crate) fn of(batch: &Batch<'_>) -> Extent {
+    pub(crate) fn from_batch(batch: &Batch<'_>) -> BatchSummary {
         // An empty batch, which compaction keeps for its producer state, has no timestamp.
         let max_timestamp = if batch.record_count() > 0 { batch.max_timestamp() } else { -1 };
-        Extent { last_offset: batch.last_offset(), max_timestamp, size: batch.size_bytes() }
+        BatchSummary { last_offset: batch.last_offset(), max_timestamp, size: batch.size_bytes() }
     }
 }
 
@@ -125,23 +125,23 @@ impl Segment {
     /// Creates a new segment's data file. The caller must fsync the directory. Index files are created only when they
     /// have entries to write or the segment is sealed, because creating a file costs more than writing a record.
     pub(crate) fn create(disk: &dyn Disk, dir: &Path, base_offset: i64, now_ms: i64) -> Result<Segment, StorageError> {
-        let segment = Segment::at(dir, base_offset, 0, now_ms);
+        let segment = Segment::new(dir, base_offset, 0, now_ms);
         segment.create_data(disk)?;
         for path in segment.index_files() {
-            remove_if_there(disk, &path).map_err(StorageError::io("remove", &path))?;
+            remove_if_exists(disk, &path).map_err(StorageError::io("remove", &path))?;
         }
         Ok(segment)
     }
 
     /// Creates a segment that is not part of the log yet, with `suffix` appended to its file names.
-    pub(crate) fn create_aside(
+    pub(crate) fn create_with_suffix(
         disk: &dyn Disk,
         dir: &Path,
         base_offset: i64,
         now_ms: i64,
         suffix: &str,
     ) -> Result<Segment, StorageError> {
-        let mut segment = Segment::at(dir, base_offset, 0, now_ms);
+        let mut segment = Segment::new(dir, base_offset, 0, now_ms);
         segment.path = with_suffix(&segment.path, suffix);
         {
             let indexes = &mut *lock(&segment.indexes);
@@ -163,7 +163,7 @@ impl Segment {
     }
 
     /// Creates the in-memory state of a segment, for recovery to fill in.
-    pub(crate) fn at(dir: &Path, base_offset: i64, size: u64, now_ms: i64) -> Segment {
+    pub(crate) fn new(dir: &Path, base_offset: i64, size: u64, now_ms: i64) -> Segment {
         let path = |suffix| dir.join(file_name(base_offset, suffix));
         let indexes = Indexes {
             offset: IndexFile::create(path(".index")),
@@ -186,27 +186,27 @@ impl Segment {
             last_append_ms: AtomicI64::new(now_ms),
             dirty: AtomicBool::new(false),
             torn: AtomicBool::new(false),
-            astray: AtomicBool::new(false),
+            index_error_logged: AtomicBool::new(false),
             pinned: AtomicBool::new(false),
             file: Mutex::new(None),
             indexes: Mutex::new(indexes),
-            showing: Showing::default(),
-            ends: Mutex::default(),
-            cutting: RwLock::default(),
-            lent_until: AtomicU64::new(0),
+            send_mapping: MappingSlot::default(),
+            read_ends: Mutex::default(),
+            truncation_lock: RwLock::default(),
+            mapped_until: AtomicU64::new(0),
             damage: Mutex::default(),
             truncations: AtomicU64::new(0),
         }
     }
 
     /// Sets the last batch's position, for a segment that recovery did not scan in full.
-    pub(crate) fn note_last_position(&self, position: u64) {
+    pub(crate) fn set_last_position(&self, position: u64) {
         self.last_position.store(position, Ordering::Release);
     }
 
     /// Makes the next append truncate the file at the published end first, for example to release space that was
     /// preallocated before a crash.
-    pub(crate) fn distrust_end(&self) {
+    pub(crate) fn mark_torn(&self) {
         self.torn.store(true, Ordering::Release);
     }
 
@@ -266,12 +266,12 @@ impl Segment {
 
     /// Returns the first batch's maximum timestamp, or −1 if there is none.
     pub(crate) fn first_timestamp(&self, disk: &dyn Disk) -> Result<i64, StorageError> {
-        let known = self.first_timestamp.load(Ordering::Acquire);
-        if known != NOT_READ || self.size() < protocol::records::HEADER_LEN as u64 {
-            return Ok(if known == NOT_READ { -1 } else { known });
+        let cached = self.first_timestamp.load(Ordering::Acquire);
+        if cached != NOT_READ || self.size() < protocol::records::HEADER_LEN as u64 {
+            return Ok(if cached == NOT_READ { -1 } else { cached });
         }
         let mut timestamp = [0; 8];
-        read_exact(&*self.file(disk)?, &mut timestamp, MAX_TIMESTAMP_AT as u64)
+        read_exact(&*self.file(disk)?, &mut timestamp, MAX_TIMESTAMP_POSITION as u64)
             .map_err(StorageError::io("read", &self.path))?;
         let timestamp = i64::from_be_bytes(timestamp).max(-1);
         self.first_timestamp.store(timestamp, Ordering::Release);
@@ -286,8 +286,8 @@ impl Segment {
     /// Returns the data file, opening it if necessary.
     pub(crate) fn file(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, StorageError> {
         // Open under the lock, because after `pin` the name may refer to another file.
-        let kept = lock(&self.file);
-        if let Some(file) = &*kept {
+        let open_file = lock(&self.file);
+        if let Some(file) = &*open_file {
             return Ok(Arc::clone(file));
         }
         disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))
@@ -300,9 +300,9 @@ impl Segment {
 
     /// Keeps the data file open for writing.
     pub(crate) fn keep_open(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        let mut kept = lock(&self.file);
-        if kept.is_none() {
-            *kept = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
+        let mut open_file = lock(&self.file);
+        if open_file.is_none() {
+            *open_file = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
         }
         Ok(())
     }
@@ -312,29 +312,34 @@ impl Segment {
         &self,
         disk: &dyn Disk,
         bytes: &[u8],
-        extent: Extent,
+        summary: BatchSummary,
         interval_bytes: u64,
-        reserve_whole: Option<u64>,
+        preallocate_bytes: Option<u64>,
     ) -> Result<(), StorageError> {
-        self.write(disk, bytes, reserve_whole)?;
-        self.note(disk, extent, interval_bytes);
+        self.write(disk, bytes, preallocate_bytes)?;
+        self.publish(disk, summary, interval_bytes);
         Ok(())
     }
 
-    /// Writes batches at the end without publishing them; the caller then calls `note` for each. On error, the partial
+    /// Writes batches at the end without publishing them; the caller then calls `publish` for each. On error, the partial
     /// write is truncated.
-    pub(crate) fn write(&self, disk: &dyn Disk, bytes: &[u8], reserve_whole: Option<u64>) -> Result<(), StorageError> {
+    pub(crate) fn write(
+        &self,
+        disk: &dyn Disk,
+        bytes: &[u8],
+        preallocate_bytes: Option<u64>,
+    ) -> Result<(), StorageError> {
         let file = self.file(disk)?;
         let position = self.size();
         if self.torn.load(Ordering::Acquire) {
             // Writing a shorter batch over a torn batch would leave the torn batch's tail in the file.
-            self.cut_torn(&*file, position)?;
+            self.truncate_file_at(&*file, position)?;
         }
-        self.reserve(&*file, position + bytes.len() as u64, reserve_whole)?;
+        self.reserve(&*file, position + bytes.len() as u64, preallocate_bytes)?;
         if let Err(error) = file.write_at(bytes, position) {
             self.torn.store(true, Ordering::Release);
             // If this fails too, the next append retries it, and recovery truncates whatever remains.
-            if let Err(error) = self.cut_torn(&*file, position) {
+            if let Err(error) = self.truncate_file_at(&*file, position) {
                 warn!(%error, "failed to truncate a partially written batch");
             }
             return Err(StorageError::io("write", &self.path)(error));
@@ -343,7 +348,7 @@ impl Segment {
         Ok(())
     }
 
-    fn cut_torn(&self, file: &dyn DiskFile, position: u64) -> Result<(), StorageError> {
+    fn truncate_file_at(&self, file: &dyn DiskFile, position: u64) -> Result<(), StorageError> {
         file.truncate(position).map_err(StorageError::io("truncate", &self.path))?;
         self.reserved.store(position, Ordering::Release);
         self.torn.store(false, Ordering::Release);
@@ -351,45 +356,45 @@ impl Segment {
     }
 
     /// Publishes the next written batch: updates the indexes, timestamps and size.
-    pub(crate) fn note(&self, disk: &dyn Disk, extent: Extent, interval_bytes: u64) {
+    pub(crate) fn publish(&self, disk: &dyn Disk, summary: BatchSummary, interval_bytes: u64) {
         let position = self.size();
         if position == 0 {
-            self.first_timestamp.store(extent.max_timestamp.max(-1), Ordering::Release);
+            self.first_timestamp.store(summary.max_timestamp.max(-1), Ordering::Release);
         }
-        if extent.max_timestamp > self.max_timestamp() {
-            self.offset_of_max_timestamp.store(extent.last_offset, Ordering::Release);
-            self.max_timestamp.store(extent.max_timestamp, Ordering::Release);
+        if summary.max_timestamp > self.max_timestamp() {
+            self.offset_of_max_timestamp.store(summary.last_offset, Ordering::Release);
+            self.max_timestamp.store(summary.max_timestamp, Ordering::Release);
         }
         let indexes = &mut *lock(&self.indexes);
         if indexes.bytes_since_entry > interval_bytes {
-            let relative = self.relative(extent.last_offset);
+            let relative = self.relative(summary.last_offset);
             indexes.offset.push(disk, offset_entry(relative, position as u32));
             self.push_time(indexes, disk);
             indexes.bytes_since_entry = 0;
         }
-        indexes.bytes_since_entry += extent.size as u64;
+        indexes.bytes_since_entry += summary.size as u64;
         self.last_position.store(position, Ordering::Release);
-        self.size.store(position + extent.size as u64, Ordering::Release);
+        self.size.store(position + summary.size as u64, Ordering::Release);
     }
 
     /// Appends an aborted transaction to the transaction index. Its marker must be the latest in this segment.
-    pub(crate) fn note_aborted(&self, disk: &dyn Disk, txn: &AbortedTxn) {
+    pub(crate) fn add_aborted(&self, disk: &dyn Disk, txn: &AbortedTxn) {
         lock(&self.indexes).aborted.push(disk, txn);
     }
 
     /// Calls `visit`, in marker order, with the aborted transactions whose markers are in this segment at or after
     /// `offset`, until `visit` breaks.
-    pub(crate) fn each_aborted(
+    pub(crate) fn for_each_aborted(
         &self,
         disk: &dyn Disk,
         offset: i64,
         visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StorageError> {
-        lock(&self.indexes).aborted.each_from(disk, offset, visit)
+        lock(&self.indexes).aborted.for_each_from(disk, offset, visit)
     }
 
     /// Whether the segment has no abort marker at or after `offset`. Returns false if checking would block.
-    pub(crate) fn has_none_aborted(&self, offset: i64) -> bool {
+    pub(crate) fn has_no_aborts_from(&self, offset: i64) -> bool {
         self.indexes.try_lock().is_ok_and(|indexes| indexes.aborted.last_offset().is_none_or(|last| last < offset))
     }
 
@@ -409,13 +414,13 @@ impl Segment {
         u32::try_from(offset - self.base_offset).expect("a segment is rolled before an offset overflows")
     }
 
-    fn reserve(&self, file: &dyn DiskFile, needed: u64, whole: Option<u64>) -> Result<(), StorageError> {
+    fn reserve(&self, file: &dyn DiskFile, needed: u64, preallocate_bytes: Option<u64>) -> Result<(), StorageError> {
         let reserved = self.reserved.load(Ordering::Acquire);
-        if needed <= reserved || whole.is_none() && self.flush_bytes() > RESERVED_FLUSH_MAX_BYTES {
+        if needed <= reserved || preallocate_bytes.is_none() && self.flush_bytes() > RESERVED_FLUSH_MAX_BYTES {
             return Ok(());
         }
         let step = (needed / 4).clamp(RESERVE_MIN_BYTES, RESERVE_MAX_BYTES);
-        let target = whole.unwrap_or(0).max(needed + step);
+        let target = preallocate_bytes.unwrap_or(0).max(needed + step);
         let from = reserved.max(self.size());
         match file.reserve(from, target - from) {
             Ok(()) => self.reserved.store(target, Ordering::Release),
@@ -433,9 +438,9 @@ impl Segment {
     }
 
     /// Writes back one chunk of published data from `position`. Returns the start of the next chunk.
-    pub(crate) fn write_out(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
-        let end = self.size().min(position + PIECE_BYTES);
-        self.file(disk)?.write_out(position..end).map_err(StorageError::io("flush", &self.path))?;
+    pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
+        let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
+        self.file(disk)?.write_back(position..end).map_err(StorageError::io("flush", &self.path))?;
         Ok(end)
     }
 
@@ -459,29 +464,29 @@ impl Segment {
         {
             let indexes = &mut *lock(&self.indexes);
             self.push_time(indexes, disk);
-            indexes.offset.complete(disk)?;
-            indexes.time.complete(disk)?;
-            indexes.aborted.complete(disk)?;
+            indexes.offset.write_and_sync(disk)?;
+            indexes.time.write_and_sync(disk)?;
+            indexes.aborted.write_and_sync(disk)?;
         }
         let size = self.size();
         if self.reserved.load(Ordering::Acquire) > size || self.torn.load(Ordering::Acquire) {
-            self.cut_torn(&*self.file(disk)?, size)?;
+            self.truncate_file_at(&*self.file(disk)?, size)?;
         }
         Ok(())
     }
 
     /// Closes the data file unless it is pinned. Later reads reopen it each time.
     pub(crate) fn close(&self) {
-        let mut kept = lock(&self.file);
+        let mut open_file = lock(&self.file);
         if !self.pinned.load(Ordering::Acquire) {
-            *kept = None;
+            *open_file = None;
         }
     }
 
     /// Durably truncates the file at the published size, dropping invalid bytes and preallocated space.
-    pub(crate) fn cut(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn truncate_to_size(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.file(disk)?;
-        self.cut_torn(&*file, self.size())?;
+        self.truncate_file_at(&*file, self.size())?;
         file.sync().map_err(StorageError::io("flush", &self.path))
     }
 

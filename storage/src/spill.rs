@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use protocol::records::{Batch, BatchError, Codec, CodecError, RecordSet};
 
-use crate::map::map_range;
+use crate::mmap::map_range;
 
 /// The limit on the total size of all spill files.
 pub const SPILL_MAX_BYTES: u64 = 2 << 30;
@@ -55,7 +55,7 @@ impl SpillFile {
     pub fn finish(mut self) -> io::Result<Bytes> {
         self.file.flush()?;
         let bytes = map_range(self.file.get_ref(), 0, self.written_bytes)?;
-        Ok(Bytes::from_owner(Spilled { bytes, _reservation: self.reservation }))
+        Ok(Bytes::from_owner(SpilledBytes { bytes, _reservation: self.reservation }))
     }
 
     fn reserve(&mut self, total_bytes: u64) -> io::Result<()> {
@@ -89,12 +89,12 @@ impl Write for SpillFile {
     }
 }
 
-struct Spilled {
+struct SpilledBytes {
     bytes: Bytes,
     _reservation: Reservation,
 }
 
-impl AsRef<[u8]> for Spilled {
+impl AsRef<[u8]> for SpilledBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -120,8 +120,8 @@ pub fn decompress<'a>(batch: &Batch<'a>, memory_bytes: usize, dir: &Path) -> Res
         records => return Ok(records?),
     }
     let (mut file, mut written) = (SpillFile::create(dir)?, Ok(()));
-    batch.decompress_to(UNCOMPRESSED_MAX_BYTES, |piece| {
-        written = file.write_all(piece);
+    batch.decompress_to(UNCOMPRESSED_MAX_BYTES, |chunk| {
+        written = file.write_all(chunk);
         written.is_ok()
     })?;
     written?;
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_batch_is_decompressed_into_a_file_that_has_no_name() {
+    fn large_batch_is_decompressed_into_an_unnamed_spill_file() {
         let dir = tempfile::tempdir().unwrap();
         let value = vec![3; 1 << 20];
         let mut batch = BatchBuilder::new(0).codec(Codec::Zstd, None);

@@ -15,11 +15,11 @@ use protocol::wire::Records;
 
 /// After this many bytes are appended without a read, a log is assumed to have no reader at its end. This is more than
 /// a consumer fetches from a partition at a time.
-const UNASKED_MAX_BYTES: usize = 1 << 20;
+const UNREAD_MAX_BYTES: usize = 1 << 20;
 
 /// A batch, and the offsets it covers.
 #[derive(Clone, Debug)]
-struct Cached {
+struct CachedBatch {
     base_offset: i64,
     next_offset: i64,
     bytes: Bytes,
@@ -27,53 +27,53 @@ struct Cached {
 
 /// The cached tail of one log: consecutive batches.
 #[derive(Debug, Default)]
-pub(crate) struct Tail {
-    batches: Mutex<VecDeque<Cached>>,
-    unasked_bytes: AtomicUsize,
+pub(crate) struct CachedTail {
+    batches: Mutex<VecDeque<CachedBatch>>,
+    unread_bytes: AtomicUsize,
 }
 
 /// The budget that all tails share.
 #[derive(Debug)]
 pub(crate) struct TailCache {
     limit_bytes: usize,
-    order: Mutex<Order>,
+    queue: Mutex<EvictionQueue>,
 }
 
 /// The eviction queue: each batch's tail, base offset and size, in arrival order. A tail may already have dropped some
 /// of these batches.
 #[derive(Debug, Default)]
-struct Order {
-    batches: VecDeque<(Weak<Tail>, i64, usize)>,
+struct EvictionQueue {
+    batches: VecDeque<(Weak<CachedTail>, i64, usize)>,
     bytes: usize,
 }
 
 impl TailCache {
     /// A cache of at most `limit_bytes`.
     pub(crate) fn new(limit_bytes: usize) -> TailCache {
-        TailCache { limit_bytes, order: Mutex::default() }
+        TailCache { limit_bytes, queue: Mutex::default() }
     }
 
     /// Appends a batch to a log's tail and evicts batches beyond the budget. A batch that does not continue the tail
     /// replaces it.
-    pub(crate) fn push(&self, tail: &Arc<Tail>, base_offset: i64, next_offset: i64, bytes: Bytes) {
+    pub(crate) fn push(&self, tail: &Arc<CachedTail>, base_offset: i64, next_offset: i64, bytes: Bytes) {
         let size = bytes.len();
-        if size > self.limit_bytes || !tail.is_wanted() {
+        if size > self.limit_bytes || !tail.has_recent_reader() {
             return tail.clear();
         }
-        tail.unasked_bytes.fetch_add(size, Ordering::Relaxed);
+        tail.unread_bytes.fetch_add(size, Ordering::Relaxed);
         {
             let mut batches = lock(&tail.batches);
             if batches.back().is_some_and(|last| last.next_offset != base_offset) {
                 batches.clear();
             }
-            batches.push_back(Cached { base_offset, next_offset, bytes });
+            batches.push_back(CachedBatch { base_offset, next_offset, bytes });
         }
-        let mut order = lock(&self.order);
-        order.batches.push_back((Arc::downgrade(tail), base_offset, size));
-        order.bytes += size;
-        while order.bytes > self.limit_bytes {
-            let Some((owner, base_offset, freed)) = order.batches.pop_front() else { break };
-            order.bytes -= freed;
+        let mut queue = lock(&self.queue);
+        queue.batches.push_back((Arc::downgrade(tail), base_offset, size));
+        queue.bytes += size;
+        while queue.bytes > self.limit_bytes {
+            let Some((owner, base_offset, freed)) = queue.batches.pop_front() else { break };
+            queue.bytes -= freed;
             if let Some(owner) = owner.upgrade() {
                 let mut batches = lock(&owner.batches);
                 if batches.front().is_some_and(|first| first.base_offset == base_offset) {
@@ -84,15 +84,15 @@ impl TailCache {
     }
 }
 
-impl Tail {
+impl CachedTail {
     /// Records that the log was read, at any offset.
-    pub(crate) fn note_reader(&self) {
-        self.unasked_bytes.store(0, Ordering::Relaxed);
+    pub(crate) fn record_read(&self) {
+        self.unread_bytes.store(0, Ordering::Relaxed);
     }
 
     /// Whether the log was read recently enough that new batches are worth caching.
-    pub(crate) fn is_wanted(&self) -> bool {
-        self.unasked_bytes.load(Ordering::Relaxed) <= UNASKED_MAX_BYTES
+    pub(crate) fn has_recent_reader(&self) -> bool {
+        self.unread_bytes.load(Ordering::Relaxed) <= UNREAD_MAX_BYTES
     }
 
     /// Whether the tail can serve a read at `offset`.
@@ -152,9 +152,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_batches_leave_first_and_reads_are_whole_batches() {
+    fn oldest_batches_are_evicted_first_and_reads_return_whole_batches() {
         let cache = TailCache::new(100);
-        let (one, other) = (Arc::new(Tail::default()), Arc::new(Tail::default()));
+        let (one, other) = (Arc::new(CachedTail::default()), Arc::new(CachedTail::default()));
         cache.push(&one, 0, 2, Bytes::from(vec![0; 40]));
         cache.push(&other, 0, 1, Bytes::from(vec![1; 40]));
         cache.push(&one, 2, 4, Bytes::from(vec![2; 40]));
@@ -167,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn of_a_log_that_nobody_reads_nothing_is_kept_until_somebody_does() {
-        const BATCH: usize = UNASKED_MAX_BYTES / 4;
-        let (cache, tail) = (TailCache::new(6 * BATCH), Arc::new(Tail::default()));
+    fn log_without_readers_is_not_cached_until_it_is_read() {
+        const BATCH: usize = UNREAD_MAX_BYTES / 4;
+        let (cache, tail) = (TailCache::new(6 * BATCH), Arc::new(CachedTail::default()));
         let push = |offset| cache.push(&tail, offset, offset + 1, Bytes::from(vec![0; BATCH]));
         (0..5).for_each(push);
         assert!(tail.covers(0));
         (5..20).for_each(push);
         assert!(!tail.covers(19));
         for offset in 20..26 {
-            tail.note_reader();
+            tail.record_read();
             push(offset);
         }
         assert!(tail.covers(20), "what was forgotten does not push out what came later");
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn a_batch_larger_than_the_cache_empties_the_tail() {
         let cache = TailCache::new(100);
-        let tail = Arc::new(Tail::default());
+        let tail = Arc::new(CachedTail::default());
         cache.push(&tail, 0, 1, Bytes::from(vec![0; 10]));
         cache.push(&tail, 1, 2, Bytes::from(vec![0; 200]));
         assert!(!tail.covers(1));

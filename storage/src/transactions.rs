@@ -9,13 +9,13 @@ use std::ops::ControlFlow;
 use protocol::records::{EndTxnMarker, MarkerPosition, control_batch};
 
 use crate::error::{AppendError, ReadError, StorageError};
-use crate::log::{Appended, PartitionLog, lock};
-use crate::producers::{Applicant, ProducerState, Verification, check_marker};
+use crate::log::{LogAppendInfo, PartitionLog, lock};
+use crate::producers::{ProducerState, Verification, VerificationRequest, check_marker};
 use crate::txn_index::AbortedTxn;
 
 /// The maximum number of completed transactions that wait for the high watermark. Beyond it, adjacent entries are
 /// merged.
-const DECIDED_MAX: usize = 1_000;
+const COMPLETED_MAX: usize = 1_000;
 
 /// A coordinator's decision to commit or abort a producer's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,9 +49,14 @@ impl PartitionLog {
     /// # Errors
     /// [`AppendError::InvalidProducerEpoch`] for a stale producer epoch, [`AppendError::TransactionCoordinatorFenced`]
     /// for a stale coordinator epoch, or an I/O error. Nothing is written on error.
-    pub fn append_marker(&self, marker: TxnMarker, leader_epoch: i32, now_ms: i64) -> Result<Appended, AppendError> {
+    pub fn append_marker(
+        &self,
+        marker: TxnMarker,
+        leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<LogAppendInfo, AppendError> {
         let TxnMarker { producer_id, producer_epoch, coordinator_epoch, committed, .. } = marker;
-        let mut writer = self.writer_of(leader_epoch)?;
+        let mut writer = self.leader_writer(leader_epoch)?;
         check_marker(&writer.producers, &marker)?;
         let position = MarkerPosition { offset: self.log_end_offset(), leader_epoch, timestamp: now_ms };
         let end = EndTxnMarker { committed, coordinator_epoch };
@@ -65,23 +70,23 @@ impl PartitionLog {
     /// # Errors
     /// [`AppendError::InvalidProducerEpoch`] if a later epoch was seen, [`AppendError::NotLeader`] on a follower, or
     /// [`AppendError::Closed`].
-    pub fn begin_verification(&self, applicant: Applicant, now_ms: i64) -> Result<Verification, AppendError> {
+    pub fn begin_verification(&self, request: VerificationRequest, now_ms: i64) -> Result<Verification, AppendError> {
         let mut writer = self.writer()?;
-        writer.office.check_leads()?;
-        writer.producers.verify(applicant, now_ms)
+        writer.role.check_not_follower()?;
+        writer.producers.start_verification(request, now_ms)
     }
 
     /// Returns the last stable offset for `high_watermark`: the first offset of the earliest transaction that is open
     /// or whose marker is not below the high watermark. It bounds `read_committed` fetches, and is the latest offset
     /// for `read_committed` ListOffsets requests.
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
-        let first_unstable = lock(&self.unstable).first(high_watermark);
+        let first_unstable = lock(&self.unstable).first_unstable_offset(high_watermark);
         first_unstable.map_or(high_watermark, |offset| offset.max(self.log_start_offset()).min(high_watermark))
     }
 
     /// Returns the first offset of the oldest open transaction.
-    pub fn first_undecided_offset(&self) -> Option<i64> {
-        lock(&self.unstable).undecided
+    pub fn first_open_txn_offset(&self) -> Option<i64> {
+        lock(&self.unstable).first_open
     }
 
     /// Makes all markers written so far durable. Otherwise compaction could drop records based on a marker that a
@@ -109,9 +114,9 @@ impl PartitionLog {
         if from < start {
             return Err(ReadError::OutOfRange { offset: from, start, end });
         }
-        let told =
+        let to_public =
             |txn: &AbortedTxn| AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
-        Ok(found?.iter().map(told).collect())
+        Ok(found?.iter().map(to_public).collect())
     }
 
     pub(crate) fn aborted_between(&self, from: i64, upper_bound: i64) -> Result<Vec<AbortedTxn>, StorageError> {
@@ -119,14 +124,14 @@ impl PartitionLog {
         let first = segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
         let mut found = Vec::new();
         for segment in &segments[first..] {
-            let ended = segment.each_aborted(&*self.shared.disk, from, |txn| {
+            let flow = segment.for_each_aborted(&*self.shared.disk, from, |txn| {
                 if txn.first_offset < upper_bound {
                     found.push(txn);
                 }
                 // All later aborted transactions start at or after this last stable offset.
                 if txn.last_stable_offset >= upper_bound { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
-            if ended.is_break() {
+            if flow.is_break() {
                 break;
             }
         }
@@ -158,54 +163,55 @@ impl PartitionLog {
 
 /// The transactions that hold back the last stable offset.
 #[derive(Debug)]
-pub(crate) struct Unstable {
+pub(crate) struct UnstableTxns {
     /// The first offset of the oldest open transaction.
-    undecided: Option<i64>,
+    first_open: Option<i64>,
     /// The first and last offsets, both ascending, of completed transactions whose markers may not be below the high
     /// watermark yet.
-    decided: VecDeque<(i64, i64)>,
+    unreplicated: VecDeque<(i64, i64)>,
     /// The offset of the last marker that completed a transaction.
     last_marker: Option<i64>,
 }
 
-impl Unstable {
-    pub(crate) fn new(undecided: Option<i64>) -> Unstable {
-        Unstable { undecided, decided: VecDeque::new(), last_marker: None }
+impl UnstableTxns {
+    pub(crate) fn new(first_open: Option<i64>) -> UnstableTxns {
+        UnstableTxns { first_open, unreplicated: VecDeque::new(), last_marker: None }
     }
 
     /// Updates the state after an append, given the oldest open transaction and the transaction that the batch
     /// completed.
-    pub(crate) fn follow(&mut self, undecided: Option<i64>, completed: Option<AbortedTxn>) {
-        self.undecided = undecided;
+    pub(crate) fn on_append(&mut self, first_open: Option<i64>, completed: Option<AbortedTxn>) {
+        self.first_open = first_open;
         let Some(txn) = completed else { return };
         self.last_marker = Some(txn.last_offset);
         let mut first_offset = txn.first_offset;
         // Transactions nested within this one no longer affect the last stable offset.
-        while self.decided.back().is_some_and(|(first, _)| *first >= first_offset) {
-            self.decided.pop_back();
-        }
-        if self.decided.len() >= DECIDED_MAX
-            && let Some((first, _)) = self.decided.pop_back()
+        while self.unreplicated.back().is_some_and(|(first_unstable_offset, _)| *first_unstable_offset >= first_offset)
         {
-            first_offset = first;
+            self.unreplicated.pop_back();
         }
-        self.decided.push_back((first_offset, txn.last_offset));
+        if self.unreplicated.len() >= COMPLETED_MAX
+            && let Some((first_unstable_offset, _)) = self.unreplicated.pop_back()
+        {
+            first_offset = first_unstable_offset;
+        }
+        self.unreplicated.push_back((first_offset, txn.last_offset));
     }
 
     /// Applies a truncation to `end`. Transactions whose markers were truncated are open again or gone.
-    pub(crate) fn cut(&mut self, undecided: Option<i64>, end: i64) {
-        self.undecided = undecided;
-        self.decided.retain(|(_, last_offset)| *last_offset < end);
+    pub(crate) fn truncate(&mut self, first_open: Option<i64>, end: i64) {
+        self.first_open = first_open;
+        self.unreplicated.retain(|(_, last_offset)| *last_offset < end);
         self.last_marker = self.last_marker.filter(|offset| *offset < end);
     }
 
     /// Returns the first unstable offset for `high_watermark`.
-    fn first(&mut self, high_watermark: i64) -> Option<i64> {
-        while self.decided.front().is_some_and(|(_, last_offset)| *last_offset < high_watermark) {
-            self.decided.pop_front();
+    fn first_unstable_offset(&mut self, high_watermark: i64) -> Option<i64> {
+        while self.unreplicated.front().is_some_and(|(_, last_offset)| *last_offset < high_watermark) {
+            self.unreplicated.pop_front();
         }
-        let decided = self.decided.front().map(|(first_offset, _)| *first_offset);
-        decided.into_iter().chain(self.undecided).min()
+        let unreplicated = self.unreplicated.front().map(|(first_offset, _)| *first_offset);
+        unreplicated.into_iter().chain(self.first_open).min()
     }
 }
 
@@ -214,37 +220,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_decided_transaction_holds_back_until_the_high_watermark_has_its_marker() {
+    fn completed_transaction_is_unstable_until_the_high_watermark_passes_its_marker() {
         for seed in 0..200 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let (mut unstable, mut all, mut high_watermark) = (Unstable::new(None), Vec::new(), 0);
+            let (mut unstable, mut all, mut high_watermark) = (UnstableTxns::new(None), Vec::new(), 0);
             for last_offset in (10..400).step_by(3) {
                 let first_offset = rng.i64((last_offset - 30).max(0)..last_offset);
                 let txn = AbortedTxn { producer_id: 1, first_offset, last_offset, last_stable_offset: 0 };
-                let undecided = rng.bool().then(|| rng.i64(0..last_offset));
-                unstable.follow(undecided, Some(txn));
+                let first_open = rng.bool().then(|| rng.i64(0..last_offset));
+                unstable.on_append(first_open, Some(txn));
                 all.push((first_offset, last_offset));
                 high_watermark = rng.i64(high_watermark..=last_offset + 1);
                 let waiting = all.iter().filter(|(_, last)| *last >= high_watermark).map(|(first, _)| *first);
-                assert_eq!(unstable.first(high_watermark), waiting.chain(undecided).min(), "seed {seed}");
+                assert_eq!(
+                    unstable.first_unstable_offset(high_watermark),
+                    waiting.chain(first_open).min(),
+                    "seed {seed}"
+                );
             }
         }
     }
 
     #[test]
-    fn what_waits_for_the_high_watermark_is_bounded_and_never_told_too_early() {
-        let mut unstable = Unstable::new(None);
-        let count = 3 * DECIDED_MAX as i64;
-        for place in 0..count {
-            let (first_offset, last_offset) = (place * 2, place * 2 + 1);
+    fn unreplicated_transactions_are_bounded_and_never_become_stable_early() {
+        let mut unstable = UnstableTxns::new(None);
+        let count = 3 * COMPLETED_MAX as i64;
+        for index in 0..count {
+            let (first_offset, last_offset) = (index * 2, index * 2 + 1);
             let txn = AbortedTxn { producer_id: 1, first_offset, last_offset, last_stable_offset: 0 };
-            unstable.follow(None, Some(txn));
+            unstable.on_append(None, Some(txn));
         }
-        assert_eq!(unstable.decided.len(), DECIDED_MAX);
+        assert_eq!(unstable.unreplicated.len(), COMPLETED_MAX);
         for high_watermark in 0..2 * count {
             let exact = high_watermark / 2 * 2;
-            assert!(unstable.first(high_watermark).unwrap() <= exact, "{high_watermark}");
+            assert!(unstable.first_unstable_offset(high_watermark).unwrap() <= exact, "{high_watermark}");
         }
-        assert_eq!(unstable.first(2 * count), None);
+        assert_eq!(unstable.first_unstable_offset(2 * count), None);
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::index::IndexFile;
-use crate::restart::IndexMark;
+use crate::restart_point::IndexMark;
 
 /// Bytes of an entry: version, producer id, first offset, last offset, last stable offset.
 pub(crate) const TXN_ENTRY_BYTES: usize = 34;
@@ -31,16 +31,21 @@ pub(crate) struct AbortedTxn {
 impl AbortedTxn {
     fn entry(&self) -> [u8; TXN_ENTRY_BYTES] {
         let mut entry = [0; TXN_ENTRY_BYTES];
-        let words = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
+        let fields = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
         entry[..2].copy_from_slice(&VERSION);
-        entry[2..].copy_from_slice(words.map(i64::to_be_bytes).as_flattened());
+        entry[2..].copy_from_slice(fields.map(i64::to_be_bytes).as_flattened());
         entry
     }
 
     fn parse(entry: &[u8; TXN_ENTRY_BYTES]) -> AbortedTxn {
-        let words = entry[2..].as_chunks::<8>().0;
-        let word = |place: usize| i64::from_be_bytes(words[place]);
-        AbortedTxn { producer_id: word(0), first_offset: word(1), last_offset: word(2), last_stable_offset: word(3) }
+        let fields = entry[2..].as_chunks::<8>().0;
+        let field = |index: usize| i64::from_be_bytes(fields[index]);
+        AbortedTxn {
+            producer_id: field(0),
+            first_offset: field(1),
+            last_offset: field(2),
+            last_stable_offset: field(3),
+        }
     }
 
     fn is_plausible(&self) -> bool {
@@ -64,13 +69,13 @@ fn is_plausible(entry: &[u8; TXN_ENTRY_BYTES]) -> bool {
 pub(crate) struct TxnIndex {
     file: IndexFile<TXN_ENTRY_BYTES>,
     /// Whether the file's name is durable.
-    is_named: bool,
+    is_name_durable: bool,
 }
 
 impl TxnIndex {
     /// Creates an empty index without a file.
     pub(crate) fn create(path: PathBuf) -> TxnIndex {
-        TxnIndex { file: IndexFile::create(path), is_named: false }
+        TxnIndex { file: IndexFile::create(path), is_name_durable: false }
     }
 
     /// Returns the offset of the last marker.
@@ -89,7 +94,7 @@ impl TxnIndex {
         }
         let Some(file) = IndexFile::open(disk, path)? else { return Ok(None) };
         let mut before = offsets.start - 1;
-        let found = file.each_from(
+        let found = file.for_each_from(
             disk,
             |_| false,
             |entry| {
@@ -98,21 +103,21 @@ impl TxnIndex {
                 if is_next { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             },
         )?;
-        Ok(found.is_continue().then_some(TxnIndex { file, is_named: true }))
+        Ok(found.is_continue().then_some(TxnIndex { file, is_name_durable: true }))
     }
 
     /// Opens the index up to `mark`, if the file has those entries.
-    pub(crate) fn open_to(
+    pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
         mark: &IndexMark<TXN_ENTRY_BYTES>,
     ) -> Result<Option<TxnIndex>, StorageError> {
-        let follows = |before: &[u8; TXN_ENTRY_BYTES], next: &[u8; TXN_ENTRY_BYTES]| {
+        let is_ordered = |before: &[u8; TXN_ENTRY_BYTES], next: &[u8; TXN_ENTRY_BYTES]| {
             is_plausible(next) && last_offset(before) < last_offset(next)
         };
-        let file = IndexFile::open_to(disk, path, mark, follows)?;
+        let file = IndexFile::open_to_mark(disk, path, mark, is_ordered)?;
         // The previous process may have been killed before it fsynced the directory.
-        Ok(file.map(|file| TxnIndex { file, is_named: false }))
+        Ok(file.map(|file| TxnIndex { file, is_name_durable: false }))
     }
 
     /// Returns the index's current end as a mark.
@@ -127,13 +132,13 @@ impl TxnIndex {
 
     /// Calls `visit`, in marker order, with the transactions whose markers are at or after `offset`, until `visit`
     /// breaks.
-    pub(crate) fn each_from(
+    pub(crate) fn for_each_from(
         &self,
         disk: &dyn Disk,
         offset: i64,
         mut visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StorageError> {
-        self.file.each_from(disk, |entry| last_offset(entry) < offset, |entry| visit(AbortedTxn::parse(entry)))
+        self.file.for_each_from(disk, |entry| last_offset(entry) < offset, |entry| visit(AbortedTxn::parse(entry)))
     }
 
     /// Writes the buffered entries.
@@ -142,26 +147,30 @@ impl TxnIndex {
     }
 
     /// Makes the entries and the file's name durable.
-    pub(crate) fn complete(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn write_and_sync(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.file.len() == 0 {
             return Ok(());
         }
-        self.file.complete(disk)?;
-        if let (false, Some(dir)) = (self.is_named, self.file.path().parent()) {
+        self.file.write_and_sync(disk)?;
+        if let (false, Some(dir)) = (self.is_name_durable, self.file.path().parent()) {
             disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
-            self.is_named = true;
+            self.is_name_durable = true;
         }
         Ok(())
     }
 
     /// Starts an in-place rebuild, which compares existing entries with the new entries.
-    pub(crate) fn begin_again(&mut self) {
-        self.file.begin_again();
+    pub(crate) fn start_rebuild_in_place(&mut self) {
+        self.file.start_rebuild_in_place();
     }
 
     /// Truncates stale entries from the file after a rebuild.
-    pub(crate) fn settle(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if self.file.len() > 0 || exists(disk, self.file.path())? { self.file.settle(disk) } else { Ok(()) }
+    pub(crate) fn truncate_stale_tail(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.file.len() > 0 || exists(disk, self.file.path())? {
+            self.file.truncate_stale_tail(disk)
+        } else {
+            Ok(())
+        }
     }
 
     /// Empties the index and removes its file.
@@ -172,25 +181,25 @@ impl TxnIndex {
     }
 
     /// Starts a rebuild in a temporary file.
-    pub(crate) fn begin_aside(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        *self = TxnIndex::create(IndexFile::<TXN_ENTRY_BYTES>::aside(self.file.path()));
+    pub(crate) fn start_rebuild_in_temp_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        *self = TxnIndex::create(IndexFile::<TXN_ENTRY_BYTES>::rebuild_path(self.file.path()));
         self.reset(disk)
     }
 
     /// Durably renames the rebuilt index into place. This must precede the other indexes, because their presence makes
     /// recovery trust this index.
-    pub(crate) fn move_in_place(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        let place = self.file.path().with_extension("");
+    pub(crate) fn finish_rebuild(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let final_path = self.file.path().with_extension("");
         if self.file.len() > 0 {
-            self.file.move_in_place(disk)?;
-        } else if exists(disk, &place)? {
-            disk.remove_file(&place).map_err(StorageError::io("remove", &place))?;
-            self.file.set_path(place);
+            self.file.finish_rebuild(disk)?;
+        } else if exists(disk, &final_path)? {
+            disk.remove_file(&final_path).map_err(StorageError::io("remove", &final_path))?;
+            self.file.set_path(final_path);
         } else {
-            self.file.set_path(place);
+            self.file.set_path(final_path);
             return Ok(());
         }
-        self.is_named = true;
+        self.is_name_durable = true;
         let Some(dir) = self.file.path().parent() else { return Ok(()) };
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
     }
@@ -204,14 +213,14 @@ impl TxnIndex {
         self.file.count_where(disk, |entry| last_offset(entry) < offset)
     }
 
-    /// Keeps only the first `count` entries. See [`IndexFile::keep_first`].
-    pub(crate) fn keep_first(&mut self, count: usize, last: Option<[u8; TXN_ENTRY_BYTES]>) {
-        self.file.keep_first(count, last);
+    /// Keeps only the first `count` entries. See [`IndexFile::truncate_in_memory`].
+    pub(crate) fn truncate_in_memory(&mut self, count: usize, last: Option<[u8; TXN_ENTRY_BYTES]>) {
+        self.file.truncate_in_memory(count, last);
     }
 
     /// Durably truncates the file to the index's length.
-    pub(crate) fn end_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
-        self.file.end_file(disk)
+    pub(crate) fn truncate_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.file.truncate_file(disk)
     }
 
     /// Keeps the file open, so that lookups still work after another file takes its name.
@@ -262,10 +271,10 @@ mod tests {
     use super::*;
     use crate::disk::OsDisk;
 
-    fn txn(place: i64) -> AbortedTxn {
-        let last_offset = place * 10 + 5;
+    fn txn(number: i64) -> AbortedTxn {
+        let last_offset = number * 10 + 5;
         AbortedTxn {
-            producer_id: place,
+            producer_id: number,
             first_offset: last_offset - 5,
             last_offset,
             last_stable_offset: last_offset + 1,
@@ -273,48 +282,48 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_laid_out_as_kafka_does() {
+    fn entry_layout_matches_kafka() {
         let entry = AbortedTxn { producer_id: 1, first_offset: 2, last_offset: 3, last_stable_offset: 4 }.entry();
         let mut expected = vec![0; 2];
-        (1..5i64).for_each(|word| expected.extend_from_slice(&word.to_be_bytes()));
+        (1..5i64).for_each(|field| expected.extend_from_slice(&field.to_be_bytes()));
         assert_eq!(entry[..], expected);
     }
 
     #[test]
-    fn lookups_agree_with_a_scan_wherever_the_entry_is() {
+    fn lookups_match_a_linear_scan_and_invalid_files_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("0.txnindex");
         let mut index = TxnIndex::create(path.clone());
-        index.complete(&OsDisk).unwrap();
+        index.write_and_sync(&OsDisk).unwrap();
         assert!(!path.exists(), "a log without aborted transactions has no file");
-        (0..3_000).for_each(|place| index.push(&OsDisk, &txn(place)));
+        (0..3_000).for_each(|number| index.push(&OsDisk, &txn(number)));
         let from = |index: &TxnIndex, offset| {
             let mut found = Vec::new();
             let visit = |txn: AbortedTxn| {
                 found.push(txn.producer_id);
                 ControlFlow::Continue(())
             };
-            assert!(index.each_from(&OsDisk, offset, visit).unwrap().is_continue());
+            assert!(index.for_each_from(&OsDisk, offset, visit).unwrap().is_continue());
             found
         };
-        for place in [0, 1, 100, 2_000, 2_998, 2_999] {
-            assert_eq!(from(&index, place * 10 + 5), (place..3_000).collect::<Vec<_>>());
-            assert_eq!(from(&index, place * 10 + 6), (place + 1..3_000).collect::<Vec<_>>());
+        for number in [0, 1, 100, 2_000, 2_998, 2_999] {
+            assert_eq!(from(&index, number * 10 + 5), (number..3_000).collect::<Vec<_>>());
+            assert_eq!(from(&index, number * 10 + 6), (number + 1..3_000).collect::<Vec<_>>());
         }
-        index.complete(&OsDisk).unwrap();
+        index.write_and_sync(&OsDisk).unwrap();
         let opened = TxnIndex::open(&OsDisk, path.clone(), 0..40_000).unwrap().unwrap();
         assert_eq!(from(&opened, 25_001), (2_500..3_000).collect::<Vec<_>>());
 
         assert!(TxnIndex::open(&OsDisk, path.clone(), 0..20_000).unwrap().is_none(), "of another segment");
         assert!(TxnIndex::open(&OsDisk, path.clone(), 10..40_000).unwrap().is_none(), "of an earlier segment");
-        let sound = std::fs::read(&path).unwrap();
+        let intact = std::fs::read(&path).unwrap();
         for damage in [1, 34 * 2_000 + 10, 34 * 1_500 + 20, 34 * 700 + 2] {
-            let mut damaged = sound.clone();
+            let mut damaged = intact.clone();
             damaged[damage] = 0x80;
             std::fs::write(&path, &damaged).unwrap();
             assert!(TxnIndex::open(&OsDisk, path.clone(), 0..40_000).unwrap().is_none(), "byte {damage}");
         }
-        std::fs::write(&path, &sound[..sound.len() - 1]).unwrap();
+        std::fs::write(&path, &intact[..intact.len() - 1]).unwrap();
         assert!(TxnIndex::open(&OsDisk, path, 0..40_000).unwrap().is_none());
     }
 }

@@ -18,8 +18,8 @@ pub enum AppendOrigin {
     /// A producer. The batch is fully validated.
     Client,
     /// A producer, on a thread that must not block. A batch that is expensive to validate or must be rewritten is
-    /// returned as [`AppendError::TakesLong`].
-    ClientInPassing,
+    /// returned as [`AppendError::NeedsBlockingThread`].
+    ClientNonBlocking,
     /// One of this broker's coordinators. Its batches are valid by construction and may be control batches.
     Coordinator,
 }
@@ -37,7 +37,7 @@ const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 /// The maximum uncompressed size that is validated on a non-blocking thread, about a millisecond of work. This is
 /// below the size at which decoders wait for each other, so validation never blocks.
-const IN_PASSING_MAX_BYTES: usize = 1 << 20;
+const NON_BLOCKING_MAX_BYTES: usize = 1 << 20;
 
 /// The timestamp of a record without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
@@ -60,7 +60,7 @@ pub(crate) fn prepare(
         return Err(invalid("a produce request must contain exactly one batch per partition".into()));
     }
     if origin == AppendOrigin::Coordinator {
-        return Ok(own(bytes));
+        return Ok(into_mutable(bytes));
     }
     if bytes.len() > config.max_message_bytes {
         return Err(AppendError::TooLarge { size: bytes.len(), limit: config.max_message_bytes });
@@ -69,23 +69,25 @@ pub(crate) fn prepare(
         return Err(AppendError::Corrupt("its checksum does not match".into()));
     }
     check_header(&batch)?;
-    let is_in_passing = origin == AppendOrigin::ClientInPassing;
-    let max_bytes = if is_in_passing { IN_PASSING_MAX_BYTES } else { UNCOMPRESSED_MAX_BYTES };
+    let is_non_blocking = origin == AppendOrigin::ClientNonBlocking;
+    let max_bytes = if is_non_blocking { NON_BLOCKING_MAX_BYTES } else { UNCOMPRESSED_MAX_BYTES };
     let walked = match check_records(&batch, config, now_ms, max_bytes) {
-        Err(AppendError::UnpacksTooLarge { .. }) if is_in_passing => return Err(AppendError::TakesLong(bytes)),
+        Err(AppendError::UncompressedTooLarge { .. }) if is_non_blocking => {
+            return Err(AppendError::NeedsBlockingThread(bytes));
+        }
         walked => walked?,
     };
 
     let claims_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
-    let has_right_times = !claims_append_time && batch.max_timestamp() == walked.max_timestamp;
-    let mut owned = match new_codec(&batch, &walked, config) {
-        Some(_) if is_in_passing => return Err(AppendError::TakesLong(bytes)),
-        Some(codec) => own(write_anew(&batch, &walked, codec, config)?),
-        None => own(bytes),
+    let has_correct_timestamps = !claims_append_time && batch.max_timestamp() == walked.max_timestamp;
+    let mut owned = match rewrite_codec(&batch, &walked, config) {
+        Some(_) if is_non_blocking => return Err(AppendError::NeedsBlockingThread(bytes)),
+        Some(codec) => into_mutable(rewrite_batch(&batch, &walked, codec, config)?),
+        None => into_mutable(bytes),
     };
     if config.timestamp_type == TimestampType::LogAppendTime {
         patch::set_log_append_time(&mut owned, now_ms);
-    } else if !has_right_times {
+    } else if !has_correct_timestamps {
         patch::set_create_time(&mut owned, walked.max_timestamp);
     }
     Ok(owned)
@@ -94,10 +96,10 @@ pub(crate) fn prepare(
 /// Returns a mutable buffer: the original if it is uniquely owned, otherwise a copy. The tail cache retains the result
 /// and its whole allocation. This function bounds the unused capacity after the data; the caller must bound what
 /// precedes it.
-fn own(bytes: Bytes) -> BytesMut {
+fn into_mutable(bytes: Bytes) -> BytesMut {
     match bytes.try_into_mut() {
         Ok(owned) if owned.capacity() <= 2 * owned.len() => owned,
-        Ok(roomy) => BytesMut::from(&roomy[..]),
+        Ok(oversized) => BytesMut::from(&oversized[..]),
         Err(shared) => BytesMut::from(&shared[..]),
     }
 }
@@ -133,57 +135,57 @@ fn check_records(
     now_ms: i64,
     max_bytes: usize,
 ) -> Result<WalkSummary, AppendError> {
-    let rules = Rules::of(batch, config, now_ms);
-    let mut faults = Faults::default();
+    let rules = RecordRules::new(batch, config, now_ms);
+    let mut violations = Violations::default();
     let walked = walk_records(batch, max_bytes, |record| {
-        if let Some(fault) = rules.fault(record) {
-            faults.note(record, fault);
+        if let Some(violation) = rules.violation(record) {
+            violations.add(record, violation);
         }
     });
     let walked = walked.map_err(|error| match error {
         BatchError::Compression(CodecError::TooLarge { max_bytes }) => {
-            AppendError::UnpacksTooLarge { limit: max_bytes }
+            AppendError::UncompressedTooLarge { limit: max_bytes }
         }
         error => error.into(),
     })?;
-    faults.refuse()?;
+    violations.into_result()?;
     Ok(walked)
 }
 
 /// The topic's requirements for each record.
-struct Rules {
+struct RecordRules {
     needs_key: bool,
     /// Whether the topic uses CreateTime.
     has_create_time: bool,
     /// Whether the header claims LogAppendTime and that claim cannot be ignored.
-    is_stamped: bool,
+    has_invalid_append_time: bool,
     now_ms: i64,
     before_max_ms: i64,
     after_max_ms: i64,
 }
 
-impl Rules {
-    fn of(batch: &Batch<'_>, config: &LogConfig, now_ms: i64) -> Rules {
+impl RecordRules {
+    fn new(batch: &Batch<'_>, config: &LogConfig, now_ms: i64) -> RecordRules {
         let has_create_time = config.timestamp_type == TimestampType::CreateTime;
         let claims_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
         let limit = |limit: Option<u64>| limit.and_then(|limit| i64::try_from(limit).ok()).unwrap_or(i64::MAX);
-        Rules {
+        RecordRules {
             needs_key: config.compact,
             has_create_time,
             // Like Kafka, ignore the claim on a CreateTime topic.
-            is_stamped: claims_append_time && (!has_create_time || batch.max_timestamp() == NO_TIMESTAMP),
+            has_invalid_append_time: claims_append_time && (!has_create_time || batch.max_timestamp() == NO_TIMESTAMP),
             now_ms,
             before_max_ms: limit(config.timestamp_before_max_ms),
             after_max_ms: limit(config.timestamp_after_max_ms),
         }
     }
 
-    fn fault(&self, record: &RecordOutline) -> Option<Fault> {
+    fn violation(&self, record: &RecordOutline) -> Option<RecordViolation> {
         if self.needs_key && !record.has_key {
-            return Some(Fault::NoKey);
+            return Some(RecordViolation::NoKey);
         }
-        if self.is_stamped {
-            return Some(Fault::AppendTime);
+        if self.has_invalid_append_time {
+            return Some(RecordViolation::AppendTime);
         }
         if !self.has_create_time || record.timestamp == NO_TIMESTAMP {
             return None;
@@ -191,54 +193,55 @@ impl Rules {
         // Wrapping as in Java, where absurd timestamps are out of range as well.
         let age_ms = self.now_ms.wrapping_sub(record.timestamp);
         let is_out_of_range = age_ms > self.before_max_ms || age_ms.wrapping_neg() > self.after_max_ms;
-        is_out_of_range.then_some(Fault::Timestamp(record.timestamp))
+        is_out_of_range.then_some(RecordViolation::Timestamp(record.timestamp))
     }
 }
 
 /// Why a record is invalid.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fault {
+enum RecordViolation {
     NoKey,
     Timestamp(i64),
     AppendTime,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for RecordViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Fault::NoKey => write!(f, "Compacted topic cannot accept message without key"),
-            Fault::Timestamp(timestamp) => write!(
+            RecordViolation::NoKey => write!(f, "Compacted topic cannot accept message without key"),
+            RecordViolation::Timestamp(timestamp) => write!(
                 f,
                 "Timestamp {timestamp} is outside the range that message.timestamp.before.max.ms and \
                  message.timestamp.after.max.ms allow"
             ),
-            Fault::AppendTime => write!(f, "Producers must not set the timestamp type to LogAppendTime"),
+            RecordViolation::AppendTime => write!(f, "Producers must not set the timestamp type to LogAppendTime"),
         }
     }
 }
 
 #[derive(Default)]
-struct Faults {
-    named: Vec<(u32, Fault)>,
+struct Violations {
+    reported: Vec<(u32, RecordViolation)>,
     count: usize,
     has_timestamps: bool,
 }
 
-impl Faults {
-    fn note(&mut self, record: &RecordOutline, fault: Fault) {
+impl Violations {
+    fn add(&mut self, record: &RecordOutline, violation: RecordViolation) {
         self.count += 1;
-        self.has_timestamps |= fault != Fault::NoKey;
-        if self.named.len() < RECORD_ERRORS_MAX {
-            self.named.push((record.index, fault));
+        self.has_timestamps |= violation != RecordViolation::NoKey;
+        if self.reported.len() < RECORD_ERRORS_MAX {
+            self.reported.push((record.index, violation));
         }
     }
 
     /// Rejects the batch if any record is invalid. A single timestamp fault makes the error `InvalidTimestamp`.
-    fn refuse(self) -> Result<(), AppendError> {
-        let Some((index, first)) = self.named.first() else { return Ok(()) };
+    fn into_result(self) -> Result<(), AppendError> {
+        let Some((index, first)) = self.reported.first() else { return Ok(()) };
         let reason = format!("{} records in the batch were rejected; record {index}: {first}", self.count);
-        let one = |(index, fault): &(u32, Fault)| RecordError { index: *index, reason: fault.to_string() };
-        let records = self.named.iter().map(one).collect();
+        let to_error =
+            |(index, violation): &(u32, RecordViolation)| RecordError { index: *index, reason: violation.to_string() };
+        let records = self.reported.iter().map(to_error).collect();
         Err(match self.has_timestamps {
             true => AppendError::InvalidTimestamp { reason, records },
             false => AppendError::InvalidRecord { reason, records },
@@ -248,20 +251,20 @@ impl Faults {
 
 /// Returns the codec and level for a rewrite, if the batch needs one: the topic requires another codec, or some
 /// consumers could not read the batch as it is.
-fn new_codec(batch: &Batch<'_>, walked: &WalkSummary, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
+fn rewrite_codec(batch: &Batch<'_>, walked: &WalkSummary, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
     let wanted = config.compression.unwrap_or((batch.codec(), None));
-    let is_right = wanted.0 == batch.codec() && walked.is_in_order && walked.is_common;
-    (!is_right).then_some(wanted)
+    let is_storable = wanted.0 == batch.codec() && walked.is_in_order && walked.is_common;
+    (!is_storable).then_some(wanted)
 }
 
-fn write_anew(
+fn rewrite_batch(
     batch: &Batch<'_>,
     walked: &WalkSummary,
     codec: (Codec, Option<i32>),
     config: &LogConfig,
 ) -> Result<Bytes, AppendError> {
     rewrite(batch, walked, codec, config.max_message_bytes).map_err(|error| match error {
-        RewriteError::TooLarge { max_bytes } => AppendError::GrowsTooLarge { limit: max_bytes },
+        RewriteError::TooLarge { max_bytes } => AppendError::RecompressedTooLarge { limit: max_bytes },
         RewriteError::Batch(error) => error.into(),
     })
 }

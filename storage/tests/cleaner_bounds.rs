@@ -3,26 +3,26 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-#[path = "logs/compacted/mod.rs"]
-mod compacted;
-#[path = "logs/rig/mod.rs"]
-mod rig;
+#[path = "logs/compaction_model/mod.rs"]
+mod compaction_model;
+#[path = "logs/fixture/mod.rs"]
+mod fixture;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use compacted::{NoLimit, read};
+use compaction_model::{NoLimit, read};
+use fixture::{FaultyDisk, append, open_one, tempdir};
 use protocol::records::BatchBuilder;
-use rig::{RigDisk, append, open_one, tempdir};
-use storage::{LogConfig, Pace, PartitionLog};
+use storage::{LogConfig, PartitionLog, Throttler};
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
 /// The memory that a pass needs besides the map: a read block and a write buffer.
 const BUFFERS_BYTES: isize = 3 << 20;
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
     /// This thread's live allocated bytes, and their peak.
@@ -40,7 +40,7 @@ fn count(bytes: isize) {
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
         // SAFETY: the caller keeps the allocator's contract.
@@ -55,10 +55,10 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Returns the peak additional memory allocated during `work`.
-fn peak_of<T>(work: impl FnOnce() -> T) -> (T, isize) {
+fn peak_memory<T>(work: impl FnOnce() -> T) -> (T, isize) {
     let before = LIVE.get();
     PEAK.set(before);
     let result = work();
@@ -72,16 +72,16 @@ fn config() -> LogConfig {
         segment_bytes: 1 << 20,
         min_cleanable_dirty_ppm: 0,
         max_message_bytes: 1 << 20,
-        ..rig::config()
+        ..fixture::config()
     }
 }
 
 /// Writes every key once, with a value that identifies the round.
 fn write_round(log: &PartitionLog, round: u8) {
     let keys: Vec<String> = (0..KEYS).map(|key| format!("key {key}")).collect();
-    for some in keys.chunks(RECORDS_PER_BATCH) {
+    for chunk in keys.chunks(RECORDS_PER_BATCH) {
         let mut builder = BatchBuilder::new(0);
-        some.iter().for_each(|key| builder.append(1_000, Some(key.as_bytes()), Some(&[round; 300]), &[]));
+        chunk.iter().for_each(|key| builder.append(1_000, Some(key.as_bytes()), Some(&[round; 300]), &[]));
         append(log, builder.build().freeze()).unwrap();
     }
 }
@@ -97,8 +97,8 @@ fn roll(log: &PartitionLog) {
 }
 
 #[test]
-fn more_keys_than_fit_into_the_map_take_several_passes_and_no_more_memory() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn keys_beyond_the_offset_map_take_several_passes_in_bounded_memory() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     (1..=2).for_each(|round| write_round(&log, round));
     roll(&log);
@@ -107,11 +107,11 @@ fn more_keys_than_fit_into_the_map_take_several_passes_and_no_more_memory() {
     let map_bytes = 128 << 10;
     let (mut passes, mut end) = (0, 0);
     loop {
-        let (done, peak) = peak_of(|| log.compact(1_000, map_bytes, &NoLimit).unwrap());
+        let (stats, peak) = peak_memory(|| log.compact(1_000, map_bytes, &NoLimit).unwrap());
         assert!(peak <= map_bytes as isize + BUFFERS_BYTES, "a pass took {peak} bytes");
-        let Some(done) = done else { break };
-        assert!(done.keys * 24 <= map_bytes && done.end_offset > end, "{done:?} after {end}");
-        (passes, end) = (passes + 1, done.end_offset);
+        let Some(stats) = stats else { break };
+        assert!(stats.keys * 24 <= map_bytes && stats.end_offset > end, "{stats:?} after {end}");
+        (passes, end) = (passes + 1, stats.end_offset);
     }
     assert!(passes >= 2 * KEYS * 24 / map_bytes, "{passes} passes");
     assert_eq!(end, 2 * KEYS as i64, "all but the active segment");
@@ -126,13 +126,13 @@ fn more_keys_than_fit_into_the_map_take_several_passes_and_no_more_memory() {
 
 /// Sums the bytes reported to the throttle.
 #[derive(Default)]
-struct Bill {
+struct ByteCounter {
     total: Cell<u64>,
     largest: Cell<u64>,
 }
 
-impl Pace for Bill {
-    fn spend(&self, bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for ByteCounter {
+    fn throttle(&self, bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
         self.total.set(self.total.get() + bytes);
         self.largest.set(self.largest.get().max(bytes));
         true
@@ -140,18 +140,18 @@ impl Pace for Bill {
 }
 
 #[test]
-fn every_byte_of_io_is_paid_for_in_small_parts() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn all_compaction_io_is_reported_to_the_throttle_in_small_steps() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     (1..=2).for_each(|round| write_round(&log, round));
     roll(&log);
-    let (before, bill) = (disk.moved(), Bill::default());
-    let done = log.compact(1_000, 1 << 20, &bill).unwrap().unwrap();
-    let (moved, paid) = (disk.moved() - before, bill.total.get());
+    let (before, counter) = (disk.io_bytes(), ByteCounter::default());
+    let stats = log.compact(1_000, 1 << 20, &counter).unwrap().unwrap();
+    let (moved, reported) = (disk.io_bytes() - before, counter.total.get());
     // Read once for the map and once to rewrite.
-    assert!(paid >= 2 * done.before_bytes + done.after_bytes, "{paid} for {done:?}");
+    assert!(reported >= 2 * stats.before_bytes + stats.after_bytes, "{reported} for {stats:?}");
     // The tolerance covers indexes, checkpoints and block ends that are read twice.
-    assert!(moved.abs_diff(paid) <= paid / 20, "{moved} bytes were moved, {paid} paid for");
+    assert!(moved.abs_diff(reported) <= reported / 20, "{moved} bytes were moved, {reported} paid for");
     let batch_bytes = log.size_bytes() / (KEYS / RECORDS_PER_BATCH) as u64;
-    assert!(bill.largest.get() <= 3 * batch_bytes, "{} at once, of batches of {batch_bytes}", bill.largest.get());
+    assert!(counter.largest.get() <= 3 * batch_bytes, "{} at once, of batches of {batch_bytes}", counter.largest.get());
 }

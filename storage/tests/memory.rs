@@ -2,16 +2,16 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-#[path = "logs/rig/mod.rs"]
-mod rig;
+#[path = "logs/fixture/mod.rs"]
+mod fixture;
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicIsize, Ordering};
 
 use bytes::Bytes;
+use fixture::{FaultyDisk, append, config, partition, plain_batch, tempdir, topic_id};
 use protocol::records::BatchBuilder;
-use rig::{RigDisk, append, config, partition, plain, tempdir, topic_id};
 use storage::{LogDir, PartitionLog, SharedLimits};
 
 const LOGS: i32 = 1_000;
@@ -20,7 +20,7 @@ const LOG_MAX_BYTES: isize = 4 << 10;
 /// The limit during recovery, regardless of the log's size.
 const RECOVERY_MAX_BYTES: isize = 2 << 20;
 
-struct Counting;
+struct CountingAllocator;
 
 static LIVE: AtomicIsize = AtomicIsize::new(0);
 /// The peak of `LIVE` since the last reset.
@@ -28,7 +28,7 @@ static PEAK: AtomicIsize = AtomicIsize::new(0);
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let live = LIVE.fetch_add(layout.size() as isize, Ordering::Relaxed) + layout.size() as isize;
         PEAK.fetch_max(live, Ordering::Relaxed);
@@ -44,23 +44,23 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn live() -> isize {
+fn live_bytes() -> isize {
     LIVE.load(Ordering::Relaxed)
 }
 
 fn open_all(dir: &LogDir) -> (Vec<PartitionLog>, isize) {
-    let before = live();
+    let before = live_bytes();
     let logs: Vec<PartitionLog> =
         (0..LOGS).map(|index| dir.open_log(&partition(index), topic_id(1), config()).unwrap()).collect();
-    let each = (live() - before) / LOGS as isize;
+    let each = (live_bytes() - before) / LOGS as isize;
     (logs, each)
 }
 
 #[test]
-fn logs_cost_what_they_are_allowed_to() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn logs_stay_within_their_memory_limits() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let limits = SharedLimits { tail_cache_bytes: 1 << 20, ..SharedLimits::default() };
     let open = || LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
 
@@ -70,7 +70,7 @@ fn logs_cost_what_they_are_allowed_to() {
     assert!(empty < LOG_MAX_BYTES, "a log without records takes {empty} bytes");
     assert_eq!(dir.partitions().unwrap(), []);
     for log in &logs {
-        append(log, plain(1, 0, b"v")).unwrap();
+        append(log, plain_batch(1, 0, b"v")).unwrap();
         log.close().unwrap();
     }
     dir.close_clean(logs.iter()).unwrap();
@@ -81,16 +81,16 @@ fn logs_cost_what_they_are_allowed_to() {
     println!("a log with records, opened again: {idle} bytes");
     assert!(idle < LOG_MAX_BYTES, "a log with records takes {idle} bytes");
 
-    the_tail_cache_keeps_its_bound(&logs[0], limits.tail_cache_bytes);
+    check_tail_cache_bound(&logs[0], limits.tail_cache_bytes);
     drop((logs, dir));
-    recovery_reads_blocks();
+    check_recovery_memory();
 }
 
 /// Crash recovery scans a log that is larger than the memory limit.
-fn recovery_reads_blocks() {
+fn check_recovery_memory() {
     const LOG_BYTES: usize = 32 << 20;
     const BATCH_BYTES: usize = 64 << 10;
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let open = || {
         let dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
@@ -99,11 +99,11 @@ fn recovery_reads_blocks() {
     };
     let (dir, log) = open();
     for _ in 0..LOG_BYTES / BATCH_BYTES {
-        append(&log, plain(1, 0, &[1; BATCH_BYTES])).unwrap();
+        append(&log, plain_batch(1, 0, &[1; BATCH_BYTES])).unwrap();
     }
     let end = log.log_end_offset();
     drop((dir, log));
-    let before = live();
+    let before = live_bytes();
     PEAK.store(before, Ordering::Relaxed);
     let (_dir, log) = open();
     let peak = PEAK.load(Ordering::Relaxed) - before;
@@ -113,10 +113,10 @@ fn recovery_reads_blocks() {
 }
 
 /// Batches arrive as slices of large frames, and the cache must not retain the frames.
-fn the_tail_cache_keeps_its_bound(log: &PartitionLog, limit: usize) {
+fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
     const FRAME_BYTES: usize = 1 << 20;
     for batch_bytes in [100, 70_000] {
-        let before = live();
+        let before = live_bytes();
         let mut batch = BatchBuilder::new(0);
         batch.append(0, None, Some(&vec![1; batch_bytes]), &[]);
         let batch = batch.build();
@@ -128,7 +128,7 @@ fn the_tail_cache_keeps_its_bound(log: &PartitionLog, limit: usize) {
             // The cache only retains batches of logs that are being read.
             log.read(log.log_end_offset(), 1, i64::MAX, true).unwrap();
         }
-        let grown = live() - before;
+        let grown = live_bytes() - before;
         println!("batches of {batch_bytes} bytes: {grown} bytes more");
         assert!(grown < 2 * limit as isize, "{grown} bytes stay for a cache of {limit}");
     }

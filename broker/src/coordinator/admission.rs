@@ -11,7 +11,7 @@ use protocol::ErrorCode;
 use state::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
-use storage::{Applicant, TransactionCheck, Verification};
+use storage::{TransactionCheck, Verification, VerificationRequest};
 
 use super::elsewhere;
 use super::transaction::Transactions;
@@ -61,7 +61,7 @@ impl Transactions {
 
     async fn try_once(&self, writer: &Writer, places: &[(Arc<Partition>, i32)]) -> Vec<Admission> {
         let applicant = |(partition, sequence): &(Arc<Partition>, i32)| {
-            let applicant = Applicant {
+            let applicant = VerificationRequest {
                 producer_id: writer.producer_id,
                 epoch: writer.producer_epoch,
                 sequence: *sequence,

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use protocol::ErrorCode;
 use state::machine::Machine;
-use storage::{Applicant, TransactionCheck, TxnMarker};
+use storage::{TransactionCheck, TxnMarker, VerificationRequest};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 /// A message in a coordinator's queue.
@@ -21,7 +21,7 @@ pub(super) enum Submission<M: Machine> {
 /// them.
 pub(crate) struct InTransaction<M: Machine> {
     pub(crate) request: M::Request,
-    pub(crate) applicant: Applicant,
+    pub(crate) applicant: VerificationRequest,
     /// The result of verification with the transaction coordinator.
     pub(crate) check: TransactionCheck,
     /// Builds the response when the log rejects writes for this transaction.

@@ -90,7 +90,7 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
         let before = offset;
         for chunk in read.chunks() {
             for batch in records::batches(chunk) {
-                let damaged = |reason: String| PartitionError::from(partition.log().damaged(offset, reason));
+                let damaged = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
                 let batch = batch.map_err(|error| damaged(error.to_string()))?;
                 // Verify the checksum here: unlike fetched data, no client checks it later.
                 if !batch.is_crc_valid() {

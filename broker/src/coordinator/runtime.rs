@@ -12,7 +12,7 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
 use state::machine::{Machine, Output, Reply, ReplyTo, When};
-use storage::{AppendError, Applicant, TransactionCheck, TxnMarker, Verification};
+use storage::{AppendError, TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
 
@@ -192,7 +192,7 @@ struct Shell<'a, M: Machine, C> {
     /// The index in `records` at which the last state machine call's output starts.
     last_call: usize,
     /// The transaction that `records` belong to.
-    transaction: Option<(Applicant, TransactionCheck)>,
+    transaction: Option<(VerificationRequest, TransactionCheck)>,
     replies: Vec<Reply<M::Response>>,
     effects: Vec<M::Effect>,
 }
@@ -456,7 +456,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
     fn batch(&self, records: &[(Bytes, Option<Bytes>)]) -> Bytes {
         let now_ms = self.clock.now().wall_ms;
         let mut builder = BatchBuilder::new(0);
-        if let Some((Applicant { producer_id, epoch, sequence, .. }, _)) = self.transaction {
+        if let Some((VerificationRequest { producer_id, epoch, sequence, .. }, _)) = self.transaction {
             builder = builder.producer(producer_id, epoch, sequence).transactional();
         }
         for (key, value) in records {

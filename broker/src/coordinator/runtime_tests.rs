@@ -181,7 +181,7 @@ async fn it_ends_when_the_log_is_another_leaders() {
     let rig = Rig::new(0);
     let coordinator = start(&rig);
     ask(&coordinator, 3).await.unwrap();
-    rig.partition.log().begin_epoch(1).unwrap();
+    rig.partition.log().become_leader(1).unwrap();
     assert_eq!(ask(&coordinator, 4).await, Err(ErrorCode::NOT_COORDINATOR));
     timeout(DEADLINE, coordinator.requests.closed()).await.expect("it tries to load a log in which it cannot write");
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use state::machine::{Machine, Now, Output, Reply, ReplyTo, When};
-use storage::{Applicant, TransactionCheck, TxnMarker, Verification};
+use storage::{TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
@@ -114,8 +114,8 @@ async fn everywhere(rig: &Rig, running: &Coordinator<Account>) -> [Told; 2] {
     [told(running.submit(ask).await).await, told(start(rig).submit(ask).await).await]
 }
 
-fn applicant() -> Applicant {
-    Applicant { producer_id: PRODUCER, epoch: EPOCH, sequence: -1, supports_epoch_bump: false }
+fn applicant() -> VerificationRequest {
+    VerificationRequest { producer_id: PRODUCER, epoch: EPOCH, sequence: -1, supports_epoch_bump: false }
 }
 
 async fn verified(rig: &Rig) -> TransactionCheck {
@@ -173,7 +173,7 @@ async fn a_marker_ends_what_was_admitted_before_it() {
 async fn who_begins_while_the_last_transaction_ends_is_asked_to_wait() {
     let rig = Rig::new(0);
     let running = start(&rig);
-    let bumping = Applicant { epoch: EPOCH + 1, supports_epoch_bump: true, ..applicant() };
+    let bumping = VerificationRequest { epoch: EPOCH + 1, supports_epoch_bump: true, ..applicant() };
     let asked = async |number| {
         let Ok(Verification::Needed(guard)) = rig.partition.begin_verification(bumping).await else { panic!("open") };
         InTransaction { applicant: bumping, ..pend(number, TransactionCheck::Verified(guard)) }

@@ -444,7 +444,7 @@ fn answer_none(context: &Context, response: &ProduceResponse) -> Later<ProduceRe
 #[cfg(test)]
 mod tests {
     use protocol::records::BatchBuilder;
-    use storage::{Applicant, TxnMarker, Verification};
+    use storage::{TxnMarker, Verification, VerificationRequest};
 
     use super::*;
     use crate::partition::rig::Rig;
@@ -452,7 +452,7 @@ mod tests {
     const PRODUCER: i64 = 7;
 
     async fn begin(rig: &Rig, epoch: i16) -> TransactionCheck {
-        let applicant = Applicant { producer_id: PRODUCER, epoch, sequence: 0, supports_epoch_bump: true };
+        let applicant = VerificationRequest { producer_id: PRODUCER, epoch, sequence: 0, supports_epoch_bump: true };
         match rig.partition.begin_verification(applicant).await.unwrap() {
             Verification::Needed(guard) => TransactionCheck::Verified(guard),
             Verification::Ongoing => TransactionCheck::Ongoing,

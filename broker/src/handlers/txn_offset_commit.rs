@@ -10,7 +10,7 @@ use protocol::messages::txn_offset_commit::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
-use storage::{Applicant, TransactionCheck};
+use storage::{TransactionCheck, VerificationRequest};
 
 use super::offset_commit::{results, with_code};
 use crate::context::{Context, Later};
@@ -83,7 +83,7 @@ async fn commit(
     };
     let asked = InTransaction {
         request: GroupRequest::TxnOffsetCommit(commit),
-        applicant: Applicant {
+        applicant: VerificationRequest {
             producer_id,
             epoch: producer_epoch,
             sequence: NO_SEQUENCE,

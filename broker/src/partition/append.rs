@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::{Batch, Codec};
-use storage::{AppendError, AppendOrigin, Appended, PartitionLog, TransactionCheck};
+use storage::{AppendError, AppendOrigin, LogAppendInfo, PartitionLog, TransactionCheck};
 use tokio::sync::oneshot;
 
 use super::flusher::Reason;
@@ -17,7 +17,7 @@ use crate::disk_work::{self, Writers, WritingWorker};
 use crate::error::AppendRefusal;
 
 /// The appended offsets, and a receiver to await if the records must be durable.
-type Appending = (Appended, Option<oneshot::Receiver<Durable>>);
+type Appending = (LogAppendInfo, Option<oneshot::Receiver<Durable>>);
 
 type AppendResult = Result<Appending, AppendRefusal>;
 
@@ -55,7 +55,7 @@ pub(crate) fn append_here(jobs: &mut [AppendJob], acks_all: bool) -> bool {
     // Claim the worker first, because `is_quick` takes locks that a stalled flush may hold.
     let worker = WritingWorker::claim();
     let is_here = worker.is_some() && is_quick(jobs);
-    is_here && append_all(jobs, AppendOrigin::ClientInPassing, acks_all)
+    is_here && append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all)
 }
 
 /// Appends the remaining batches on a blocking thread.
@@ -72,7 +72,7 @@ pub(crate) async fn append_batches(mut jobs: Vec<AppendJob>, acks_all: bool) -> 
 
 fn is_quick(jobs: &[AppendJob]) -> bool {
     let bytes: usize = jobs.iter().map(|job| weight(&job.batch)).sum();
-    let is_quick = |job: &AppendJob| job.partition.log.appends_at_once(job.batch.len());
+    let is_quick = |job: &AppendJob| job.partition.log.can_append_without_blocking(job.batch.len());
     bytes <= HERE_MAX_BYTES && jobs.iter().all(is_quick)
 }
 
@@ -89,7 +89,7 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
         let came = std::mem::take(&mut job.batch);
         let batch = if job.is_most { came } else { Bytes::copy_from_slice(&came) };
         match append_of_client(&job.partition, batch, (origin, job.check), acks_all) {
-            Err(AppendRefusal::Log(AppendError::TakesLong(batch))) => {
+            Err(AppendRefusal::Log(AppendError::NeedsBlockingThread(batch))) => {
                 // The returned batch needs no further copy.
                 (job.batch, job.is_most) = (batch, true);
                 return false;
@@ -110,14 +110,14 @@ fn append_of_client(
     let appended = if partition.disk.space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
         append(partition, (size_bytes, leader_epoch), (false, acks_all), |log| {
-            log.append_in_transaction(batch, leader_epoch, origin.0, origin.1, wall_ms())
+            log.append(batch, leader_epoch, origin.0, origin.1, wall_ms())
         })
     } else {
         // Wake housekeeping, which removes files that are pending deletion.
         partition.disk.total.ask();
         Err(AppendRefusal::NearlyFull)
     };
-    if matches!(appended, Err(AppendRefusal::Log(AppendError::TakesLong(_)))) {
+    if matches!(appended, Err(AppendRefusal::Log(AppendError::NeedsBlockingThread(_)))) {
         return appended;
     }
     partition.traffic.count(Flow::ProduceRequests, 1);
@@ -134,7 +134,7 @@ fn append(
     partition: &Arc<Partition>,
     (size_bytes, leader_epoch): (usize, i32),
     (is_decided_here, acks_all): (bool, bool),
-    write: impl FnOnce(&PartitionLog) -> Result<Appended, AppendError>,
+    write: impl FnOnce(&PartitionLog) -> Result<LogAppendInfo, AppendError>,
 ) -> Result<Appending, AppendRefusal> {
     if partition.is_replicated() {
         if acks_all {
@@ -234,16 +234,15 @@ impl Partition {
         leader_epoch: i32,
     ) -> Result<oneshot::Receiver<Durable>, AppendError> {
         let size_bytes = batch.len();
-        let write = move |log: &PartitionLog| {
-            log.append_in_transaction(batch, leader_epoch, AppendOrigin::Coordinator, check, wall_ms())
-        };
+        let write =
+            move |log: &PartitionLog| log.append(batch, leader_epoch, AppendOrigin::Coordinator, check, wall_ms());
         self.append_decided(size_bytes, leader_epoch, write).await
     }
 
     /// Like `append_internal`, but only if the log still ends at `offset`.
     ///
     /// # Errors
-    /// [`AppendError::WrittenSince`] if the log has grown, or another log error. Nothing was appended.
+    /// [`AppendError::ConcurrentWrite`] if the log has grown, or another log error. Nothing was appended.
     pub(crate) async fn append_internal_at(
         self: &Arc<Self>,
         offset: i64,
@@ -259,7 +258,7 @@ impl Partition {
         self: &Arc<Self>,
         size_bytes: usize,
         leader_epoch: i32,
-        write: impl FnOnce(&PartitionLog) -> Result<Appended, AppendError> + Send + 'static,
+        write: impl FnOnce(&PartitionLog) -> Result<LogAppendInfo, AppendError> + Send + 'static,
     ) -> Result<oneshot::Receiver<Durable>, AppendError> {
         let partition = Arc::clone(self);
         let appended = disk_work::run(Writers::Coordinators, move || {

@@ -38,7 +38,7 @@ pub(crate) async fn keep_checkpoints(partitions: Arc<Partitions>, mut stop: watc
                 worker.check_files();
                 worker.reclaim_damaged_copies();
             }
-            if worker.log_dir().is_checkpoint_old() { worker.checkpoint() } else { Ok(()) }
+            if worker.log_dir().needs_checkpoint() { worker.checkpoint() } else { Ok(()) }
         };
         let written = tokio::task::spawn_blocking(work).await;
         // The panic hook has already reported any panic.

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use protocol::Uuid;
-use storage::{Pace, StorageError};
+use storage::{StorageError, Throttler};
 use tracing::{error, info};
 
 use super::{Partition, Partitions};
@@ -140,7 +140,7 @@ fn key_of(partition: &Partition) -> (Uuid, i32) {
 fn filthiest(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<Arc<Partition>> {
     let now_ms = wall_ms();
     let open = partitions.all().into_iter().filter(|partition| !except.contains(&key_of(partition)));
-    let dirty = open.filter_map(|partition| Some((partition.log().cleanable(now_ms)?, partition)));
+    let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
 }
 
@@ -151,8 +151,8 @@ struct Rate<'a> {
     debt: Mutex<Debt>,
 }
 
-impl Pace for Rate<'_> {
-    fn spend(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for Rate<'_> {
+    fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         let mut debt = lock(&self.debt);
         debt.bytes += bytes as f64;
         loop {

@@ -307,7 +307,7 @@ impl Work {
             {
                 let _one_at_a_time = lock(&self.writing_out);
                 // The flush below reports any disk error.
-                let _ = partition.log.write_out(|| in_front.let_pass());
+                let _ = partition.log.write_back(|| in_front.let_pass());
             }
             flush(&partition);
             round = lock(&self.round);

@@ -42,7 +42,9 @@ pub(crate) struct Received {
 pub(crate) async fn take_answers(mut all: Vec<Received>) -> Vec<Received> {
     let is_quick = |received: &Received| {
         let is_append = matches!(received.answer, LeaderAnswer::Records { .. });
-        is_append && (received.batches.is_empty() || received.partition.log.appends_at_once(received.batches.len()))
+        is_append
+            && (received.batches.is_empty()
+                || received.partition.log.can_append_without_blocking(received.batches.len()))
     };
     {
         let worker = WritingWorker::claim();
@@ -143,7 +145,7 @@ impl Partition {
             }
             FollowerStep::BeginAt(offset) if offset < log.start => {
                 self.keep_committed_tail(offset);
-                self.log.begin_at(offset)?;
+                self.log.reset_to(offset)?;
             }
             FollowerStep::TruncateTo(offset) => {
                 info!(
@@ -157,7 +159,7 @@ impl Partition {
                     partition = %self, offset, end = log.end,
                     "log truncated fully: it ends before the leader's log start offset"
                 );
-                self.log.begin_at(offset)?;
+                self.log.reset_to(offset)?;
             }
         }
         self.keep_up(follower)

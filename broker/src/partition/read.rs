@@ -112,7 +112,7 @@ impl Found {
 /// Whether every partition can be read from memory or has failed its lookup.
 fn is_hot(wanted: &[Wanted], found: &[Found]) -> bool {
     wanted.iter().zip(found).all(|(wanted, found)| {
-        found.partition.as_ref().is_none_or(|partition| partition.log.is_hot(wanted.fetch_offset))
+        found.partition.as_ref().is_none_or(|partition| partition.log.is_in_memory(wanted.fetch_offset))
     })
 }
 
@@ -221,14 +221,13 @@ fn read_one(
     let (log, offset) = (&partition.log, wanted.fetch_offset);
     // For clients without zstd support, the batches must be inspected before they are sent.
     let is_passed_on = limits.allow_zstd;
-    let read = if is_hurried && !log.is_hot(offset) {
-        let read =
-            if limits.read_committed { PartitionLog::read_committed_at_hand } else { PartitionLog::read_at_hand };
+    let read = if is_hurried && !log.is_in_memory(offset) {
+        let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
         let read = if is_passed_on { read(log, offset, max_bytes, upper_bound, at_least_one) } else { None };
         let Some(read) = read else { return Ok(None) };
         read.map(|read| (read, Vec::new()))
     } else {
-        let read = if is_passed_on { PartitionLog::read_to_send } else { PartitionLog::read };
+        let read = if is_passed_on { PartitionLog::read_zero_copy } else { PartitionLog::read };
         let read = || read(log, offset, max_bytes, upper_bound, at_least_one);
         if limits.read_committed {
             log.read_committed(offset, upper_bound, read)
@@ -237,7 +236,7 @@ fn read_one(
         }
     };
     let (read, aborted) = read.map_err(|error| partition.read_failed(offset, &error))?;
-    slice.readable_bytes = if read.is_cut { read.records.len().max(max_bytes) } else { read.records.len() };
+    slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
     (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
     if !limits.allow_zstd && has_zstd(slice.records.chunks()) {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);

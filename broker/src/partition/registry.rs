@@ -123,7 +123,7 @@ impl Partitions {
             match image.topic(&missing.partition.topic).filter(is_held) {
                 // Opening it reports the loss.
                 Some(topic) => existing.push((topic, index)),
-                None => self.log_dir.forget_missing(&missing.partition),
+                None => self.log_dir.remove_missing_entries(&missing.partition),
             }
         }
         let next = AtomicUsize::new(0);

@@ -78,7 +78,7 @@ impl Partition {
     pub(super) fn lead_alone(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
         // A log that was never replicated accepts any epoch and needs no record of where it starts.
         if self.stop_fetching() {
-            self.log.begin_epoch(leader_epoch)?;
+            self.log.become_leader(leader_epoch)?;
         }
         self.change_role(leader_epoch, |_| {
             // With a single replica, every record is committed.
@@ -92,7 +92,7 @@ impl Partition {
         let leader_epoch = assignment.leader_epoch;
         // Stop fetching first, or the new epoch could start before the previous leader's last records.
         self.stop_fetching();
-        self.log.begin_epoch(leader_epoch)?;
+        self.log.become_leader(leader_epoch)?;
         let replicas = &self.disk.replicas;
         let config = LeaderConfig { broker_id: replicas.node_id, lag_max_ms: replicas.lag_max_ms() };
         self.change_role(leader_epoch, |high_watermark| {
@@ -114,7 +114,7 @@ impl Partition {
             return;
         }
         // Client writes are rejected from here on. Earlier writes get their result from whichever role they find.
-        let log_end = self.log.follow_leader();
+        let log_end = self.log.become_follower();
         self.change_role(leader_epoch, |high_watermark| {
             self.show_up_to(high_watermark.min(log_end));
             let mut follower = PartitionFollower::new(leader_epoch, high_watermark);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
-use storage::{Damage, Pace, ReadError, StorageError};
+use storage::{Damage, ReadError, StorageError, Throttler};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -183,8 +183,8 @@ impl Throttle {
     }
 }
 
-impl Pace for Throttle {
-    fn spend(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for Throttle {
+    fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         SCRUBBING.bytes.add(bytes);
         let due = self.next_due(bytes, Instant::now());
         while !self.is_stopping() && !is_cancelled() {

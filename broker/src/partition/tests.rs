@@ -6,7 +6,7 @@ use super::*;
 use std::time::Instant;
 
 use protocol::records::{BatchBuilder, Codec};
-use storage::{AppendError, Appended, SharedLimits, TransactionCheck};
+use storage::{AppendError, LogAppendInfo, SharedLimits, TransactionCheck};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
@@ -25,7 +25,7 @@ async fn tried(rig: &Rig, batch: bytes::Bytes, durable: bool) -> Result<Appendin
     jobs.remove(0).result.unwrap()
 }
 
-type Appending = (Appended, Option<oneshot::Receiver<Durable>>);
+type Appending = (LogAppendInfo, Option<oneshot::Receiver<Durable>>);
 
 async fn append(rig: &Rig, batch: bytes::Bytes, durable: bool) -> Appending {
     tried(rig, batch, durable).await.unwrap()
@@ -166,7 +166,7 @@ async fn what_was_decided_by_an_older_log_is_not_appended() {
     assert_eq!(timeout(DEADLINE, durable).await.unwrap(), Ok(Ok(())));
     // A writer that expects the log to end at 0 has missed a record.
     let refused = rig.partition.append_internal_at(0, record(), 0).await;
-    assert!(matches!(refused, Err(AppendError::WrittenSince)), "{refused:?}");
+    assert!(matches!(refused, Err(AppendError::ConcurrentWrite)), "{refused:?}");
     assert_eq!(rig.partition.log_end_offset(), 1);
     assert!(rig.partition.append_internal_at(1, record(), 0).await.is_ok());
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use storage::{AppendError, Applicant, TxnMarker, Verification};
+use storage::{AppendError, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot;
 
 use super::append::Written;
@@ -36,11 +36,11 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
 /// Determines for each partition whether the producer's batch needs verification.
 pub(crate) async fn begin_verifications(
     writers: Writers,
-    asked: Vec<(Arc<Partition>, Applicant)>,
+    asked: Vec<(Arc<Partition>, VerificationRequest)>,
 ) -> Vec<Result<Verification, AppendError>> {
     let count = asked.len();
     let begun = disk_work::run(writers, move || {
-        let begin = |(partition, applicant): &(Arc<Partition>, Applicant)| {
+        let begin = |(partition, applicant): &(Arc<Partition>, VerificationRequest)| {
             partition.log.begin_verification(*applicant, wall_ms())
         };
         asked.iter().map(begin).collect()
@@ -71,7 +71,7 @@ impl Partition {
     /// Determines whether a transactional batch written by a coordinator needs verification.
     pub(crate) async fn begin_verification(
         self: &Arc<Self>,
-        applicant: Applicant,
+        applicant: VerificationRequest,
     ) -> Result<Verification, AppendError> {
         let begun = begin_verifications(Writers::Coordinators, vec![(Arc::clone(self), applicant)]).await;
         begun.into_iter().next().unwrap_or(Err(AppendError::Closed))

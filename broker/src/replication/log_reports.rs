@@ -44,7 +44,7 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         for (topic, index, state) in leaderless(&image, node_id) {
             let Some(partition) = partitions.open_by_id(topic.id, index) else { continue };
             // The scrubber reports a log that cannot be read.
-            let Ok(Some(offset)) = partition.log().implausible_from(state.leader_epoch) else { continue };
+            let Ok(Some(offset)) = partition.log().first_implausible_offset(state.leader_epoch) else { continue };
             // If a leader was elected meanwhile, the log has changed during the check.
             if partition.leader_epoch() == state.leader_epoch {
                 let reason = format!("a batch at offset {offset} or later has a wrong offset or leader epoch");

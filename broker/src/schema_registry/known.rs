@@ -114,7 +114,7 @@ impl Known {
         for chunk in records.chunks() {
             for batch in records::batches(chunk) {
                 let offset = self.next_offset.load(Ordering::Acquire);
-                let damaged = |reason: String| PartitionError::from(partition.log().damaged(offset, reason));
+                let damaged = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
                 let batch = batch.map_err(|error| damaged(error.to_string()))?;
                 if batch.next_offset() > end {
                     return Ok(offset);

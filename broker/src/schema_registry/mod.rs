@@ -269,7 +269,7 @@ impl SchemaRegistry {
         let (appended, _turn) = appending.await.map_err(|_| NotNow)?;
         let committed = match appended {
             Ok(committed) => committed,
-            Err(AppendError::NotLeader | AppendError::WrittenSince | AppendError::Closed) => return Err(NotNow),
+            Err(AppendError::NotLeader | AppendError::ConcurrentWrite | AppendError::Closed) => return Err(NotNow),
             Err(AppendError::TooLarge { .. } | AppendError::LargerThanSegment { .. }) => {
                 return Ok(Some(Response::schema_too_large()));
             }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::fs::sendfile;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
-use storage::{FilePart, file_behind};
+use storage::{FileLocation, file_location};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
@@ -42,7 +42,7 @@ impl Sink for OwnedWriteHalf {
         let (mut count, mut behind) = (0, None);
         for (slice, chunk) in slices.iter_mut().zip(chunks) {
             if chunk.len() >= FILE_MIN_BYTES {
-                behind = file_behind(chunk).map(|part| (part, chunk.len()));
+                behind = file_location(chunk).map(|part| (part, chunk.len()));
             }
             if behind.is_some() {
                 break;
@@ -86,13 +86,13 @@ impl<S: Sink + Send> Sink for CountedSocket<S> {
     }
 }
 
-fn send_part(socket: impl AsFd, part: &FilePart, length: usize) -> io::Result<usize> {
+fn send_part(socket: impl AsFd, part: &FileLocation, length: usize) -> io::Result<usize> {
     let mut position = part.position;
     match sendfile(socket, &*part.file, Some(&mut position), length) {
         // The file is shorter than the log expects.
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
         Ok(sent) => Ok(sent),
-        Err(error) => Err(error.into()).inspect_err(|error| part.not_sent(error)),
+        Err(error) => Err(error.into()).inspect_err(|error| part.report_send_error(error)),
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) mod tests {
             log.append_as_leader(batch.build().freeze(), 0, AppendOrigin::Client, 0).unwrap();
         }
         (0..20)
-            .flat_map(|offset| log.read_to_send(offset, 300_000, i64::MAX, true).unwrap().records.chunks().to_vec())
+            .flat_map(|offset| log.read_zero_copy(offset, 300_000, i64::MAX, true).unwrap().records.chunks().to_vec())
             .collect()
     }
 
@@ -156,7 +156,7 @@ pub(super) mod tests {
         let path = tempfile::tempdir().unwrap();
         let mut chunks: VecDeque<Bytes> = VecDeque::new();
         for window in windows(path.path()) {
-            assert!(file_behind(&window).is_some());
+            assert!(file_location(&window).is_some());
             chunks.extend([Bytes::from_static(b"head"), window, Bytes::from_static(b"tail")]);
         }
         let expected = chunks.make_contiguous().concat();

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rustix::io::{ReadWriteFlags, preadv2};
-use storage::{FilePart, file_behind};
+use storage::{FileLocation, file_location};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -83,7 +83,7 @@ impl TlsWriter {
         let (mut count, mut room, mut behind) = (0, PIECE_BYTES, None);
         for chunk in chunks.iter().take(MAX_SLICES - 1) {
             if room > 0 && chunk.len() >= FILE_MIN_BYTES {
-                behind = file_behind(chunk).map(|part| (part, chunk.len().min(room)));
+                behind = file_location(chunk).map(|part| (part, chunk.len().min(room)));
             }
             if room == 0 || behind.is_some() {
                 break;
@@ -106,7 +106,7 @@ impl TlsWriter {
 
 /// Reads the start of a file part into the scratch buffer. The data is normally still in the page cache; otherwise the
 /// read moves to a blocking thread.
-async fn read(part: FilePart, length: usize) -> io::Result<Box<[u8]>> {
+async fn read(part: FileLocation, length: usize) -> io::Result<Box<[u8]>> {
     let mut room = borrow_room();
     let into = &mut [IoSliceMut::new(&mut room[..length])];
     if preadv2(&*part.file, into, part.position, ReadWriteFlags::NOWAIT) == Ok(length) {
@@ -114,7 +114,7 @@ async fn read(part: FilePart, length: usize) -> io::Result<Box<[u8]>> {
     }
     let reading = spawn_blocking(move || {
         let read = part.file.read_exact_at(&mut room[..length], part.position);
-        read.inspect_err(|error| part.not_sent(error)).map(|()| room)
+        read.inspect_err(|error| part.report_send_error(error)).map(|()| room)
     });
     reading.await.map_err(io::Error::other)?
 }

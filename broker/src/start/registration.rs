@@ -38,13 +38,13 @@ pub(super) async fn register(
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
     // No other replica depends on a single node's records.
     let is_counted_on = config.membership.is_some();
-    let runs = if is_counted_on { log_dir.runs()? } else { Vec::new() };
+    let runs = if is_counted_on { log_dir.incarnations()? } else { Vec::new() };
     if is_counted_on {
         // Store the incarnation id before registering, because the process may die before it learns the outcome. The
         // first stored id is the last one known to have registered.
         let (registered, others) = runs.split_at(runs.len().min(1));
         let others = &others[others.len().saturating_sub(RUNS_MAX - 2)..];
-        log_dir.remember_runs(&[registered, others, &[incarnation_id]].concat())?;
+        log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
     }
     let mut refused = String::new();
     for _ in 0..TRIES {
@@ -56,7 +56,7 @@ pub(super) async fn register(
                 last.directory_id == quorum.directory_id()
                     && (quorum.was_restored() || is_older_copy(last, &runs, log_dir))
             });
-        let lost_power = is_counted_on && log_dir.lost_memory();
+        let lost_power = is_counted_on && log_dir.lost_page_cache();
         let reports_by_partition = image.metadata_version() >= MetadataVersion::V2;
         let command = Command::RegisterBroker(RegisterBroker {
             broker_id: config.node_id,
@@ -82,7 +82,7 @@ pub(super) async fn register(
                         .await?;
                 }
                 if is_counted_on {
-                    log_dir.remember_runs(&[incarnation_id])?;
+                    log_dir.record_incarnations(&[incarnation_id])?;
                     quorum.restore_reported().await?;
                 }
                 return Ok(epoch);

@@ -14,7 +14,7 @@ use std::task::Poll;
 use fastrand::Rng;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{RaftLogReader, RaftSnapshotBuilder};
-use simdisk::{SimDisk, over_seeds};
+use simdisk::{SimDisk, run_seeds};
 
 use self::model::{History, Kept};
 use crate::config::QuorumConfig;
@@ -36,7 +36,7 @@ type Stopped = Box<dyn std::error::Error>;
 
 #[test]
 fn what_was_acknowledged_is_there_in_its_order() {
-    over_seeds("metadata log, votes and snapshots", SEEDS, 6_000, |seed| {
+    run_seeds("metadata log, votes and snapshots", SEEDS, 6_000, |seed| {
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         // Disable tokio's cooperative budget, which makes a ready channel return `Pending` now and then.
         runtime.block_on(tokio::task::unconstrained(Run::new(seed).go()))
@@ -230,7 +230,7 @@ async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>)
 /// A directory is formatted exactly once, regardless of crashes.
 #[test]
 fn a_cluster_keeps_its_id_from_its_first_start_on() {
-    over_seeds("meta.properties", FORMATS, 3_000, |seed| {
+    run_seeds("meta.properties", FORMATS, 3_000, |seed| {
         let (mut rng, disk) = (Rng::with_seed(seed), SimDisk::default());
         let configured = rng.bool().then(|| "configured".to_owned());
         let config = QuorumConfig {

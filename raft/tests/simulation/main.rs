@@ -14,7 +14,7 @@ mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use simdisk::number;
+use simdisk::env_number;
 use world::World;
 
 const SEEDS: u64 = 16;
@@ -36,7 +36,7 @@ fn committed_metadata_survives_every_fault() {
     if let Some(level) = std::env::var("OTTLA_LOG").ok().and_then(|level| level.parse::<tracing::Level>().ok()) {
         tracing_subscriber::fmt().without_time().with_max_level(level).init();
     }
-    let seeds = number("OTTLA_SEED").map_or(0..number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
+    let seeds = env_number("OTTLA_SEED").map_or(0..env_number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
     let failed: Vec<String> = seeds
         .filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err())
         .map(|seed| format!("cargo xtask simulate --seed {seed}"))
@@ -46,7 +46,7 @@ fn committed_metadata_survives_every_fault() {
 
 #[test]
 fn a_seed_replays_exactly() {
-    if number("OTTLA_SEED").is_none() {
+    if env_number("OTTLA_SEED").is_none() {
         assert_eq!(run(1), run(1));
     }
 }

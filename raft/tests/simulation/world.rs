@@ -74,7 +74,7 @@ impl World {
             machines,
             images: BTreeMap::new(),
             trace: Vec::new(),
-            is_verbose: simdisk::number("OTTLA_SEED").is_some(),
+            is_verbose: simdisk::env_number("OTTLA_SEED").is_some(),
         }
     }
 

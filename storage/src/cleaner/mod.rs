@@ -9,9 +9,9 @@
 //! deletion. Transaction markers are removed the same way (`transactions.rs`). Nothing at or after the first open
 //! transaction is modified.
 
-mod choose;
 mod offset_map;
 mod rewrite;
+mod selection;
 mod siphash;
 mod swap;
 mod transactions;
@@ -21,15 +21,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tracing::debug;
 
-pub use choose::Cleanable;
-pub(crate) use swap::finish_interrupted;
+pub use selection::CompactionBacklog;
+pub(crate) use swap::finish_interrupted_swaps;
 
 use crate::error::StorageError;
 use crate::log::{PartitionLog, lock};
 use crate::segment::Segment;
 use offset_map::OffsetMap;
-use rewrite::{Rewrite, Rewritten};
-use transactions::Transactions;
+use rewrite::{RewriteOutcome, Rewriter};
+use transactions::CleanerTransactions;
 
 /// The suffix of a new segment until it is complete and durable.
 const CLEANED_SUFFIX: &str = ".cleaned";
@@ -37,15 +37,15 @@ const CLEANED_SUFFIX: &str = ".cleaned";
 const SWAP_SUFFIX: &str = ".swap";
 
 /// Throttles compaction I/O and can cancel a pass.
-pub trait Pace {
+pub trait Throttler {
     /// Called after `bytes` were read or written. Blocks as the rate limit requires, or until `is_cancelled` returns
     /// true. Returns whether the pass should continue.
-    fn spend(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool;
+    fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool;
 }
 
 /// The result of a compaction pass.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Compacted {
+pub struct CompactionStats {
     /// All offsets below this one are now compacted.
     pub end_offset: i64,
     /// Keys in the map.
@@ -64,7 +64,7 @@ pub(crate) struct CleanerState {
     /// All offsets below this one are compacted.
     pub(crate) cleaned_offset: AtomicI64,
     /// The number of threads that are waiting to abort the pass.
-    halting: AtomicU32,
+    abort_waiters: AtomicU32,
 }
 
 impl CleanerState {
@@ -72,7 +72,7 @@ impl CleanerState {
         CleanerState {
             running: Mutex::new(()),
             cleaned_offset: AtomicI64::new(cleaned_offset),
-            halting: AtomicU32::new(0),
+            abort_waiters: AtomicU32::new(0),
         }
     }
 
@@ -82,29 +82,29 @@ impl CleanerState {
     }
 
     /// Aborts a running pass. No new pass starts while the guard is held.
-    pub(crate) fn halt(&self) -> MutexGuard<'_, ()> {
-        self.halting.fetch_add(1, Ordering::AcqRel);
-        let halted = self.wait();
-        self.halting.fetch_sub(1, Ordering::AcqRel);
-        halted
+    pub(crate) fn abort(&self) -> MutexGuard<'_, ()> {
+        self.abort_waiters.fetch_add(1, Ordering::AcqRel);
+        let guard = self.wait();
+        self.abort_waiters.fetch_sub(1, Ordering::AcqRel);
+        guard
     }
 
-    fn is_halting(&self) -> bool {
-        self.halting.load(Ordering::Acquire) > 0
+    fn is_aborting(&self) -> bool {
+        self.abort_waiters.load(Ordering::Acquire) > 0
     }
 }
 
 /// Throttles a pass and detects when it must abort.
-struct Brake<'a> {
+struct PassThrottle<'a> {
     log: &'a PartitionLog,
-    pace: &'a dyn Pace,
+    throttler: &'a dyn Throttler,
 }
 
-impl Brake<'_> {
+impl PassThrottle<'_> {
     /// Accounts for `bytes` of I/O. Returns false if the pass must abort.
-    fn spend(&self, bytes: u64) -> bool {
-        let is_over = || self.log.is_closed() || self.log.cleaner.is_halting();
-        !is_over() && self.pace.spend(bytes, &is_over) && !is_over()
+    fn throttle(&self, bytes: u64) -> bool {
+        let is_cancelled = || self.log.is_closed() || self.log.cleaner.is_aborting();
+        !is_cancelled() && self.throttler.throttle(bytes, &is_cancelled) && !is_cancelled()
     }
 }
 
@@ -116,18 +116,23 @@ impl PartitionLog {
 
     /// Runs one compaction pass with an offset map of at most `map_bytes`. Blocks on disk I/O.
     ///
-    /// Returns `None` if there is nothing to compact, the log is closed meanwhile, or `pace` cancels the pass.
+    /// Returns `None` if there is nothing to compact, the log is closed meanwhile, or `throttler` cancels the pass.
     /// Segments that were already replaced stay replaced.
     ///
     /// # Errors
     /// An I/O error, or [`StorageError::Corrupt`] if a segment is damaged. The log remains intact unless it is
     /// poisoned.
-    pub fn compact(&self, now_ms: i64, map_bytes: usize, pace: &dyn Pace) -> Result<Option<Compacted>, StorageError> {
+    pub fn compact(
+        &self,
+        now_ms: i64,
+        map_bytes: usize,
+        throttler: &dyn Throttler,
+    ) -> Result<Option<CompactionStats>, StorageError> {
         let _running = self.cleaner.wait();
         if self.check_open().is_err() {
             return Ok(None);
         }
-        match self.compact_pass(now_ms, map_bytes, &Brake { log: self, pace }) {
+        match self.compact_pass(now_ms, map_bytes, &PassThrottle { log: self, throttler }) {
             // The log's files were removed during the pass.
             Err(_) if self.is_closed() => Ok(None),
             other => other,
@@ -138,58 +143,58 @@ impl PartitionLog {
         &self,
         now_ms: i64,
         map_bytes: usize,
-        brake: &Brake<'_>,
-    ) -> Result<Option<Compacted>, StorageError> {
+        throttle: &PassThrottle<'_>,
+    ) -> Result<Option<CompactionStats>, StorageError> {
         let Some(range) = self.dirty_range(now_ms) else { return Ok(None) };
         self.flush_markers()?;
         let mut map = OffsetMap::new(map_bytes);
         let segments = self.segments();
         let below = |end| segments.partition_point(|segment| segment.base_offset() < end);
         let dirty = &segments[below(range.start + 1).saturating_sub(1)..=below(range.end)];
-        let Some(end) = self.build_map(&mut map, dirty, &range, brake)? else { return Ok(None) };
+        let Some(end) = self.build_map(&mut map, dirty, &range, throttle)? else { return Ok(None) };
         if end <= range.start {
             return Ok(None);
         }
-        let mut done = Compacted { end_offset: end, keys: map.len(), ..Compacted::default() };
+        let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
         let producers = lock(&self.writer).producers.last_records();
-        let rewrite = Rewrite { log: self, config: self.config(), map: &map, end, now_ms, producers, brake };
+        let rewrite = Rewriter { log: self, config: self.config(), map: &map, end, now_ms, producers, throttle };
         let count = below(end).min(segments.len() - 1);
-        let (mut from, mut transactions) = (0, Transactions::default());
+        let (mut from, mut transactions) = (0, CleanerTransactions::default());
         while from < count {
-            if self.is_gone(&segments[from]) {
+            if self.is_segment_deleted(&segments[from]) {
                 from += 1;
                 // All earlier segments are deleted too, so their transaction state is obsolete.
-                transactions = Transactions::default();
+                transactions = CleanerTransactions::default();
                 continue;
             }
             let length = rewrite.group_length(&segments[from..=count]);
-            match self.compact_group(&rewrite, &segments[from..=from + length], &mut transactions, &mut done) {
+            match self.compact_group(&rewrite, &segments[from..=from + length], &mut transactions, &mut stats) {
                 Ok(true) => from += length,
                 // Retention deleted the segment during the rewrite; continue with the remaining segments.
-                _ if self.check_open().is_ok() && self.is_gone(&segments[from]) => {}
+                _ if self.check_open().is_ok() && self.is_segment_deleted(&segments[from]) => {}
                 Ok(false) => return Ok(None),
                 Err(error) => return Err(error),
             }
         }
         self.cleaner.cleaned_offset.store(end, Ordering::Release);
         self.shared.checkpoints.set_cleaned(&*self.shared.disk, &self.partition, end)?;
-        debug!(partition = %self.partition, end_offset = done.end_offset, "cleaner checkpoint advanced");
-        Ok(Some(done))
+        debug!(partition = %self.partition, end_offset = stats.end_offset, "cleaner checkpoint advanced");
+        Ok(Some(stats))
     }
 
     /// Whether retention has deleted a segment since the pass began. A pass never revisits segments that it replaced
     /// itself.
-    fn is_gone(&self, segment: &Segment) -> bool {
+    fn is_segment_deleted(&self, segment: &Segment) -> bool {
         self.segments().first().is_none_or(|first| first.base_offset() > segment.base_offset())
     }
 
     /// Replaces all of `segments` except the last with one new segment. Returns false if the pass must abort.
     fn compact_group(
         &self,
-        rewrite: &Rewrite<'_>,
+        rewrite: &Rewriter<'_>,
         segments: &[Arc<Segment>],
-        transactions: &mut Transactions,
-        done: &mut Compacted,
+        transactions: &mut CleanerTransactions,
+        stats: &mut CompactionStats,
     ) -> Result<bool, StorageError> {
         let group = &segments[..segments.len() - 1];
         let before: u64 = group.iter().map(|segment| segment.size()).sum();
@@ -200,19 +205,19 @@ impl PartitionLog {
         let (new, rewritten) = rewrite.run(segments, transactions)?;
         let after = new.size();
         let is_done = match rewritten {
-            Rewritten::Interrupted => {
+            RewriteOutcome::Interrupted => {
                 new.discard(disk)?;
                 false
             }
-            Rewritten::Same if group.len() == 1 => {
+            RewriteOutcome::Unchanged if group.len() == 1 => {
                 new.discard(disk)?;
                 true
             }
-            Rewritten::Same | Rewritten::Smaller => self.replace_segments(group, new)?,
+            RewriteOutcome::Unchanged | RewriteOutcome::Changed => self.replace_segments(group, new)?,
         };
         if is_done {
-            done.before_bytes += before;
-            done.after_bytes += after;
+            stats.before_bytes += before;
+            stats.after_bytes += after;
         }
         Ok(is_done)
     }

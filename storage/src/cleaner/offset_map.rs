@@ -10,9 +10,9 @@ use std::hash::BuildHasher;
 use protocol::records::Batch;
 use tracing::warn;
 
-use super::Brake;
-use super::siphash::{self, Secret};
-use super::transactions::Transactions;
+use super::PassThrottle;
+use super::siphash::{self, SipKey};
+use super::transactions::CleanerTransactions;
 use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::scan::scan;
@@ -22,9 +22,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 const SLOT_BYTES: usize = 24;
-const FIRST_SLOTS: usize = 1024;
+const INITIAL_SLOTS: usize = 1024;
 /// The maximum load factor, in tenths. Probe sequences grow long above it.
-const USED_OF_TEN: usize = 8;
+const MAX_LOAD_TENTHS: usize = 8;
 
 /// A key hash and its offset. The offset [`FREE`] marks an empty slot.
 type Slot = ([u64; 2], i64);
@@ -32,7 +32,7 @@ const FREE: i64 = -1;
 
 /// Offsets by key.
 pub(super) struct OffsetMap {
-    secret: Secret,
+    secret: SipKey,
     slots: Vec<Slot>,
     used: usize,
     limit_bytes: usize,
@@ -43,8 +43,8 @@ impl OffsetMap {
     /// limit.
     pub(super) fn new(limit_bytes: usize) -> OffsetMap {
         let random = RandomState::new();
-        let secret = Secret(random.hash_one(0), random.hash_one(1));
-        OffsetMap { secret, slots: vec![([0; 2], FREE); FIRST_SLOTS], used: 0, limit_bytes }
+        let secret = SipKey(random.hash_one(0), random.hash_one(1));
+        OffsetMap { secret, slots: vec![([0; 2], FREE); INITIAL_SLOTS], used: 0, limit_bytes }
     }
 
     /// Returns the number of keys.
@@ -54,24 +54,24 @@ impl OffsetMap {
 
     /// The last offset of a key.
     pub(super) fn get(&self, key: &[u8]) -> Option<i64> {
-        let (_, offset) = self.slots[self.place(&self.slots, self.hash(key))];
+        let (_, offset) = self.slots[self.slot_index(&self.slots, self.hash(key))];
         (offset != FREE).then_some(offset)
     }
 
     /// Records a key's latest offset. Offsets must be inserted in increasing order. Returns false if the map is full.
     pub(super) fn put(&mut self, key: &[u8], offset: i64) -> bool {
         let hash = self.hash(key);
-        let mut place = self.place(&self.slots, hash);
-        if self.slots[place].1 == FREE {
-            if self.used + 1 > self.slots.len() / 10 * USED_OF_TEN {
+        let mut index = self.slot_index(&self.slots, hash);
+        if self.slots[index].1 == FREE {
+            if self.used + 1 > self.slots.len() / 10 * MAX_LOAD_TENTHS {
                 if !self.grow() {
                     return false;
                 }
-                place = self.place(&self.slots, hash);
+                index = self.slot_index(&self.slots, hash);
             }
             self.used += 1;
         }
-        self.slots[place] = (hash, offset);
+        self.slots[index] = (hash, offset);
         true
     }
 
@@ -81,26 +81,26 @@ impl OffsetMap {
     }
 
     /// Returns the index of the slot that holds `hash`, or of the free slot for it.
-    fn place(&self, slots: &[Slot], hash: [u64; 2]) -> usize {
+    fn slot_index(&self, slots: &[Slot], hash: [u64; 2]) -> usize {
         // The loop terminates because some slots are always free.
-        let mut place = ((u128::from(hash[0]) * slots.len() as u128) >> 64) as usize;
-        while slots[place].1 != FREE && slots[place].0 != hash {
-            place = if place + 1 == slots.len() { 0 } else { place + 1 };
+        let mut slot_index = ((u128::from(hash[0]) * slots.len() as u128) >> 64) as usize;
+        while slots[slot_index].1 != FREE && slots[slot_index].0 != hash {
+            slot_index = if slot_index + 1 == slots.len() { 0 } else { slot_index + 1 };
         }
-        place
+        slot_index
     }
 
     fn grow(&mut self) -> bool {
         // Both tables exist during the rehash. Growth by less than a quarter is not worth the cost.
-        let room = (self.limit_bytes / SLOT_BYTES).saturating_sub(self.slots.len());
-        let count = room.min(self.slots.len() * 2);
+        let available = (self.limit_bytes / SLOT_BYTES).saturating_sub(self.slots.len());
+        let count = available.min(self.slots.len() * 2);
         if count < self.slots.len() / 4 * 5 {
             return false;
         }
         let mut larger = vec![([0; 2], FREE); count];
         for slot in self.slots.iter().filter(|slot| slot.1 != FREE) {
-            let place = self.place(&larger, slot.0);
-            larger[place] = *slot;
+            let index = self.slot_index(&larger, slot.0);
+            larger[index] = *slot;
         }
         self.slots = larger;
         true
@@ -115,50 +115,50 @@ impl PartitionLog {
         map: &mut OffsetMap,
         segments: &[Arc<Segment>],
         range: &Range<i64>,
-        brake: &Brake<'_>,
+        throttle: &PassThrottle<'_>,
     ) -> Result<Option<i64>, StorageError> {
         let disk = &*self.shared.disk;
-        let mut transactions = Transactions::default();
+        let mut transactions = CleanerTransactions::default();
         for pair in segments.windows(2) {
             let segment = &pair[0];
             let opened = transactions
-                .enter(self, segment.base_offset().max(range.start), pair[1].base_offset())
+                .load_aborted(self, segment.base_offset().max(range.start), pair[1].base_offset())
                 .and_then(|()| segment.position_before(disk, range.start))
                 .and_then(|from| Ok((segment.file(disk)?, from)));
             let (file, from) = match opened {
                 // Retention has deleted the segment.
-                Err(_) if self.is_gone(segment) => continue,
+                Err(_) if self.is_segment_deleted(segment) => continue,
                 opened => opened?,
             };
-            let mut why = None;
-            let ended = scan(&*file, segment.path(), from..segment.size(), true, |batch, _| {
-                why = if batch.base_offset() >= range.end {
-                    Some(Stop::Full(range.end))
-                } else if !brake.spend(batch.size_bytes() as u64) {
-                    Some(Stop::Cancelled)
-                } else if is_void(&mut transactions, batch) {
+            let mut stop = None;
+            let scan_end = scan(&*file, segment.path(), from..segment.size(), true, |batch, _| {
+                stop = if batch.base_offset() >= range.end {
+                    Some(StopReason::Full(range.end))
+                } else if !throttle.throttle(batch.size_bytes() as u64) {
+                    Some(StopReason::Cancelled)
+                } else if should_skip_keys(&mut transactions, batch) {
                     None
                 } else {
-                    add(map, batch, range, self)
+                    add_batch(map, batch, range, self)
                 };
-                why.as_ref().map_or(Ok(()), |_| Err(String::new()))
+                stop.as_ref().map_or(Ok(()), |_| Err(String::new()))
             })?;
-            match (why, ended.invalid) {
+            match (stop, scan_end.invalid) {
                 (None, None) => {}
                 (None, Some(reason)) => {
                     let path = segment.path().to_owned();
-                    return Err(StorageError::Corrupt { path, position: ended.position, reason });
+                    return Err(StorageError::Corrupt { path, position: scan_end.position, reason });
                 }
-                (Some(Stop::Cancelled), _) => return Ok(None),
-                (Some(Stop::Failed(error)), _) => return Err(error),
-                (Some(Stop::Full(end)), _) => return Ok(Some(end)),
+                (Some(StopReason::Cancelled), _) => return Ok(None),
+                (Some(StopReason::Failed(error)), _) => return Err(error),
+                (Some(StopReason::Full(end)), _) => return Ok(Some(end)),
             }
         }
         Ok(Some(range.end))
     }
 }
 
-enum Stop {
+enum StopReason {
     Cancelled,
     /// The map is full, or the cleanable range ends, at this offset.
     Full(i64),
@@ -167,23 +167,23 @@ enum Stop {
 }
 
 /// Whether a batch's keys must be ignored, as for control batches and aborted transactions.
-fn is_void(transactions: &mut Transactions, batch: &Batch<'_>) -> bool {
+fn should_skip_keys(transactions: &mut CleanerTransactions, batch: &Batch<'_>) -> bool {
     if batch.is_control() {
-        transactions.end(batch);
+        transactions.on_control_batch(batch);
         return true;
     }
-    transactions.is_void(batch)
+    transactions.on_data_batch(batch)
 }
 
 /// Adds the keys of a batch, unless the map is full.
-fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &PartitionLog) -> Option<Stop> {
+fn add_batch(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &PartitionLog) -> Option<StopReason> {
     if batch.last_offset() < range.start || batch.record_count() == 0 {
         return None;
     }
     let records = match decompress(batch, log.shared.limits.decompress_bytes, log.path()) {
         Ok(records) => records,
         Err(DecompressError::Spill(error)) => {
-            return Some(Stop::Failed(StorageError::io("spill to", log.path())(error)));
+            return Some(StopReason::Failed(StorageError::io("spill to", log.path())(error)));
         }
         Err(DecompressError::Batch(error)) => {
             warn!(
@@ -197,7 +197,7 @@ fn add(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &Partiti
         if let Some(key) = record.key
             && !map.put(key, record.offset)
         {
-            return Some(Stop::Full(record.offset));
+            return Some(StopReason::Full(record.offset));
         }
     }
     None
@@ -208,8 +208,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_knows_the_last_offset_of_each_key_until_it_is_full() {
-        let limit_bytes = 3 * 8 * FIRST_SLOTS * SLOT_BYTES;
+    fn map_keeps_the_latest_offset_of_each_key_until_full() {
+        let limit_bytes = 3 * 8 * INITIAL_SLOTS * SLOT_BYTES;
         let mut map = OffsetMap::new(limit_bytes);
         let mut offset = 0;
         while map.put(format!("key {}", offset / 2).as_bytes(), offset) {
@@ -217,7 +217,7 @@ mod tests {
         }
         assert!(map.slots.len() * SLOT_BYTES <= limit_bytes);
         assert_eq!(map.len() as i64, offset / 2);
-        assert!(map.len() > 8 * FIRST_SLOTS, "{}", map.len());
+        assert!(map.len() > 8 * INITIAL_SLOTS, "{}", map.len());
         for key in 0..offset / 2 {
             assert_eq!(map.get(format!("key {key}").as_bytes()), Some(key * 2 + 1));
         }

@@ -8,9 +8,9 @@ use siphasher::sip128::SipHasher24;
 
 /// The 128-bit hash key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Secret(pub(super) u64, pub(super) u64);
+pub(super) struct SipKey(pub(super) u64, pub(super) u64);
 
-pub(super) fn hash(secret: Secret, bytes: &[u8]) -> u128 {
+pub(super) fn hash(secret: SipKey, bytes: &[u8]) -> u128 {
     SipHasher24::new_with_keys(secret.0, secret.1).hash(bytes).as_u128()
 }
 
@@ -19,9 +19,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_the_published_function() {
+    fn matches_the_published_test_vectors() {
         // The authors' first test vectors: key 00 01 .. 0f, and inputs of 0, 1, 2, ... ascending bytes.
-        let secret = Secret(0x0706_0504_0302_0100, 0x0f0e_0d0c_0b0a_0908);
+        let secret = SipKey(0x0706_0504_0302_0100, 0x0f0e_0d0c_0b0a_0908);
         let input: Vec<u8> = (0..64).collect();
         let hex = |length: usize| {
             hash(secret, &input[..length]).to_le_bytes().iter().map(|byte| format!("{byte:02x}")).collect::<String>()

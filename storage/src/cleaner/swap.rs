@@ -18,7 +18,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::log::{PartitionLog, lock, remove_file};
 use crate::manifest;
-use crate::recovery::offset_of;
+use crate::recovery::parse_file_offset;
 use crate::scan::scan;
 use crate::segment::{Segment, file_name};
 
@@ -29,7 +29,7 @@ impl PartitionLog {
         let _writer = lock(&self.writer);
         let disk = &*self.shared.disk;
         let segments = self.segments();
-        let Some(at) = place_of(old, &segments).filter(|_| self.check_open().is_ok()) else {
+        let Some(at) = index_of(old, &segments).filter(|_| self.check_open().is_ok()) else {
             new.discard(disk)?;
             return Ok(false);
         };
@@ -46,18 +46,18 @@ impl PartitionLog {
             return Err(error);
         }
         // Until the swap completes, the disk and memory disagree, so a failure poisons the log.
-        self.take_place(old, &mut new).inspect_err(|_| self.poison())?;
+        self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
         let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
         replaced.push(Arc::new(new));
         replaced.extend_from_slice(&segments[at + old.len()..]);
-        self.replacements.replacing(|| {
+        self.segment_seqlock.write(|| {
             self.publish_segments(replaced);
-            self.trim_tail(end);
+            self.trim_tail_cache(end);
         });
         self.update_manifest();
         for segment in old {
-            if let Err(error) = self.remove_aside(segment) {
+            if let Err(error) = self.delete_renamed_segment(segment) {
                 warn!(
                     partition = %self.partition, %error,
                     "failed to delete the old files of a compacted segment; they will be removed at the next start"
@@ -67,13 +67,13 @@ impl PartitionLog {
         Ok(true)
     }
 
-    fn take_place(&self, old: &[Arc<Segment>], new: &mut Segment) -> Result<(), StorageError> {
+    fn swap_files(&self, old: &[Arc<Segment>], new: &mut Segment) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let sync_dir = || disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir));
         new.rename_data(disk, SWAP_SUFFIX)?;
         sync_dir()?;
         for segment in old {
-            segment.put_aside(disk)?;
+            segment.rename_for_deletion(disk)?;
         }
         new.rename_indexes(disk, "")?;
         new.rename_data(disk, "")?;
@@ -82,41 +82,41 @@ impl PartitionLog {
 }
 
 /// Returns the index of `old` in `segments`, if all of `old` is still there and excludes the active segment.
-fn place_of(old: &[Arc<Segment>], segments: &[Arc<Segment>]) -> Option<usize> {
+fn index_of(old: &[Arc<Segment>], segments: &[Arc<Segment>]) -> Option<usize> {
     let first = old.first()?;
     let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
-    let there = segments.get(at..at + old.len())?;
-    let same = there.iter().zip(old).all(|(there, old)| Arc::ptr_eq(there, old));
+    let current = segments.get(at..at + old.len())?;
+    let same = current.iter().zip(old).all(|(current, old)| Arc::ptr_eq(current, old));
     (same && at + old.len() < segments.len()).then_some(at)
 }
 
 /// Completes the swaps that a crash left as `.swap` files. Returns the resulting directory listing.
-pub(crate) fn finish_interrupted(
+pub(crate) fn finish_interrupted_swaps(
     disk: &dyn Disk,
     dir: &Path,
     names: Vec<(String, bool)>,
     now_ms: i64,
 ) -> Result<Vec<(String, bool)>, StorageError> {
-    let of_suffix = |suffix: &str| {
-        let mut bases: Vec<i64> = names.iter().filter_map(|(name, _)| offset_of(name, suffix)).collect();
+    let bases_with_suffix = |suffix: &str| {
+        let mut bases: Vec<i64> = names.iter().filter_map(|(name, _)| parse_file_offset(name, suffix)).collect();
         bases.sort_unstable();
         bases
     };
-    let swaps = of_suffix(&format!(".log{SWAP_SUFFIX}"));
+    let swaps = bases_with_suffix(&format!(".log{SWAP_SUFFIX}"));
     if swaps.is_empty() {
         return Ok(names);
     }
     // When Kafka splits a segment, it renames the last part first. A remaining `.cleaned` file therefore invalidates
     // the `.swap` files at or after its offset.
-    let undecided = of_suffix(&format!(".log{CLEANED_SUFFIX}")).first().copied().unwrap_or(i64::MAX);
+    let first_incomplete = bases_with_suffix(&format!(".log{CLEANED_SUFFIX}")).first().copied().unwrap_or(i64::MAX);
     let sync_dir = || disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
-    for base in swaps.iter().copied().filter(|base| *base >= undecided) {
+    for base in swaps.iter().copied().filter(|base| *base >= first_incomplete) {
         remove_file(disk, &dir.join(file_name(base, ".log.swap")))?;
     }
     sync_dir()?;
-    let logs = of_suffix(".log");
-    for base in swaps.into_iter().filter(|base| *base < undecided) {
-        let end = end_of(disk, dir, base, now_ms)?;
+    let logs = bases_with_suffix(".log");
+    for base in swaps.into_iter().filter(|base| *base < first_incomplete) {
+        let end = swap_end_offset(disk, dir, base, now_ms)?;
         info!(log = %dir.display(), base, end, "completing an interrupted log compaction");
         for replaced in logs.iter().copied().filter(|other| (base..end.max(base + 1)).contains(other)) {
             for suffix in [".index", ".timeindex", ".txnindex", ".log"] {
@@ -138,21 +138,21 @@ pub(crate) fn finish_interrupted(
 
 /// Returns the offset after the last batch of a `.swap` segment. The file was durable before it was renamed, so an
 /// invalid batch is corruption.
-fn end_of(disk: &dyn Disk, dir: &Path, base: i64, now_ms: i64) -> Result<i64, StorageError> {
+fn swap_end_offset(disk: &dyn Disk, dir: &Path, base: i64, now_ms: i64) -> Result<i64, StorageError> {
     let path = dir.join(file_name(base, ".log.swap"));
     let file: Arc<dyn DiskFile> = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     let length = file.len().map_err(StorageError::io("read", &path))?;
-    let bounds = Segment::at(dir, base, 0, now_ms);
+    let bounds = Segment::new(dir, base, 0, now_ms);
     let mut end = base;
-    let ended = scan(&*file, &path, 0..length, true, |batch, _| {
+    let scan_end = scan(&*file, &path, 0..length, true, |batch, _| {
         if batch.base_offset() < end || !bounds.can_hold(batch.last_offset()) {
             return Err(format!("offset {} is out of range for the segment", batch.base_offset()));
         }
         end = batch.next_offset();
         Ok(())
     })?;
-    match ended.invalid {
+    match scan_end.invalid {
         None => Ok(end),
-        Some(reason) => Err(StorageError::Corrupt { path, position: ended.position, reason }),
+        Some(reason) => Err(StorageError::Corrupt { path, position: scan_end.position, reason }),
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! For each producer, the log keeps the epoch, the last five batches, the first offset of the open transaction and the
 //! last coordinator epoch. A batch with the next sequence is new. A batch that matches one of the five is a duplicate
-//! and gets the original offset. Any other batch is out of order (`check.rs`).
+//! and gets the original offset. Any other batch is out of order (`validation.rs`).
 //!
 //! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exception is
 //! pending verifications (`verification.rs`), which exist only in memory.
 
-mod check;
 mod snapshot;
+mod validation;
 mod verification;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,9 +16,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use protocol::records::Batch;
 
-pub(crate) use check::{Sequence, check_marker};
 pub(crate) use snapshot::snapshot_path;
-pub use verification::{Applicant, TransactionCheck, Verification, VerificationGuard};
+pub(crate) use validation::{SequenceCheck, check_marker};
+pub use verification::{TransactionCheck, Verification, VerificationGuard, VerificationRequest};
 
 use crate::txn_index::AbortedTxn;
 use verification::Verifications;
@@ -35,9 +35,9 @@ pub fn producer_count() -> usize {
 
 /// One log's part of [`producer_count`].
 #[derive(Debug, Default)]
-struct Counted(usize);
+struct CountContribution(usize);
 
-impl Counted {
+impl CountContribution {
     fn set(&mut self, count: usize) {
         if count != self.0 {
             PRODUCER_COUNT.fetch_add(count.wrapping_sub(self.0), Ordering::Relaxed);
@@ -46,14 +46,14 @@ impl Counted {
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountContribution {
     fn drop(&mut self) {
         self.set(0);
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Written {
+struct BatchMetadata {
     first_sequence: i32,
     last_sequence: i32,
     last_offset: i64,
@@ -62,9 +62,9 @@ struct Written {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Producer {
+pub(crate) struct ProducerEntry {
     epoch: i16,
-    batches: VecDeque<Written>,
+    batches: VecDeque<BatchMetadata>,
     /// The maximum timestamp of the producer's last batch or marker.
     last_timestamp: i64,
     /// The epoch of the coordinator that ended the last transaction, or −1.
@@ -75,9 +75,9 @@ pub(crate) struct Producer {
     last_seen_ms: i64,
 }
 
-impl Producer {
-    fn new(epoch: i16, now_ms: i64) -> Producer {
-        Producer {
+impl ProducerEntry {
+    fn new(epoch: i16, now_ms: i64) -> ProducerEntry {
+        ProducerEntry {
             epoch,
             batches: VecDeque::new(),
             last_timestamp: -1,
@@ -98,13 +98,13 @@ impl Producer {
 
 /// The producers of one log.
 #[derive(Debug, Default)]
-pub(crate) struct Producers {
-    producers: BTreeMap<i64, Producer>,
+pub(crate) struct ProducerStates {
+    producers: BTreeMap<i64, ProducerEntry>,
     /// The producer IDs of open transactions, by first offset.
-    open: BTreeMap<i64, i64>,
+    open_txns: BTreeMap<i64, i64>,
     verifications: Verifications,
     limit: usize,
-    counted: Counted,
+    counted: CountContribution,
 }
 
 /// A transaction that a marker ended.
@@ -140,11 +140,11 @@ pub(crate) enum LastRecord {
     Marker(i16),
 }
 
-impl Producers {
+impl ProducerStates {
     /// Creates an empty state that tracks at most `limit` producers. Producers with an open transaction are kept even
     /// beyond the limit.
-    pub(crate) fn new(limit: usize) -> Producers {
-        Producers { verifications: Verifications::new(limit), limit, ..Producers::default() }
+    pub(crate) fn new(limit: usize) -> ProducerStates {
+        ProducerStates { verifications: Verifications::new(limit), limit, ..ProducerStates::default() }
     }
 
     /// Returns the number of tracked producers.
@@ -153,39 +153,39 @@ impl Producers {
     }
 
     /// Returns the first offset of the oldest open transaction.
-    pub(crate) fn first_undecided(&self) -> Option<i64> {
-        self.open.first_key_value().map(|(first_offset, _)| *first_offset)
+    pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
+        self.open_txns.first_key_value().map(|(first_offset, _)| *first_offset)
     }
 
     /// Returns the state of every producer, ordered by producer ID.
     pub(crate) fn states(&self) -> Vec<ProducerState> {
-        let state = |(id, known): (&i64, &Producer)| ProducerState {
+        let state = |(id, producer): (&i64, &ProducerEntry)| ProducerState {
             producer_id: *id,
-            producer_epoch: known.epoch,
-            last_sequence: known.batches.back().map_or(-1, |written| written.last_sequence),
-            last_timestamp: known.last_timestamp,
-            coordinator_epoch: known.coordinator_epoch,
-            current_txn_start_offset: known.txn_first_offset,
+            producer_epoch: producer.epoch,
+            last_sequence: producer.batches.back().map_or(-1, |metadata| metadata.last_sequence),
+            last_timestamp: producer.last_timestamp,
+            coordinator_epoch: producer.coordinator_epoch,
+            current_txn_start_offset: producer.txn_first_offset,
         };
         self.producers.iter().map(state).collect()
     }
 
     /// Returns the batch that compaction must keep for each producer ID.
     pub(crate) fn last_records(&self) -> BTreeMap<i64, LastRecord> {
-        let last = |known: &Producer| {
-            let data = known.batches.back().map(|written| LastRecord::Data(written.last_offset));
-            data.unwrap_or(LastRecord::Marker(known.epoch))
+        let last = |producer: &ProducerEntry| {
+            let data = producer.batches.back().map(|metadata| LastRecord::Data(metadata.last_offset));
+            data.unwrap_or(LastRecord::Marker(producer.epoch))
         };
-        self.producers.iter().map(|(id, known)| (*id, last(known))).collect()
+        self.producers.iter().map(|(id, producer)| (*id, last(producer))).collect()
     }
 
     /// Applies an appended batch. Returns the transaction that it completes, if any.
-    pub(crate) fn note(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
+    pub(crate) fn apply(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
         if !batch.has_producer_id() {
             return None;
         }
         if batch.is_control() {
-            return self.note_marker(batch, now_ms);
+            return self.apply_marker(batch, now_ms);
         }
         let id = batch.producer_id();
         let producer = self.entry(batch, now_ms);
@@ -193,7 +193,7 @@ impl Producers {
             producer.batches.pop_front();
         }
         producer.last_timestamp = batch.max_timestamp();
-        producer.batches.push_back(Written {
+        producer.batches.push_back(BatchMetadata {
             first_sequence: batch.base_sequence(),
             last_sequence: batch.last_sequence(),
             last_offset: batch.last_offset(),
@@ -203,15 +203,15 @@ impl Producers {
         if batch.is_transactional() {
             if producer.txn_first_offset.is_none() {
                 producer.txn_first_offset = Some(batch.base_offset());
-                self.open.insert(batch.base_offset(), id);
+                self.open_txns.insert(batch.base_offset(), id);
             }
             // The open transaction now replaces the verification.
-            self.verifications.end(id);
+            self.verifications.remove(id);
         }
         None
     }
 
-    fn note_marker(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
+    fn apply_marker(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
         let marker = batch.end_txn_marker();
         if marker.is_none() && batch.record_count() > 0 {
             return None;
@@ -223,24 +223,24 @@ impl Producers {
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp();
         let first_offset = producer.txn_first_offset.take();
-        self.verifications.end(id);
+        self.verifications.remove(id);
         let first_offset = first_offset?;
-        self.open.remove(&first_offset);
+        self.open_txns.remove(&first_offset);
         let last_offset = batch.last_offset();
-        let last_stable_offset = self.first_undecided().unwrap_or(last_offset + 1);
+        let last_stable_offset = self.first_open_txn_offset().unwrap_or(last_offset + 1);
         let txn = AbortedTxn { producer_id: id, first_offset, last_offset, last_stable_offset };
         Some(CompletedTxn { txn, committed: marker.committed })
     }
 
     /// Returns the state of a batch's producer, creating it if necessary and updating its epoch.
-    fn entry(&mut self, batch: &Batch<'_>, now_ms: i64) -> &mut Producer {
+    fn entry(&mut self, batch: &Batch<'_>, now_ms: i64) -> &mut ProducerEntry {
         if !self.producers.contains_key(&batch.producer_id()) {
             if self.producers.len() >= self.limit {
-                self.forget_oldest();
+                self.evict_oldest();
             }
             self.counted.set(self.producers.len() + 1);
         }
-        let fresh = || Producer::new(batch.producer_epoch(), now_ms);
+        let fresh = || ProducerEntry::new(batch.producer_epoch(), now_ms);
         let producer = self.producers.entry(batch.producer_id()).or_insert_with(fresh);
         producer.set_epoch(batch.producer_epoch());
         producer.last_seen_ms = now_ms;
@@ -249,7 +249,7 @@ impl Producers {
 
     /// Evicts the least recently seen producer. Producers with an open transaction are kept, because their marker is
     /// still to come.
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         let idle = self.producers.iter().filter(|(_, producer)| producer.txn_first_offset.is_none());
         if let Some(id) = idle.min_by_key(|(_, producer)| producer.last_seen_ms).map(|(id, _)| *id) {
             self.producers.remove(&id);
@@ -272,16 +272,16 @@ impl Producers {
     /// Removes all state before a rebuild.
     pub(crate) fn clear(&mut self) {
         self.producers.clear();
-        self.open.clear();
+        self.open_txns.clear();
         self.verifications.clear();
         self.counted.set(0);
     }
 
-    fn restore(&mut self, entries: impl Iterator<Item = (i64, Producer)>) {
+    fn restore(&mut self, entries: impl Iterator<Item = (i64, ProducerEntry)>) {
         self.producers.extend(entries);
         self.counted.set(self.producers.len());
-        let open = |(id, producer): (&i64, &Producer)| Some((producer.txn_first_offset?, *id));
-        self.open = self.producers.iter().filter_map(open).collect();
+        let open_txns = |(id, producer): (&i64, &ProducerEntry)| Some((producer.txn_first_offset?, *id));
+        self.open_txns = self.producers.iter().filter_map(open_txns).collect();
     }
 }
 
@@ -303,23 +303,23 @@ mod tests {
         builder.build()
     }
 
-    fn check(producers: &Producers, bytes: &[u8]) -> Result<Sequence, AppendError> {
+    fn check(producers: &ProducerStates, bytes: &[u8]) -> Result<SequenceCheck, AppendError> {
         producers.check(&Batch::parse(bytes).unwrap(), AppendOrigin::Client, TransactionCheck::Ongoing)
     }
 
-    fn note(producers: &mut Producers, bytes: &[u8]) {
-        producers.note(&Batch::parse(bytes).unwrap(), 1000);
+    fn apply(producers: &mut ProducerStates, bytes: &[u8]) {
+        producers.apply(&Batch::parse(bytes).unwrap(), 1000);
     }
 
     #[test]
-    fn sequences_follow_repeat_or_fail() {
-        let mut producers = Producers::new(10);
+    fn sequence_is_new_duplicate_or_out_of_order() {
+        let mut producers = ProducerStates::new(10);
         for i in 0..7 {
             let next = batch(0, i * 2, 2, i64::from(i) * 2);
-            assert_eq!(check(&producers, &next).unwrap(), Sequence::New);
-            note(&mut producers, &next);
+            assert_eq!(check(&producers, &next).unwrap(), SequenceCheck::New);
+            apply(&mut producers, &next);
         }
-        let duplicate = Sequence::Duplicate { base_offset: 4, last_offset: 5, timestamp: 1000 };
+        let duplicate = SequenceCheck::Duplicate { base_offset: 4, last_offset: 5, timestamp: 1000 };
         assert_eq!(check(&producers, &batch(0, 4, 2, 0)).unwrap(), duplicate);
         // Only five batches are retained, so a retry of the sixth-last batch is out of order.
         assert!(matches!(check(&producers, &batch(0, 2, 2, 0)), Err(AppendError::OutOfOrderSequence { .. })));
@@ -327,31 +327,31 @@ mod tests {
     }
 
     #[test]
-    fn a_new_epoch_begins_at_zero_and_ends_the_old_one() {
-        let mut producers = Producers::new(10);
-        note(&mut producers, &batch(3, 0, 1, 0));
+    fn new_epoch_starts_at_sequence_zero_and_fences_the_old_epoch() {
+        let mut producers = ProducerStates::new(10);
+        apply(&mut producers, &batch(3, 0, 1, 0));
         assert!(matches!(check(&producers, &batch(4, 5, 1, 0)), Err(AppendError::OutOfOrderSequence { .. })));
-        note(&mut producers, &batch(4, 0, 1, 1));
+        apply(&mut producers, &batch(4, 0, 1, 1));
         assert!(matches!(check(&producers, &batch(3, 1, 1, 0)), Err(AppendError::InvalidProducerEpoch { .. })));
     }
 
     #[test]
     fn sequences_wrap() {
-        let mut producers = Producers::new(10);
-        note(&mut producers, &batch(0, i32::MAX - 1, 2, 0));
-        assert_eq!(check(&producers, &batch(0, 0, 1, 2)).unwrap(), Sequence::New);
+        let mut producers = ProducerStates::new(10);
+        apply(&mut producers, &batch(0, i32::MAX - 1, 2, 0));
+        assert_eq!(check(&producers, &batch(0, 0, 1, 2)).unwrap(), SequenceCheck::New);
     }
 
     #[test]
-    fn a_snapshot_restores_everything() {
+    fn snapshot_restores_all_producer_state() {
         let dir = tempfile::tempdir().unwrap();
         let path = snapshot_path(dir.path(), 5);
-        let mut producers = Producers::new(10);
+        let mut producers = ProducerStates::new(10);
         for i in 0..7 {
-            note(&mut producers, &batch(2, i * 3, 3, i64::from(i) * 3));
+            apply(&mut producers, &batch(2, i * 3, 3, i64::from(i) * 3));
         }
         producers.save(&OsDisk, &path, None).unwrap();
-        let mut restored = Producers::new(10);
+        let mut restored = ProducerStates::new(10);
         assert!(restored.load(&OsDisk, &path).unwrap());
         assert_eq!(restored.producers, producers.producers);
 
@@ -363,11 +363,11 @@ mod tests {
 
     #[test]
     fn the_number_of_producers_is_bounded_and_they_expire() {
-        let mut producers = Producers::new(2);
+        let mut producers = ProducerStates::new(2);
         for id in 0..5 {
             let mut builder = BatchBuilder::new(0).producer(id, 0, 0);
             builder.append(0, None, None, &[]);
-            producers.note(&Batch::parse(&builder.build()).unwrap(), id);
+            producers.apply(&Batch::parse(&builder.build()).unwrap(), id);
         }
         assert_eq!(producers.len(), 2);
         producers.expire(100, 97);
@@ -387,38 +387,38 @@ mod tests {
 
     #[test]
     fn a_transaction_is_open_from_its_first_batch_to_its_marker() {
-        let mut producers = Producers::new(10);
-        note(&mut producers, &transactional(0, 0, 5));
-        note(&mut producers, &transactional(0, 1, 6));
-        assert_eq!(producers.first_undecided(), Some(5));
+        let mut producers = ProducerStates::new(10);
+        apply(&mut producers, &transactional(0, 0, 5));
+        apply(&mut producers, &transactional(0, 1, 6));
+        assert_eq!(producers.first_open_txn_offset(), Some(5));
         assert!(matches!(check(&producers, &batch(0, 2, 1, 7)), Err(AppendError::InvalidTxnState { .. })));
-        let ended = producers.note(&Batch::parse(&marker(0, false, 7)).unwrap(), 1000).unwrap();
+        let ended = producers.apply(&Batch::parse(&marker(0, false, 7)).unwrap(), 1000).unwrap();
         let txn = AbortedTxn { producer_id: 7, first_offset: 5, last_offset: 7, last_stable_offset: 8 };
         assert_eq!(ended, CompletedTxn { txn, committed: false });
-        assert_eq!(producers.first_undecided(), None);
+        assert_eq!(producers.first_open_txn_offset(), None);
         // Sequences continue within the same epoch.
         assert!(matches!(check(&producers, &transactional(0, 2, 8)), Err(AppendError::InvalidTxnState { .. })));
-        assert_eq!(check(&producers, &batch(0, 2, 1, 8)).unwrap(), Sequence::New);
-        assert!(producers.note(&Batch::parse(&marker(0, false, 8)).unwrap(), 1000).is_none(), "it ends nothing");
+        assert_eq!(check(&producers, &batch(0, 2, 1, 8)).unwrap(), SequenceCheck::New);
+        assert!(producers.apply(&Batch::parse(&marker(0, false, 8)).unwrap(), 1000).is_none(), "it ends nothing");
     }
 
     #[test]
-    fn a_marker_of_the_next_epoch_begins_sequences_again() {
-        let mut producers = Producers::new(10);
-        note(&mut producers, &transactional(0, 0, 0));
-        note(&mut producers, &marker(1, true, 1));
+    fn marker_with_a_bumped_epoch_resets_the_sequence() {
+        let mut producers = ProducerStates::new(10);
+        apply(&mut producers, &transactional(0, 0, 0));
+        apply(&mut producers, &marker(1, true, 1));
         assert!(matches!(check(&producers, &batch(0, 1, 1, 2)), Err(AppendError::InvalidProducerEpoch { .. })));
         assert!(matches!(check(&producers, &batch(1, 1, 1, 2)), Err(AppendError::OutOfOrderSequence { .. })));
-        assert_eq!(check(&producers, &batch(1, 0, 1, 2)).unwrap(), Sequence::New);
+        assert_eq!(check(&producers, &batch(1, 0, 1, 2)).unwrap(), SequenceCheck::New);
     }
 
     #[test]
     fn a_snapshot_restores_transactions_in_kafkas_fields() {
         let dir = tempfile::tempdir().unwrap();
         let path = snapshot_path(dir.path(), 9);
-        let mut producers = Producers::new(10);
-        note(&mut producers, &transactional(0, 0, 4));
-        note(&mut producers, &marker(1, true, 5));
+        let mut producers = ProducerStates::new(10);
+        apply(&mut producers, &transactional(0, 0, 4));
+        apply(&mut producers, &marker(1, true, 5));
         producers.save(&OsDisk, &path, None).unwrap();
         let file = std::fs::read(&path).unwrap();
         // Last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of the transaction.
@@ -426,27 +426,27 @@ mod tests {
             [&(-1i32).to_be_bytes()[..], &(-1i64).to_be_bytes(), &0i32.to_be_bytes(), &2000i64.to_be_bytes()];
         assert_eq!(file[20..44], no_batch.concat());
         assert_eq!(file[44..56], [&3i32.to_be_bytes()[..], &(-1i64).to_be_bytes()].concat());
-        note(&mut producers, &transactional(1, 0, 6));
+        apply(&mut producers, &transactional(1, 0, 6));
         producers.save(&OsDisk, &path, None).unwrap();
         assert_eq!(std::fs::read(&path).unwrap()[48..56], 6i64.to_be_bytes());
-        let mut restored = Producers::new(10);
+        let mut restored = ProducerStates::new(10);
         assert!(restored.load(&OsDisk, &path).unwrap());
-        assert_eq!((&restored.producers, &restored.open), (&producers.producers, &producers.open));
+        assert_eq!((&restored.producers, &restored.open_txns), (&producers.producers, &producers.open_txns));
     }
 
     #[test]
-    fn who_has_an_open_transaction_is_not_forgotten() {
-        let mut producers = Producers::new(2);
-        note(&mut producers, &transactional(0, 0, 0));
+    fn producer_with_an_open_transaction_is_never_evicted() {
+        let mut producers = ProducerStates::new(2);
+        apply(&mut producers, &transactional(0, 0, 0));
         for id in 10..15 {
             let mut builder = BatchBuilder::new(id).producer(id, 0, 0);
             builder.append(0, None, None, &[]);
-            producers.note(&Batch::parse(&builder.build()).unwrap(), 2_000 + id);
+            producers.apply(&Batch::parse(&builder.build()).unwrap(), 2_000 + id);
         }
         producers.expire(1_000_000, 1);
         assert_eq!(producers.states().iter().map(|state| state.producer_id).collect::<Vec<_>>(), [7]);
-        assert_eq!(producers.first_undecided(), Some(0));
-        note(&mut producers, &marker(0, true, 20));
+        assert_eq!(producers.first_open_txn_offset(), Some(0));
+        apply(&mut producers, &marker(0, true, 20));
         producers.expire(1_000_000, 1);
         assert_eq!(producers.len(), 0);
     }

@@ -2,28 +2,28 @@
 //!
 //! Kafka stores only each producer's last batch, so after a restart a producer with five batches in flight gets
 //! out-of-order errors for its retries. Ottla stores all five. The earlier four follow Kafka's entries, where Kafka
-//! ignores them, and are covered by the same checksum. A restart point (`restart.rs`) may follow.
+//! ignores them, and are covered by the same checksum. A restart point (`restart_point.rs`) may follow.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use super::{BATCHES_RETAINED, Producer, Producers, Written};
+use super::{BATCHES_RETAINED, BatchMetadata, ProducerEntry, ProducerStates};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::{read_file, write_file};
-use crate::restart::RestartPoint;
+use crate::restart_point::RestartPoint;
 
 /// Version of the snapshot file.
 const SNAPSHOT_VERSION: i16 = 1;
 const SNAPSHOT_HEADER_BYTES: usize = 10;
 const SNAPSHOT_ENTRY_BYTES: usize = 46;
 /// Marks the start of the extension after Kafka's entries.
-const EARLIER_MAGIC: &[u8; 4] = b"OTL1";
+const EXTENSION_MAGIC: &[u8; 4] = b"OTL1";
 /// Marks the start of a restart point. The earlier format without a transaction index used a different magic.
 const RESTART_MAGIC: &[u8; 4] = b"OTLT";
 
-impl Producers {
+impl ProducerStates {
     /// Writes the state as of the offset in the file's name, in Kafka's format.
     pub(crate) fn save(
         &self,
@@ -37,21 +37,21 @@ impl Producers {
     /// Encodes a snapshot file.
     pub(crate) fn encode(&self, restart: Option<&RestartPoint>) -> Vec<u8> {
         let mut body = Vec::with_capacity(4 + self.producers.len() * SNAPSHOT_ENTRY_BYTES);
-        let mut earlier = EARLIER_MAGIC.to_vec();
+        let mut extension = EXTENSION_MAGIC.to_vec();
         body.extend_from_slice(&(self.producers.len() as i32).to_be_bytes());
         for (id, producer) in &self.producers {
             body.extend_from_slice(&id.to_be_bytes());
             body.extend_from_slice(&producer.epoch.to_be_bytes());
             let last = producer.batches.back().copied();
-            last.unwrap_or(Written::none(producer.last_timestamp)).write(&mut body);
+            last.unwrap_or(BatchMetadata::placeholder(producer.last_timestamp)).write(&mut body);
             body.extend_from_slice(&producer.coordinator_epoch.to_be_bytes());
             body.extend_from_slice(&producer.txn_first_offset.unwrap_or(-1).to_be_bytes());
 
-            earlier.extend_from_slice(&producer.last_seen_ms.to_be_bytes());
-            earlier.push(producer.batches.len().saturating_sub(1) as u8);
-            producer.batches.iter().rev().skip(1).for_each(|batch| batch.write(&mut earlier));
+            extension.extend_from_slice(&producer.last_seen_ms.to_be_bytes());
+            extension.push(producer.batches.len().saturating_sub(1) as u8);
+            producer.batches.iter().rev().skip(1).for_each(|batch| batch.write(&mut extension));
         }
-        body.extend_from_slice(&earlier);
+        body.extend_from_slice(&extension);
         if let Some(point) = restart {
             body.extend_from_slice(RESTART_MAGIC);
             point.write(&mut body);
@@ -85,19 +85,20 @@ impl Producers {
         // Keep all producers with an open transaction, then the most recently seen up to the limit.
         entries.sort_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
         let limit = self.limit;
-        let stays =
-            |(place, (_, producer)): &(usize, (i64, Producer))| *place < limit || producer.txn_first_offset.is_some();
-        self.restore(entries.into_iter().enumerate().filter(stays).map(|(_, entry)| entry));
+        let is_retained = |(rank, (_, producer)): &(usize, (i64, ProducerEntry))| {
+            *rank < limit || producer.txn_first_offset.is_some()
+        };
+        self.restore(entries.into_iter().enumerate().filter(is_retained).map(|(_, entry)| entry));
         Ok(Some(point))
     }
 }
 
-impl Written {
+impl BatchMetadata {
     const BYTES: usize = 24;
 
     /// The placeholder that Kafka writes for a producer with a marker but no data batch.
-    fn none(timestamp: i64) -> Written {
-        Written { first_sequence: -1, last_sequence: -1, last_offset: -1, offset_delta: 0, timestamp }
+    fn placeholder(timestamp: i64) -> BatchMetadata {
+        BatchMetadata { first_sequence: -1, last_sequence: -1, last_offset: -1, offset_delta: 0, timestamp }
     }
 
     fn write(&self, to: &mut Vec<u8>) {
@@ -107,11 +108,11 @@ impl Written {
         to.extend_from_slice(&self.timestamp.to_be_bytes());
     }
 
-    fn read(from: &[u8]) -> Option<Written> {
+    fn read(from: &[u8]) -> Option<BatchMetadata> {
         let last_sequence = i32::from_be_bytes(from.get(..4)?.try_into().ok()?);
         let offset_delta = i32::from_be_bytes(from.get(12..16)?.try_into().ok()?);
-        Some(Written {
-            first_sequence: before(last_sequence, offset_delta),
+        Some(BatchMetadata {
+            first_sequence: decrement_sequence(last_sequence, offset_delta),
             last_sequence,
             last_offset: i64::from_be_bytes(from.get(4..12)?.try_into().ok()?),
             offset_delta,
@@ -121,7 +122,7 @@ impl Written {
 }
 
 /// The parsed contents of a snapshot file.
-type Snapshot = (Vec<(i64, Producer)>, Option<RestartPoint>);
+type Snapshot = (Vec<(i64, ProducerEntry)>, Option<RestartPoint>);
 
 fn parse(file: &[u8]) -> Option<Snapshot> {
     let header = file.get(..SNAPSHOT_HEADER_BYTES)?;
@@ -134,18 +135,18 @@ fn parse(file: &[u8]) -> Option<Snapshot> {
     let (rows, rest) = file[SNAPSHOT_HEADER_BYTES..].split_at_checked(count.checked_mul(SNAPSHOT_ENTRY_BYTES)?)?;
     let mut entries = rows.chunks_exact(SNAPSHOT_ENTRY_BYTES).map(parse_entry).collect::<Option<Vec<_>>>()?;
     let mut point = None;
-    if let Some(rest) = rest.strip_prefix(EARLIER_MAGIC) {
-        let rest = parse_earlier(rest, &mut entries)?;
+    if let Some(rest) = rest.strip_prefix(EXTENSION_MAGIC) {
+        let rest = parse_extension(rest, &mut entries)?;
         point = rest.strip_prefix(RESTART_MAGIC).and_then(RestartPoint::read);
     }
     Some((entries, point))
 }
 
-fn parse_entry(row: &[u8]) -> Option<(i64, Producer)> {
-    let last = Written::read(&row[10..34])?;
+fn parse_entry(row: &[u8]) -> Option<(i64, ProducerEntry)> {
+    let last = BatchMetadata::read(&row[10..34])?;
     let epoch = i16::from_be_bytes(row[8..10].try_into().ok()?);
     let txn_first_offset = i64::from_be_bytes(row[38..46].try_into().ok()?);
-    let producer = Producer {
+    let producer = ProducerEntry {
         epoch,
         batches: if last.last_offset >= 0 { VecDeque::from([last]) } else { VecDeque::new() },
         last_timestamp: last.timestamp,
@@ -157,13 +158,13 @@ fn parse_entry(row: &[u8]) -> Option<(i64, Producer)> {
 }
 
 /// Parses each producer's last-seen time and earlier batches, newest first. Returns the remaining bytes.
-fn parse_earlier<'a>(mut rest: &'a [u8], entries: &mut [(i64, Producer)]) -> Option<&'a [u8]> {
+fn parse_extension<'a>(mut rest: &'a [u8], entries: &mut [(i64, ProducerEntry)]) -> Option<&'a [u8]> {
     for (_, producer) in entries {
         let (head, rows) = rest.split_at_checked(9)?;
         producer.last_seen_ms = i64::from_be_bytes(head[..8].try_into().ok()?);
-        let (rows, next) = rows.split_at_checked(usize::from(head[8]) * Written::BYTES)?;
-        for row in rows.chunks_exact(Written::BYTES).take(BATCHES_RETAINED - 1) {
-            producer.batches.push_front(Written::read(row)?);
+        let (rows, next) = rows.split_at_checked(usize::from(head[8]) * BatchMetadata::BYTES)?;
+        for row in rows.chunks_exact(BatchMetadata::BYTES).take(BATCHES_RETAINED - 1) {
+            producer.batches.push_front(BatchMetadata::read(row)?);
         }
         rest = next;
     }
@@ -171,7 +172,7 @@ fn parse_earlier<'a>(mut rest: &'a [u8], entries: &mut [(i64, Producer)]) -> Opt
 }
 
 /// Subtracts `delta` from a sequence number, modulo 2^31.
-fn before(sequence: i32, delta: i32) -> i32 {
+fn decrement_sequence(sequence: i32, delta: i32) -> i32 {
     ((i64::from(sequence) - i64::from(delta)).rem_euclid(1 << 31)) as i32
 }
 

@@ -37,25 +37,25 @@ pub enum TransactionCheck {
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug)]
-struct Entry {
+struct VerificationEntry {
     guard: VerificationGuard,
     /// The lowest sequence awaiting verification. A later batch must not overtake it.
     lowest_sequence: i32,
     epoch: i16,
     supports_epoch_bump: bool,
-    began_ms: i64,
+    started_ms: i64,
 }
 
 /// Pending verifications, by producer ID.
 #[derive(Debug, Default)]
 pub(super) struct Verifications {
-    entries: BTreeMap<i64, Entry>,
+    entries: BTreeMap<i64, VerificationEntry>,
     limit: usize,
 }
 
 /// A producer's request to append to a transaction.
 #[derive(Clone, Copy, Debug)]
-pub struct Applicant {
+pub struct VerificationRequest {
     /// The producer ID.
     pub producer_id: i64,
     /// The producer epoch.
@@ -73,18 +73,18 @@ impl Verifications {
     }
 
     /// Starts a verification, or joins the producer's pending verification.
-    pub(super) fn begin(&mut self, applicant: Applicant, now_ms: i64) -> VerificationGuard {
-        let Applicant { producer_id, epoch, sequence, supports_epoch_bump } = applicant;
+    pub(super) fn start(&mut self, request: VerificationRequest, now_ms: i64) -> VerificationGuard {
+        let VerificationRequest { producer_id, epoch, sequence, supports_epoch_bump } = request;
         if self.entries.len() >= self.limit.max(1) && !self.entries.contains_key(&producer_id) {
-            let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.began_ms).map(|(id, _)| *id);
+            let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.started_ms).map(|(id, _)| *id);
             oldest.and_then(|id| self.entries.remove(&id));
         }
-        let entry = self.entries.entry(producer_id).or_insert_with(|| Entry {
+        let entry = self.entries.entry(producer_id).or_insert_with(|| VerificationEntry {
             guard: VerificationGuard(NEXT_GUARD.fetch_add(1, Ordering::Relaxed)),
             lowest_sequence: sequence,
             epoch,
             supports_epoch_bump,
-            began_ms: now_ms,
+            started_ms: now_ms,
         });
         if epoch > entry.epoch {
             (entry.epoch, entry.lowest_sequence) = (epoch, sequence);
@@ -95,7 +95,7 @@ impl Verifications {
     }
 
     /// Whether a batch may open its producer's transaction.
-    pub(super) fn allow(&self, producer_id: i64, check: TransactionCheck) -> bool {
+    pub(super) fn allows_txn_start(&self, producer_id: i64, check: TransactionCheck) -> bool {
         match check {
             TransactionCheck::Off => true,
             TransactionCheck::Ongoing => false,
@@ -112,12 +112,12 @@ impl Verifications {
         Some(if entry.supports_epoch_bump && !has_batches { 0 } else { entry.lowest_sequence })
     }
 
-    pub(super) fn end(&mut self, producer_id: i64) {
+    pub(super) fn remove(&mut self, producer_id: i64) {
         self.entries.remove(&producer_id);
     }
 
     pub(super) fn retain(&mut self, is_live: impl Fn(i64) -> bool) {
-        self.entries.retain(|_, entry| is_live(entry.began_ms));
+        self.entries.retain(|_, entry| is_live(entry.started_ms));
     }
 
     pub(super) fn clear(&mut self) {

@@ -23,13 +23,13 @@ impl Segment {
         let before = all.len();
         let Range { start, end } = new.bytes;
         all.retain(|known| known.bytes.start != start && (known.bytes.end <= start || end <= known.bytes.start));
-        let (is_new, place) = (all.len() == before, all.partition_point(|known| known.bytes.start < start));
-        all.insert(place, new);
+        let (is_new, index) = (all.len() == before, all.partition_point(|known| known.bytes.start < start));
+        all.insert(index, new);
         is_new
     }
 
-    pub(crate) fn forget_damage(&self, gone: &[Damage]) {
-        lock(&self.damage).retain(|known| !gone.contains(known));
+    pub(crate) fn clear_damage(&self, resolved: &[Damage]) {
+        lock(&self.damage).retain(|known| !resolved.contains(known));
     }
 
     /// Returns how often the segment was truncated. A truncation invalidates earlier positions.
@@ -38,7 +38,7 @@ impl Segment {
     }
 
     /// Records a truncation at `position`.
-    pub(super) fn note_truncation(&self, position: u64) {
+    pub(super) fn record_truncation(&self, position: u64) {
         self.truncations.fetch_add(1, Ordering::AcqRel);
         lock(&self.damage).retain(|known| known.bytes.start < position);
     }

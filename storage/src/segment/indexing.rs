@@ -36,7 +36,7 @@ impl Segment {
         Ok(true)
     }
 
-    /// Empties the indexes before they are rebuilt with [`Segment::note`].
+    /// Empties the indexes before they are rebuilt with [`Segment::publish`].
     pub(crate) fn reset_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.reset(disk)?;
@@ -49,19 +49,19 @@ impl Segment {
     }
 
     /// Starts an in-place rebuild of the indexes, which compares existing entries with the new entries.
-    pub(crate) fn begin_indexes_again(&self) {
+    pub(crate) fn start_index_rebuild_in_place(&self) {
         let indexes = &mut *lock(&self.indexes);
-        indexes.offset.begin_again();
-        indexes.time.begin_again();
-        indexes.aborted.begin_again();
+        indexes.offset.start_rebuild_in_place();
+        indexes.time.start_rebuild_in_place();
+        indexes.aborted.start_rebuild_in_place();
     }
 
     /// Truncates stale entries from the index files after a rebuild.
-    pub(crate) fn settle_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn truncate_stale_index_entries(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
-        indexes.offset.settle(disk)?;
-        indexes.time.settle(disk)?;
-        indexes.aborted.settle(disk)
+        indexes.offset.truncate_stale_tail(disk)?;
+        indexes.time.truncate_stale_tail(disk)?;
+        indexes.aborted.truncate_stale_tail(disk)
     }
 
     /// Marks the index files dirty, so that sealing the segment writes them even if an earlier attempt failed to: see
@@ -87,20 +87,20 @@ impl Segment {
     }
 
     /// Starts rebuilding the indexes in temporary files.
-    pub(crate) fn begin_indexes_aside(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn start_index_rebuild_in_temp_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
-        indexes.offset.begin_aside(disk)?;
-        indexes.time.begin_aside(disk)?;
-        indexes.aborted.begin_aside(disk)
+        indexes.offset.start_rebuild_in_temp_file(disk)?;
+        indexes.time.start_rebuild_in_temp_file(disk)?;
+        indexes.aborted.start_rebuild_in_temp_file(disk)
     }
 
     /// Fsyncs the rebuilt indexes and renames them into place. The caller must fsync the directory.
-    pub(crate) fn move_indexes_in_place(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    pub(crate) fn finish_index_rebuild(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
         self.push_time(indexes, disk);
-        indexes.aborted.move_in_place(disk)?;
-        indexes.offset.move_in_place(disk)?;
-        indexes.time.move_in_place(disk)
+        indexes.aborted.finish_rebuild(disk)?;
+        indexes.offset.finish_rebuild(disk)?;
+        indexes.time.finish_rebuild(disk)
     }
 }
 
@@ -108,6 +108,6 @@ impl Segment {
 /// for one batch per earlier entry.
 fn is_plausible((relative, position): (u32, u32), count: usize, size: u64) -> bool {
     let position = u64::from(position);
-    let least = (count - 1) * protocol::records::HEADER_LEN;
-    position < size && position >= least as u64 && i32::try_from(relative).is_ok()
+    let min_position = (count - 1) * protocol::records::HEADER_LEN;
+    position < size && position >= min_position as u64 && i32::try_from(relative).is_ok()
 }

@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use protocol::records::{Batch, HEADER_LEN};
 
-use super::{ReadRange, Segment, lock};
+use super::{ReadParams, Segment, lock};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::read_exact;
 use crate::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
-use crate::sendable::Shown;
+use crate::zero_copy::SendMapping;
 
 /// Headers within this distance are fetched with one read.
 const BLOCK_BYTES: usize = 1024;
@@ -24,59 +24,59 @@ const BLOCK_BYTES: usize = 1024;
 const HEADERS_MAX: usize = 256;
 
 /// The number of concurrent sequential readers that can resume without an index lookup.
-const ENDS_MAX: usize = 64;
+const READ_ENDS_MAX: usize = 64;
 
 /// The ends of recent reads, as next offset and file position.
 #[derive(Debug, Default)]
-pub(super) struct Ends(VecDeque<(i64, u64)>);
+pub(super) struct ReadEnds(VecDeque<(i64, u64)>);
 
-impl Ends {
+impl ReadEnds {
     /// Clears the entries, because truncation invalidates their positions.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 
     /// Records that the first batch at or after `offset` starts at `position`.
-    fn note(&mut self, offset: i64, position: u64) {
-        if self.of(offset) == Some(position) {
+    fn record(&mut self, offset: i64, position: u64) {
+        if self.position_for(offset) == Some(position) {
             return;
         }
-        if self.0.len() == ENDS_MAX {
+        if self.0.len() == READ_ENDS_MAX {
             self.0.pop_front();
         }
         self.0.push_back((offset, position));
     }
 
     /// Returns the position of the first batch at or after `offset`, if a recent read ended there.
-    fn of(&self, offset: i64) -> Option<u64> {
+    fn position_for(&self, offset: i64) -> Option<u64> {
         self.0.iter().rev().find(|(end, _)| *end == offset).map(|(_, position)| *position)
     }
 }
 
 /// A batch's position, size and offsets.
-struct Header {
+struct BatchLocation {
     position: u64,
     size_bytes: u64,
     base_offset: i64,
     last_offset: i64,
 }
 
-impl Header {
+impl BatchLocation {
     /// Whether a read that starts with this batch returns nothing because of its size limit.
-    fn has_no_room(&self, wanted: ReadRange) -> bool {
-        !wanted.at_least_one && self.size_bytes > wanted.max_bytes as u64
+    fn exceeds_limit(&self, request: ReadParams) -> bool {
+        !request.at_least_one && self.size_bytes > request.max_bytes as u64
     }
 }
 
 impl Segment {
     /// Returns the file's mapping for zero-copy sends, or `None` if the file does not support them.
-    pub(crate) fn shown(&self, disk: &dyn Disk) -> Result<Option<Arc<Shown>>, StorageError> {
-        self.showing.get(self.size(), || self.file(disk))
+    pub(crate) fn mapping(&self, disk: &dyn Disk) -> Result<Option<Arc<SendMapping>>, StorageError> {
+        self.send_mapping.get(self.size(), || self.file(disk))
     }
 
-    /// Like `shown`, but only if the mapping already exists and its lock is free.
-    pub(crate) fn shown_already(&self) -> Option<Arc<Shown>> {
-        self.showing.already(self.size())
+    /// Like `mapping`, but only if the mapping already exists and its lock is free.
+    pub(crate) fn try_mapping(&self) -> Option<Arc<SendMapping>> {
+        self.send_mapping.try_get(self.size())
     }
 
     /// Returns the file range of the batches that [`Segment::read`] would return, and the offset after them. The range
@@ -84,75 +84,74 @@ impl Segment {
     pub(crate) fn locate(
         &self,
         disk: &dyn Disk,
-        shown: &Shown,
-        wanted: ReadRange,
+        mapping: &SendMapping,
+        request: ReadParams,
     ) -> Result<Option<(Range<u64>, i64)>, StorageError> {
-        shown.keep_index(|| lock(&self.indexes).offset.file_to_read(disk));
-        let read = |block: &mut [u8], position| read_exact(shown.disk_file(), block, position);
-        let mut headers = Headers::new(&read, &self.path, self.size());
-        let Some(first) = self.first_wanted(disk, &mut headers, wanted.offset)? else { return Ok(None) };
-        if first.has_no_room(wanted) {
-            return Ok(Some((first.position..first.position, wanted.offset)));
+        mapping.cache_index_file(|| lock(&self.indexes).offset.os_file(disk));
+        let read = |block: &mut [u8], position| read_exact(mapping.disk_file(), block, position);
+        let mut headers = HeaderReader::new(&read, &self.path, self.size());
+        let Some(first) = self.find_first_batch(disk, &mut headers, request.offset)? else { return Ok(None) };
+        if first.exceeds_limit(request) {
+            return Ok(Some((first.position..first.position, request.offset)));
         }
-        if first.base_offset >= wanted.upper_bound || first.size_bytes > wanted.max_bytes as u64 {
+        if first.base_offset >= request.upper_bound || first.size_bytes > request.max_bytes as u64 {
             return Ok(None);
         }
-        let limit = first.position.saturating_add(wanted.max_bytes as u64).min(headers.size);
-        let entry = lock(&self.indexes).offset.last_where(disk, self.is_before(limit, wanted.upper_bound))?;
-        let Some((end, next_offset)) = self.end_wanted(&mut headers, &first, entry, (limit, wanted.upper_bound))?
-        else {
+        let limit = first.position.saturating_add(request.max_bytes as u64).min(headers.size);
+        let entry = lock(&self.indexes).offset.last_where(disk, self.is_before(limit, request.upper_bound))?;
+        let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, (limit, request.upper_bound))? else {
             return Ok(None);
         };
-        lock(&self.ends).note(next_offset, end);
+        lock(&self.read_ends).record(next_offset, end);
         Ok(Some((first.position..end, next_offset)))
     }
 
     /// A non-blocking `locate` for a reader that starts at the segment's beginning or continues a recent read. Returns
     /// `None` if the data is not all in the page cache, a lock is contended, or the case is unusual.
-    pub(crate) fn locate_at_hand(&self, shown: &Shown, wanted: ReadRange) -> Option<(Range<u64>, i64)> {
-        let start = match wanted.offset - self.base_offset {
+    pub(crate) fn try_locate(&self, mapping: &SendMapping, request: ReadParams) -> Option<(Range<u64>, i64)> {
+        let start = match request.offset - self.base_offset {
             0 => 0,
-            _ => self.ends.try_lock().ok()?.of(wanted.offset)?,
+            _ => self.read_ends.try_lock().ok()?.position_for(request.offset)?,
         };
-        let limit = start.saturating_add(wanted.max_bytes as u64).min(self.size());
+        let limit = start.saturating_add(request.max_bytes as u64).min(self.size());
         // Include the next batch's header, which is read to find that the batch does not fit.
         let end = limit.saturating_add(BLOCK_BYTES as u64).min(self.size());
-        if !shown.is_resident(&(usize::try_from(start).ok()?..usize::try_from(end).ok()?)) {
+        if !mapping.is_resident(&(usize::try_from(start).ok()?..usize::try_from(end).ok()?)) {
             return None;
         }
-        let read = |block: &mut [u8], position| shown.read_at_hand(block, position);
-        let mut headers = Headers::new(&read, &self.path, self.size());
-        let first = headers.at(start).ok()??;
-        let is_wanted = first.last_offset >= wanted.offset && first.base_offset < wanted.upper_bound;
-        if is_wanted && first.has_no_room(wanted) {
-            return Some((start..start, wanted.offset));
+        let read = |block: &mut [u8], position| mapping.read_nowait(block, position);
+        let mut headers = HeaderReader::new(&read, &self.path, self.size());
+        let first = headers.header_at(start).ok()??;
+        let is_wanted = first.last_offset >= request.offset && first.base_offset < request.upper_bound;
+        if is_wanted && first.exceeds_limit(request) {
+            return Some((start..start, request.offset));
         }
         if !is_wanted || start + first.size_bytes > limit {
             return None;
         }
-        let (part, is_before) = (limit as f64 / headers.size as f64, self.is_before(limit, wanted.upper_bound));
-        let read_index = |block: &mut [u8], position| shown.read_index_at_hand(block, position);
-        let entry = self.indexes.try_lock().ok()?.offset.last_where_near(part, read_index, is_before)?;
-        let (end, next_offset) = self.end_wanted(&mut headers, &first, entry, (limit, wanted.upper_bound)).ok()??;
-        self.ends.try_lock().ok()?.note(next_offset, end);
+        let (fraction, is_before) = (limit as f64 / headers.size as f64, self.is_before(limit, request.upper_bound));
+        let read_index = |block: &mut [u8], position| mapping.read_index_nowait(block, position);
+        let entry = self.indexes.try_lock().ok()?.offset.last_where_near(fraction, read_index, is_before)?;
+        let (end, next_offset) = self.find_end(&mut headers, &first, entry, (limit, request.upper_bound)).ok()??;
+        self.read_ends.try_lock().ok()?.record(next_offset, end);
         Some((start..end, next_offset))
     }
 
     /// Returns the header of the batch that contains `offset`, or of the first batch after it.
-    fn first_wanted(
+    fn find_first_batch(
         &self,
         disk: &dyn Disk,
-        headers: &mut Headers<'_>,
+        headers: &mut HeaderReader<'_>,
         offset: i64,
-    ) -> Result<Option<Header>, StorageError> {
-        let known = lock(&self.ends).of(offset);
-        let begin = match known {
+    ) -> Result<Option<BatchLocation>, StorageError> {
+        let known = lock(&self.read_ends).position_for(offset);
+        let start = match known {
             Some(position) => position,
             None => self.position_before(disk, offset)?,
         };
-        let mut position = begin;
-        while let Some(header) = headers.at(position)? {
-            if position == begin && begin > 0 && known.is_none() && header.base_offset > offset {
+        let mut position = start;
+        while let Some(header) = headers.header_at(position)? {
+            if position == start && start > 0 && known.is_none() && header.base_offset > offset {
                 return Ok(None);
             }
             if header.last_offset >= offset {
@@ -165,10 +164,10 @@ impl Segment {
 
     /// Starting at `first`, finds the last batch that ends within position `limit` and starts below offset `below`.
     /// Returns its end position and next offset. `entry` is an index entry shortly before that batch.
-    fn end_wanted(
+    fn find_end(
         &self,
-        headers: &mut Headers<'_>,
-        first: &Header,
+        headers: &mut HeaderReader<'_>,
+        first: &BatchLocation,
         entry: Option<[u8; OFFSET_ENTRY_BYTES]>,
         (limit, below): (u64, i64),
     ) -> Result<Option<(u64, i64)>, StorageError> {
@@ -176,7 +175,7 @@ impl Segment {
         if let Some((relative, position)) = entry.as_ref().map(parse_offset_entry)
             && u64::from(position) > first.position
         {
-            match headers.at(position.into())? {
+            match headers.header_at(position.into())? {
                 Some(header) if header.last_offset == self.base_offset + i64::from(relative) => {
                     (end, next_offset) = (header.position, header.base_offset)
                 }
@@ -199,11 +198,11 @@ impl Segment {
 }
 
 /// Fills a buffer from a file position.
-type Read<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
+type ReadFn<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
 
 /// Reads batch headers, fetching nearby headers with one read.
-struct Headers<'a> {
-    read: Read<'a>,
+struct HeaderReader<'a> {
+    read: ReadFn<'a>,
     path: &'a Path,
     /// Published bytes of the file.
     size: u64,
@@ -211,12 +210,12 @@ struct Headers<'a> {
     /// The size of the last inspected batch. Neighboring batches are rarely much smaller.
     last_bytes: u64,
     block: [u8; BLOCK_BYTES],
-    block_at: Range<u64>,
+    block_range: Range<u64>,
 }
 
-impl<'a> Headers<'a> {
-    fn new(read: Read<'a>, path: &'a Path, size: u64) -> Headers<'a> {
-        Headers { read, path, size, left: HEADERS_MAX, last_bytes: 0, block: [0; BLOCK_BYTES], block_at: 0..0 }
+impl<'a> HeaderReader<'a> {
+    fn new(read: ReadFn<'a>, path: &'a Path, size: u64) -> HeaderReader<'a> {
+        HeaderReader { read, path, size, left: HEADERS_MAX, last_bytes: 0, block: [0; BLOCK_BYTES], block_range: 0..0 }
     }
 
     /// Advances an end position and next offset over the batches that end within position `limit` and start below
@@ -228,7 +227,7 @@ impl<'a> Headers<'a> {
         below: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {
         while end < self.size {
-            let Some(header) = self.at(end)? else { return Ok(None) };
+            let Some(header) = self.header_at(end)? else { return Ok(None) };
             let next = end + header.size_bytes;
             if next > limit || header.base_offset >= below {
                 break;
@@ -240,25 +239,28 @@ impl<'a> Headers<'a> {
 
     /// Returns the header of the batch at `position`, or `None` if no whole batch starts there or the header budget is
     /// exhausted.
-    fn at(&mut self, position: u64) -> Result<Option<Header>, StorageError> {
+    fn header_at(&mut self, position: u64) -> Result<Option<BatchLocation>, StorageError> {
         let end = position.saturating_add(HEADER_LEN as u64);
         if end > self.size || self.left == 0 {
             return Ok(None);
         }
         self.left -= 1;
-        if position < self.block_at.start || end > self.block_at.end {
+        if position < self.block_range.start || end > self.block_range.end {
             let is_far = self.last_bytes > BLOCK_BYTES as u64;
             let length = if is_far { HEADER_LEN as u64 } else { (self.size - position).min(BLOCK_BYTES as u64) };
             let block = &mut self.block[..length as usize];
             (self.read)(block, position).map_err(StorageError::io("read", self.path))?;
-            self.block_at = position..position + length;
+            self.block_range = position..position + length;
         }
-        let at = (position - self.block_at.start) as usize;
-        let Ok((batch, size_bytes)) = Batch::parse_header(&self.block[at..at + HEADER_LEN]) else { return Ok(None) };
+        let offset_in_block = (position - self.block_range.start) as usize;
+        let Ok((batch, size_bytes)) = Batch::parse_header(&self.block[offset_in_block..offset_in_block + HEADER_LEN])
+        else {
+            return Ok(None);
+        };
         let size_bytes = size_bytes as u64;
         self.last_bytes = size_bytes;
         let header =
-            Header { position, size_bytes, base_offset: batch.base_offset(), last_offset: batch.last_offset() };
+            BatchLocation { position, size_bytes, base_offset: batch.base_offset(), last_offset: batch.last_offset() };
         Ok((position + size_bytes <= self.size).then_some(header))
     }
 }

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::Segment;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::window::WindowBudget;
+use crate::map_budget::MapBudget;
 
 /// Extra bytes to read after an index entry, because the requested batch may start some way after it.
 const LOOK_AHEAD_BYTES: u64 = 64 * 1024;
@@ -19,27 +19,22 @@ impl Segment {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
     /// `max_bytes`, except that `at_least_one` always allows the first batch. Stops before known damage or a CRC
     /// mismatch.
-    pub(crate) fn read(
-        &self,
-        disk: &dyn Disk,
-        budget: &WindowBudget,
-        wanted: ReadRange,
-    ) -> Result<Bytes, StorageError> {
-        let _uncut = self.uncut();
-        let intact = self.intact_around(wanted.offset)?;
+    pub(crate) fn read(&self, disk: &dyn Disk, budget: &MapBudget, request: ReadParams) -> Result<Bytes, StorageError> {
+        let _truncation_guard = self.block_truncation();
+        let intact = self.intact_around(request.offset)?;
         let file = self.file(disk)?;
-        let indexed = Some(self.position_before(disk, wanted.offset)?).filter(|position| intact.contains(position));
+        let indexed = Some(self.position_before(disk, request.offset)?).filter(|position| intact.contains(position));
         let position = indexed.unwrap_or(intact.start);
-        let (position, bytes) = match self.read_from(&*file, budget, intact.clone(), position, wanted) {
+        let (position, bytes) = match self.read_from(&*file, budget, intact.clone(), position, request) {
             Err(StorageError::Corrupt { reason, .. }) if position > intact.start => {
                 // The index is only an optimization. If it is wrong, scan the batches instead.
-                if !self.astray.swap(true, Ordering::AcqRel) {
+                if !self.index_error_logged.swap(true, Ordering::AcqRel) {
                     warn!(
                         segment = %self.path.display(), position, reason,
                         "index lookup failed; scanning from the start of the segment"
                     );
                 }
-                self.read_from(&*file, budget, intact.clone(), intact.start, wanted)
+                self.read_from(&*file, budget, intact.clone(), intact.start, request)
             }
             other => other,
         }?;
@@ -56,47 +51,47 @@ impl Segment {
     fn read_from(
         &self,
         file: &dyn DiskFile,
-        budget: &WindowBudget,
+        budget: &MapBudget,
         intact: Range<u64>,
         position: u64,
-        wanted: ReadRange,
+        request: ReadParams,
     ) -> Result<(u64, Bytes), StorageError> {
         let size = intact.end;
-        let usual = LOOK_AHEAD_BYTES.saturating_add(wanted.max_bytes as u64);
-        let (mut start, mut length, mut needed) = (position, usual, 0);
+        let default_length = LOOK_AHEAD_BYTES.saturating_add(request.max_bytes as u64);
+        let (mut start, mut length, mut needed) = (position, default_length, 0);
         while start < size {
             let longest = (size - start).min(length) as usize;
             let (window, is_mapped) =
                 budget.window(file, start, longest, needed).map_err(StorageError::io("read", &self.path))?;
             let damaged = |reason| StorageError::Corrupt { path: self.path.clone(), position: start, reason };
-            if start == position && position > intact.start && !begins_before(&window, wanted.offset) {
+            if start == position && position > intact.start && !starts_at_or_before(&window, request.offset) {
                 return Err(damaged("the index does not point to the start of a batch".to_owned()));
             }
             let at_end = start + window.len() as u64 == size;
-            match select(&window, wanted) {
-                Selected::Range(range) => {
+            match select(&window, request) {
+                Selection::Range(range) => {
                     if is_mapped {
-                        self.lend(start + range.end as u64);
+                        self.record_mapped(start + range.end as u64);
                     }
                     return Ok((start + range.start as u64, window.slice(range)));
                 }
-                Selected::Beyond { skipped } if start + skipped as u64 == size => break,
-                Selected::Beyond { .. } | Selected::Cut { .. } if at_end => {
+                Selection::Beyond { skipped } if start + skipped as u64 == size => break,
+                Selection::Beyond { .. } | Selection::Partial { .. } if at_end => {
                     return Err(damaged("the last batch is incomplete".to_owned()));
                 }
-                Selected::Beyond { skipped: 0 } => {
+                Selection::Beyond { skipped: 0 } => {
                     needed = window.len() * 2;
                     length = length.max(needed as u64);
                 }
-                Selected::Beyond { skipped } => {
+                Selection::Beyond { skipped } => {
                     start += skipped as u64;
-                    (length, needed) = (usual, 0);
+                    (length, needed) = (default_length, 0);
                 }
-                Selected::Cut { skipped, needed: batch_bytes } => {
+                Selection::Partial { skipped, needed: batch_bytes } => {
                     start += skipped as u64;
                     (length, needed) = (batch_bytes as u64, batch_bytes);
                 }
-                Selected::Damaged(reason) => return Err(damaged(reason)),
+                Selection::Damaged(reason) => return Err(damaged(reason)),
             }
         }
         Ok((size, Bytes::new()))
@@ -104,7 +99,7 @@ impl Segment {
 }
 
 /// Whether `window` starts with a batch whose base offset is at most `offset`.
-fn begins_before(window: &[u8], offset: i64) -> bool {
+fn starts_at_or_before(window: &[u8], offset: i64) -> bool {
     match batches(window).next() {
         Some(Ok(batch)) => batch.base_offset() <= offset,
         // The batch is larger than the window, but its base offset is still readable.
@@ -117,28 +112,28 @@ fn begins_before(window: &[u8], offset: i64) -> bool {
 
 /// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadRange {
+pub(crate) struct ReadParams {
     pub(crate) offset: i64,
     pub(crate) max_bytes: usize,
     pub(crate) upper_bound: i64,
     pub(crate) at_least_one: bool,
 }
 
-enum Selected {
+enum Selection {
     Range(std::ops::Range<usize>),
     /// The requested batch is beyond the window. `skipped` bytes of earlier batches were passed.
     Beyond {
         skipped: usize,
     },
     /// The first requested batch is larger than the window.
-    Cut {
+    Partial {
         skipped: usize,
         needed: usize,
     },
     Damaged(String),
 }
 
-fn select(window: &[u8], wanted: ReadRange) -> Selected {
+fn select(window: &[u8], request: ReadParams) -> Selection {
     let (mut start, mut end) = (0, 0);
     let mut found = false;
     for batch in batches(window) {
@@ -146,25 +141,25 @@ fn select(window: &[u8], wanted: ReadRange) -> Selected {
             Ok(batch) => batch,
             Err(_) if found => break,
             Err(BatchError::Truncated { needed }) => {
-                return if wanted.at_least_one && window.len() - start > protocol::records::HEADER_LEN {
-                    Selected::Cut { skipped: start, needed }
+                return if request.at_least_one && window.len() - start > protocol::records::HEADER_LEN {
+                    Selection::Partial { skipped: start, needed }
                 } else {
-                    Selected::Beyond { skipped: start }
+                    Selection::Beyond { skipped: start }
                 };
             }
-            Err(error) => return Selected::Damaged(error.to_string()),
+            Err(error) => return Selection::Damaged(error.to_string()),
         };
-        if !found && batch.last_offset() < wanted.offset {
+        if !found && batch.last_offset() < request.offset {
             start += batch.size_bytes();
             end = start;
             continue;
         }
-        let fits = end - start + batch.size_bytes() <= wanted.max_bytes || (!found && wanted.at_least_one);
-        if !fits || batch.base_offset() >= wanted.upper_bound {
-            return Selected::Range(start..end);
+        let fits = end - start + batch.size_bytes() <= request.max_bytes || (!found && request.at_least_one);
+        if !fits || batch.base_offset() >= request.upper_bound {
+            return Selection::Range(start..end);
         }
         found = true;
         end += batch.size_bytes();
     }
-    if found { Selected::Range(start..end) } else { Selected::Beyond { skipped: start } }
+    if found { Selection::Range(start..end) } else { Selection::Beyond { skipped: start } }
 }

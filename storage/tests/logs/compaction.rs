@@ -10,12 +10,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::compacted::{Model, NoLimit, chunks, read};
-use crate::rig::{Fault, Operation, RigDisk, files, open_one, partition, tempdir, topic_id};
+use crate::compaction_model::{Model, NoLimit, chunks, read};
+use crate::fixture::{Fault, FaultyDisk, Operation, files, open_one, partition, tempdir, topic_id};
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec, batches};
-use simdisk::{SimDisk, over_seeds};
-use storage::{AppendOrigin, Cleanable, Disk, LogConfig, LogDir, Pace, PartitionLog, SharedLimits, StorageError};
+use simdisk::{SimDisk, run_seeds};
+use storage::{
+    AppendOrigin, CompactionBacklog, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler,
+};
 
 const SEEDS: u64 = 60;
 const STEPS: usize = 120;
@@ -30,17 +32,17 @@ fn config() -> LogConfig {
         index_interval_bytes: 200,
         min_cleanable_dirty_ppm: 0,
         delete_retention_ms: RETENTION_MS as u64,
-        ..crate::rig::config()
+        ..crate::fixture::config()
     }
 }
 
 /// Each producer's id, epoch and next sequence.
 type Producers = BTreeMap<i64, (i16, i32)>;
 
-struct Run {
+struct Scenario {
     rng: Rng,
     path: tempfile::TempDir,
-    disk: RigDisk,
+    disk: FaultyDisk,
     config: LogConfig,
     open: Option<(LogDir, PartitionLog)>,
     model: Model,
@@ -51,21 +53,21 @@ struct Run {
 }
 
 #[test]
-fn the_last_record_of_each_key_stays() {
-    if let Some(seed) = crate::rig::number("OTTLA_SEED") {
-        return Run::new(seed).go();
+fn latest_record_of_each_key_survives_compaction() {
+    if let Some(seed) = crate::fixture::env_number("OTTLA_SEED") {
+        return Scenario::new(seed).run();
     }
-    for seed in 0..crate::rig::number("OTTLA_SEEDS").unwrap_or(SEEDS) {
-        let run = std::panic::AssertUnwindSafe(|| Run::new(seed).go());
-        if let Err(panic) = std::panic::catch_unwind(run) {
+    for seed in 0..crate::fixture::env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
+        let attempt = std::panic::AssertUnwindSafe(|| Scenario::new(seed).run());
+        if let Err(panic) = std::panic::catch_unwind(attempt) {
             eprintln!("seed {seed} failed; OTTLA_SEED={seed} runs it alone");
             std::panic::resume_unwind(panic);
         }
     }
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
+impl Scenario {
+    fn new(seed: u64) -> Scenario {
         let mut rng = Rng::with_seed(seed);
         let keys = [3, 40, 3_000][rng.usize(..3)];
         let config = LogConfig {
@@ -75,8 +77,8 @@ impl Run {
             segment_index_bytes: [64, 10 << 20][rng.usize(..2)],
             ..config()
         };
-        let (path, disk) = (tempdir(), RigDisk::default());
-        Run {
+        let (path, disk) = (tempdir(), FaultyDisk::default());
+        Scenario {
             keys,
             map_bytes: [0, MAP_BYTES][rng.usize(..2)],
             rng,
@@ -90,14 +92,14 @@ impl Run {
         }
     }
 
-    fn go(mut self) {
+    fn run(mut self) {
         self.reopen();
         for _ in 0..STEPS {
             self.now_ms += self.rng.i64(0..200);
             match self.rng.u32(..100) {
                 0..75 => self.append(),
                 75..87 => self.compact(),
-                87..90 => self.toggle(),
+                87..90 => self.toggle_compaction(),
                 90..92 => self.delete_records(),
                 92..96 => self.stop(),
                 _ => self.crash(),
@@ -160,7 +162,7 @@ impl Run {
     }
 
     /// Toggles compaction, so that some records have no key.
-    fn toggle(&mut self) {
+    fn toggle_compaction(&mut self) {
         self.config.compact = !self.config.compact;
         self.log().set_config(self.config.clone());
     }
@@ -216,8 +218,8 @@ fn keys(log: &PartitionLog) -> Vec<String> {
 }
 
 #[test]
-fn a_tombstone_stays_for_its_time_after_it_was_first_met() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn tombstone_is_kept_for_delete_retention_ms_after_the_first_pass() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
     put(&log, "a", Some("1"), 0);
     put(&log, "a", None, 0);
@@ -236,24 +238,24 @@ fn a_tombstone_stays_for_its_time_after_it_was_first_met() {
 
 #[test]
 fn the_active_segment_and_young_records_are_not_compacted() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let lagging = LogConfig { segment_bytes: 1 << 20, min_compaction_lag_ms: 500, ..config() };
     let (_dir, log) = open_one(&disk, path.path(), lagging);
     put(&log, "a", Some("1"), 1_000);
     put(&log, "a", Some("2"), 1_000);
-    assert_eq!(log.cleanable(9_000), None, "there is only the active segment");
+    assert_eq!(log.compaction_backlog(9_000), None, "there is only the active segment");
     roll(&log, 1_000);
-    assert_eq!(log.cleanable(1_499), None, "the newest is 499 ms old");
+    assert_eq!(log.compaction_backlog(1_499), None, "the newest is 499 ms old");
     assert_eq!(log.compact(1_499, MAP_BYTES, &NoLimit).unwrap(), None);
-    assert_eq!(log.cleanable(1_500), Some(Cleanable { dirty_ppm: 1_000_000 }));
+    assert_eq!(log.compaction_backlog(1_500), Some(CompactionBacklog { dirty_ppm: 1_000_000 }));
     assert_eq!(log.compact(1_500, MAP_BYTES, &NoLimit).unwrap().unwrap().end_offset, 2);
     assert_eq!(keys(&log), ["a", "roll"]);
-    assert_eq!(log.cleanable(9_000), None);
+    assert_eq!(log.compaction_backlog(9_000), None);
 }
 
 #[test]
-fn a_log_is_due_by_its_dirty_share_or_by_the_age_of_its_records() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn compaction_is_due_by_dirty_ratio_or_max_compaction_lag() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let half = LogConfig { segment_bytes: 1 << 20, min_cleanable_dirty_ppm: 500_000, ..config() };
     let (_dir, log) = open_one(&disk, path.path(), half.clone());
     (0..20).for_each(|key| put(&log, &format!("key {key}"), Some("1"), 0));
@@ -261,17 +263,17 @@ fn a_log_is_due_by_its_dirty_share_or_by_the_age_of_its_records() {
     log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
     put(&log, "key 0", Some("2"), 100);
     roll(&log, 100);
-    assert_eq!(log.cleanable(1_000_000), None, "one of twenty is not half");
+    assert_eq!(log.compaction_backlog(1_000_000), None, "one of twenty is not half");
     log.set_config(LogConfig { max_compaction_lag_ms: Some(400), ..half });
-    assert_eq!(log.cleanable(399), None);
-    assert!(log.cleanable(501).is_some());
+    assert_eq!(log.compaction_backlog(399), None);
+    assert!(log.compaction_backlog(501).is_some());
     log.set_config(LogConfig { compact: false, ..(*log.config()).clone() });
-    assert_eq!(log.cleanable(1_000_000), None);
+    assert_eq!(log.compaction_backlog(1_000_000), None);
 }
 
 #[test]
-fn old_segments_of_a_compacted_log_are_deleted_too_if_asked() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn compact_and_delete_policy_also_applies_retention() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let both = LogConfig { delete: true, retention_ms: Some(1_000), segment_bytes: 1 << 20, ..config() };
     let (_dir, log) = open_one(&disk, path.path(), both);
     put(&log, "old", Some("1"), 0);
@@ -283,8 +285,8 @@ fn old_segments_of_a_compacted_log_are_deleted_too_if_asked() {
 }
 
 #[test]
-fn what_was_compacted_is_remembered_and_forgotten_with_the_topic() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn cleaner_offset_is_checkpointed_and_removed_with_the_topic() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 1 << 20, ..config() };
     let (dir, log) = open_one(&disk, path.path(), config.clone());
     put(&log, "a", Some("1"), 0);
@@ -295,7 +297,7 @@ fn what_was_compacted_is_remembered_and_forgotten_with_the_topic() {
     assert_eq!(fs::read_to_string(&file).unwrap(), expected);
     log.close().unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config.clone()).unwrap();
-    assert_eq!((log.cleaned_offset(), log.cleanable(0)), (1, None));
+    assert_eq!((log.cleaned_offset(), log.compaction_backlog(0)), (1, None));
     dir.delete_log(&log).unwrap();
     assert_eq!(log.compact(0, MAP_BYTES, &NoLimit).unwrap(), None);
 
@@ -308,29 +310,29 @@ fn what_was_compacted_is_remembered_and_forgotten_with_the_topic() {
     log.close().unwrap();
     drop((dir, log));
     fs::write(&file, "0\n1\norders 0 700\n").unwrap();
-    let (_dir, log) = open_one_of(&disk, path.path(), 2, config);
+    let (_dir, log) = open_with_topic_id(&disk, path.path(), 2, config);
     assert_eq!(log.cleaned_offset(), 0);
     assert_eq!(fs::read_to_string(&file).unwrap(), "0\n0\n");
 }
 
-fn open_one_of(disk: &RigDisk, path: &Path, topic: u8, config: LogConfig) -> (LogDir, PartitionLog) {
-    let dir = crate::rig::open_dir(disk, path);
+fn open_with_topic_id(disk: &FaultyDisk, path: &Path, topic: u8, config: LogConfig) -> (LogDir, PartitionLog) {
+    let dir = crate::fixture::open_dir(disk, path);
     let log = dir.open_log(&partition(0), topic_id(topic), config).unwrap();
     (dir, log)
 }
 
 struct StopAfter(Cell<u32>);
 
-impl Pace for StopAfter {
-    fn spend(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for StopAfter {
+    fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
         self.0.set(self.0.get().saturating_sub(1));
         self.0.get() > 0
     }
 }
 
 #[test]
-fn a_pass_that_is_stopped_leaves_a_log_and_no_rubbish() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn cancelled_pass_leaves_a_valid_log_and_no_temporary_files() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
@@ -346,8 +348,8 @@ fn a_pass_that_is_stopped_leaves_a_log_and_no_rubbish() {
 }
 
 #[test]
-fn of_two_failures_the_first_is_told() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn original_error_is_returned_when_cleanup_also_fails() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
@@ -365,24 +367,24 @@ fn of_two_failures_the_first_is_told() {
 }
 
 #[test]
-fn damage_ends_a_pass_and_changes_nothing() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn corruption_aborts_a_pass_and_changes_nothing() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
     let first = &files(path.path(), ".log")[1];
-    let sound = fs::read(first).unwrap();
-    let mut damaged = sound.clone();
+    let intact = fs::read(first).unwrap();
+    let mut damaged = intact.clone();
     *damaged.last_mut().unwrap() ^= 1;
     fs::write(first, damaged).unwrap();
     let result = log.compact(0, MAP_BYTES, &NoLimit);
     assert!(matches!(result, Err(StorageError::Corrupt { .. })), "{result:?}");
-    fs::write(first, sound).unwrap();
+    fs::write(first, intact).unwrap();
     model.check(&log, true);
     assert!(log.compact(0, MAP_BYTES, &NoLimit).unwrap().is_some());
 }
 
-fn open_power(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageError> {
+fn open_on_sim_disk(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageError> {
     let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), limits)?;
     let log = dir.open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 900, ..config() })?;
@@ -391,8 +393,8 @@ fn open_power(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageError> {
 
 /// The power fails before each operation of two passes, and again while the log recovers.
 #[test]
-fn the_power_may_fail_at_every_operation() {
-    over_seeds("compaction", 2, 200, |seed| {
+fn compaction_survives_power_loss_at_every_operation() {
+    run_seeds("compaction", 2, 200, |seed| {
         let mut operations = 0;
         while !crash(seed, operations) {
             operations += 1;
@@ -404,7 +406,7 @@ fn the_power_may_fail_at_every_operation() {
 /// Returns whether both passes finished before the power failed.
 fn crash(seed: u64, operations: u64) -> bool {
     let (disk, mut rng, mut model) = (SimDisk::default(), Rng::with_seed(seed), Model::default());
-    let (dir, log) = open_power(&disk).unwrap();
+    let (dir, log) = open_on_sim_disk(&disk).unwrap();
     // With few keys almost nothing survives. With many, enough survives that segments are merged.
     let keys = [6, 40][(seed % 2) as usize];
     let mut done = true;
@@ -424,14 +426,14 @@ fn crash(seed: u64, operations: u64) -> bool {
         disk.fail_after(u64::MAX);
     }
     drop((dir, log));
-    let mut weather = Rng::with_seed(seed * 1_000_003 + operations);
-    disk.restart(&mut weather);
-    for again in [weather.u64(..12), weather.u64(..30)] {
+    let mut crash_rng = Rng::with_seed(seed * 1_000_003 + operations);
+    disk.restart(&mut crash_rng);
+    for again in [crash_rng.u64(..12), crash_rng.u64(..30)] {
         disk.fail_after(again);
-        let _ = open_power(&disk);
-        disk.restart(&mut weather);
+        let _ = open_on_sim_disk(&disk);
+        disk.restart(&mut crash_rng);
     }
-    let (dir, log) = open_power(&disk).unwrap_or_else(|error| panic!("the log does not open: {error}"));
+    let (dir, log) = open_on_sim_disk(&disk).unwrap_or_else(|error| panic!("the log does not open: {error}"));
     assert_eq!(log.flushed_offset(), log.log_end_offset());
     check_files(&disk);
     model.check(&log, false);
@@ -449,8 +451,8 @@ fn crash(seed: u64, operations: u64) -> bool {
 }
 
 #[test]
-fn readers_go_on_while_segments_are_replaced() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn reads_continue_while_segments_are_replaced() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let dir = LogDir::open(Arc::new(disk), path.path(), limits).unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 1_000, ..config() }).unwrap();
@@ -496,8 +498,8 @@ fn check_files(disk: &SimDisk) {
 }
 
 #[test]
-fn a_batch_that_loses_records_keeps_everything_else() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn compacted_batch_keeps_its_header_fields() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(0).codec(codec, None).producer(7, 3, log.log_end_offset() as i32);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
 use std::thread;
 
-use crate::rig::{RigDisk, append, config, idempotent, partition, plain, tempdir, topic_id};
+use crate::fixture::{FaultyDisk, append, config, idempotent_batch, partition, plain_batch, tempdir, topic_id};
 use fastrand::Rng;
 use protocol::records::batches;
 use storage::{LogConfig, LogDir, PartitionLog, ReadError, SharedLimits};
@@ -48,10 +48,10 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
 }
 
 #[test]
-fn readers_are_not_disturbed() {
+fn readers_see_whole_batches_during_appends_flushes_and_retention() {
     let path = tempdir();
     let limits = SharedLimits { tail_cache_bytes: 20_000, ..SharedLimits::default() };
-    let dir = LogDir::open(Arc::new(RigDisk::default()), path.path(), limits).unwrap();
+    let dir = LogDir::open(Arc::new(FaultyDisk::default()), path.path(), limits).unwrap();
     let config = LogConfig { segment_bytes: 30_000, retention_bytes: Some(100_000), ..config() };
     let log = dir.open_log(&partition(0), topic_id(1), config).unwrap();
     let (done, seen, deleted) = (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
@@ -69,9 +69,9 @@ fn readers_are_not_disturbed() {
                 dir.checkpoint(std::iter::once(&log)).unwrap();
             }
         });
-        let stop = Stop(&done);
+        let stop = StopOnDrop(&done);
         for i in 0..BATCHES {
-            append(&log, plain(1 + i % 3, i as i64, &vec![i as u8; i % 700])).unwrap();
+            append(&log, plain_batch(1 + i % 3, i as i64, &vec![i as u8; i % 700])).unwrap();
         }
         drop(stop);
     });
@@ -80,15 +80,15 @@ fn readers_are_not_disturbed() {
 }
 
 #[test]
-fn a_batch_that_comes_twice_at_once_is_written_once() {
+fn concurrent_duplicate_batches_are_written_once() {
     let path = tempdir();
-    let dir = LogDir::open(Arc::new(RigDisk::default()), path.path(), SharedLimits::default()).unwrap();
+    let dir = LogDir::open(Arc::new(FaultyDisk::default()), path.path(), SharedLimits::default()).unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
     for sequence in 0..500 {
-        let together = Barrier::new(2);
+        let barrier = Barrier::new(2);
         let send = || {
-            together.wait();
-            append(&log, idempotent(7, 0, sequence, 1)).unwrap()
+            barrier.wait();
+            append(&log, idempotent_batch(7, 0, sequence, 1)).unwrap()
         };
         let (one, other) = thread::scope(|scope| {
             let one = scope.spawn(send);
@@ -101,9 +101,9 @@ fn a_batch_that_comes_twice_at_once_is_written_once() {
 }
 
 /// Stops the other threads even if the writer panics, so that the test terminates.
-struct Stop<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Stop<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }

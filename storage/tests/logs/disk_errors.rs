@@ -2,9 +2,9 @@
 
 use std::io::ErrorKind;
 
-use crate::rig::{
-    Fault, Operation, RigDisk, append, config, idempotent, open_dir, open_one, partition, plain, read_all, tempdir,
-    topic_id,
+use crate::fixture::{
+    Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_one, partition, plain_batch,
+    read_all, tempdir, topic_id,
 };
 use protocol::records::batches;
 use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, files};
@@ -43,19 +43,19 @@ fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
 
 /// Appends through the fault and a little beyond, deletes a few records, flushes and reopens. The log must contain
 /// each acknowledged record exactly once, in order.
-fn live_through(fault: Fault) -> u64 {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn run_with_fault(fault: Fault) -> u64 {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), small_segments());
     disk.fail(fault);
-    let (mut acknowledged, mut refused) = (Vec::new(), 0);
+    let (mut acknowledged, mut rejected) = (Vec::new(), 0);
     for i in 0..14u8 {
         let value = vec![i; 100 + usize::from(i)];
-        match append(&log, plain(1, i64::from(i), &value)) {
+        match append(&log, plain_batch(1, i64::from(i), &value)) {
             Ok(appended) => {
                 assert_eq!(appended.base_offset, acknowledged.len() as i64);
                 acknowledged.push(value);
             }
-            Err(AppendError::Storage(_)) => refused += 1,
+            Err(AppendError::Storage(_)) => rejected += 1,
             Err(other) => panic!("{other}"),
         }
         assert_eq!(log.log_end_offset(), acknowledged.len() as i64);
@@ -65,45 +65,45 @@ fn live_through(fault: Fault) -> u64 {
     let failures = disk.failures();
     disk.heal();
     // Every rejected append must have a cause, and unreported failures must be harmless.
-    assert!(refused == 0 || failures > 0, "{fault:?}");
+    assert!(rejected == 0 || failures > 0, "{fault:?}");
     assert!(values(&log) == acknowledged, "{fault:?}");
     drop((dir, log));
 
     let (_dir, log) = open_one(&disk, path.path(), small_segments());
     assert!(values(&log) == acknowledged, "after a restart: {fault:?}");
-    assert_eq!(append(&log, plain(1, 0, b"next")).unwrap().base_offset, acknowledged.len() as i64);
+    assert_eq!(append(&log, plain_batch(1, 0, b"next")).unwrap().base_offset, acknowledged.len() as i64);
     failures
 }
 
 #[test]
-fn any_one_failure_costs_no_acknowledged_record() {
+fn no_single_disk_error_loses_an_acknowledged_record() {
     for operation in OPERATIONS {
         for error in [ErrorKind::StorageFull, ErrorKind::Other] {
-            let mut met = 0;
+            let mut injected = 0;
             for after in 0..40 {
                 for times in [1, 5] {
-                    met += live_through(Fault { operation, suffix: "", after, times, error });
+                    injected += run_with_fault(Fault { operation, suffix: "", after, times, error });
                 }
             }
-            assert!(met > 0, "nothing ever failed: {operation:?}");
+            assert!(injected > 0, "nothing ever failed: {operation:?}");
         }
     }
 }
 
 #[test]
 fn a_failed_fsync_stops_the_log() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(1, 0, b"durable")).unwrap();
+    append(&log, plain_batch(1, 0, b"durable")).unwrap();
     assert_eq!(log.flush().unwrap(), 1);
-    append(&log, plain(1, 0, b"who knows")).unwrap();
+    append(&log, plain_batch(1, 0, b"who knows")).unwrap();
     disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
     assert!(matches!(log.flush(), Err(StorageError::Io { operation: "flush", .. })));
     disk.heal();
 
     // The kernel would report success now, although it has dropped the bytes.
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
-    assert!(matches!(append(&log, plain(1, 0, b"x")), Err(AppendError::Storage(StorageError::Offline { .. }))));
+    assert!(matches!(append(&log, plain_batch(1, 0, b"x")), Err(AppendError::Storage(StorageError::Offline { .. }))));
     assert!(matches!(log.apply_retention(0), Err(StorageError::Offline { .. })));
     assert_eq!(log.flushed_offset(), 1);
     assert!(log.read(0, 100, i64::MAX, true).is_ok());
@@ -115,12 +115,12 @@ fn a_failed_fsync_stops_the_log() {
 }
 
 #[test]
-fn an_fsync_that_fails_while_a_segment_is_closed_stops_it_too() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn failed_fsync_during_a_roll_stops_the_log() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), small_segments());
-    append(&log, plain(1, 0, &[1; 400])).unwrap();
+    append(&log, plain_batch(1, 0, &[1; 400])).unwrap();
     disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
-    append(&log, plain(1, 0, &[2; 400])).unwrap_err();
+    append(&log, plain_batch(1, 0, &[2; 400])).unwrap_err();
     disk.heal();
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (1, 0));
@@ -129,7 +129,7 @@ fn an_fsync_that_fails_while_a_segment_is_closed_stops_it_too() {
 /// Applies to files and directories, in a flush, a roll, a checkpoint or a log's first append, because all share one
 /// disk.
 #[test]
-fn the_first_failed_fsync_is_the_directorys_last() {
+fn first_failed_fsync_takes_the_log_directory_offline() {
     for (operation, suffix) in [
         (Operation::Sync, ".log"),
         (Operation::Sync, ".timeindex"),
@@ -139,16 +139,16 @@ fn the_first_failed_fsync_is_the_directorys_last() {
         (Operation::SyncDir, "orders-1"),
         (Operation::SyncDir, ""),
     ] {
-        let (disk, path) = (RigDisk::default(), tempdir());
+        let (disk, path) = (FaultyDisk::default(), tempdir());
         let dir = open_dir(&disk, path.path());
         let logs: Vec<PartitionLog> =
             (0..3).map(|index| dir.open_log(&partition(index), topic_id(1), small_segments()).unwrap()).collect();
-        append(&logs[0], plain(1, 0, b"durable")).unwrap();
+        append(&logs[0], plain_batch(1, 0, b"durable")).unwrap();
         logs[0].flush().unwrap();
         assert!(dir.state().offline().is_none());
         disk.fail(once(operation, suffix, ErrorKind::Other));
         for i in 0..3 {
-            let _ = append(&logs[1], plain(1, i, &[1; 400]));
+            let _ = append(&logs[1], plain_batch(1, i, &[1; 400]));
         }
         let _ = (logs[1].flush(), dir.checkpoint(logs.iter()));
         let reason = dir.state().offline().unwrap_or_else(|| panic!("{operation:?} {suffix} stopped nothing"));
@@ -157,8 +157,8 @@ fn the_first_failed_fsync_is_the_directorys_last() {
 
         let syncs = disk.syncs();
         for log in &logs {
-            let refused = append(log, plain(1, 0, b"x"));
-            assert!(matches!(refused, Err(AppendError::Storage(StorageError::Offline { .. }))), "{refused:?}");
+            let rejected = append(log, plain_batch(1, 0, b"x"));
+            assert!(matches!(rejected, Err(AppendError::Storage(StorageError::Offline { .. }))), "{rejected:?}");
             assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
         }
         assert!(matches!(dir.checkpoint(logs.iter()), Err(StorageError::Offline { .. })));
@@ -168,32 +168,32 @@ fn the_first_failed_fsync_is_the_directorys_last() {
         let dir = open_dir(&disk, path.path());
         assert!(!dir.was_clean() && dir.state().offline().is_none());
         let log = dir.open_log(&partition(2), topic_id(1), small_segments()).unwrap();
-        append(&log, plain(1, 0, b"after")).unwrap();
+        append(&log, plain_batch(1, 0, b"after")).unwrap();
         log.flush().unwrap();
     }
 }
 
 /// No fsync was attempted, so no data was lost.
 #[test]
-fn a_directory_that_cannot_be_opened_to_be_flushed_stops_nothing() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn failure_to_open_a_directory_for_fsync_keeps_the_log_online() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
     let missing = Fault { times: 2, ..once(Operation::SyncDir, "orders-0", ErrorKind::NotFound) };
     disk.fail(missing);
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     for _ in 0..missing.times {
         log.flush().unwrap_err();
         assert!(dir.state().offline().is_none());
         assert_eq!(log.flushed_offset(), 0, "what has no durable name is not durable");
     }
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     assert_eq!(log.flush().unwrap(), 2);
 }
 
 /// The process that created the parent directories may have been killed before it fsynced them.
 #[test]
-fn a_failure_above_a_directory_is_told_and_a_closed_door_is_not() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = path.path().join("mount/data");
     files::create_dir(&disk, &dir).unwrap();
     for error in [ErrorKind::Other, ErrorKind::StorageFull] {
@@ -202,31 +202,31 @@ fn a_failure_above_a_directory_is_told_and_a_closed_door_is_not() {
         files::create_dir(&disk, &dir).unwrap();
     }
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
-    for (place, error) in [InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported].into_iter().enumerate() {
+    for (index, error) in [InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported].into_iter().enumerate() {
         disk.fail(once(Operation::SyncDir, "mount", error));
         files::create_dir(&disk, &dir).unwrap();
         disk.fail(once(Operation::SyncDir, "data", error));
-        let new = dir.join(place.to_string());
+        let new = dir.join(index.to_string());
         assert_eq!(files::create_dir(&disk, &new).unwrap_err().kind(), error, "the new name is not durable");
     }
 }
 
 #[test]
-fn a_short_write_leaves_nothing_behind() {
-    for cut_fails in [false, true] {
-        let (disk, path) = (RigDisk::default(), tempdir());
+fn short_write_is_truncated() {
+    for truncate_fails in [false, true] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_one(&disk, path.path(), config());
-        append(&log, plain(1, 0, b"before")).unwrap();
+        append(&log, plain_batch(1, 0, b"before")).unwrap();
         disk.fail(once(Operation::ShortWrite, ".log", ErrorKind::StorageFull));
-        if cut_fails {
+        if truncate_fails {
             disk.fail(once(Operation::Truncate, ".log", ErrorKind::Other));
         }
-        let refused = append(&log, plain(1, 0, &[7; 500]));
-        assert!(matches!(refused, Err(AppendError::Storage(StorageError::Io { .. }))), "{refused:?}");
-        let file = crate::rig::files(path.path(), ".log").remove(0);
+        let rejected = append(&log, plain_batch(1, 0, &[7; 500]));
+        assert!(matches!(rejected, Err(AppendError::Storage(StorageError::Io { .. }))), "{rejected:?}");
+        let file = crate::fixture::files(path.path(), ".log").remove(0);
         let is_torn = file.metadata().unwrap().len() > log.size_bytes();
-        assert_eq!(is_torn, cut_fails);
-        append(&log, plain(1, 0, b"after")).unwrap();
+        assert_eq!(is_torn, truncate_fails);
+        append(&log, plain_batch(1, 0, b"after")).unwrap();
         assert_eq!(file.metadata().unwrap().len(), log.size_bytes(), "torn bytes are still there");
         let seen = values(&log);
         drop((dir, log));
@@ -237,22 +237,22 @@ fn a_short_write_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_retry_after_a_failed_write_is_no_duplicate() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn retry_after_a_failed_write_is_not_a_duplicate() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    append(&log, idempotent(1, 0, 0, 2)).unwrap();
+    append(&log, idempotent_batch(1, 0, 0, 2)).unwrap();
     disk.fail(once(Operation::Write, ".log", ErrorKind::StorageFull));
-    append(&log, idempotent(1, 0, 2, 2)).unwrap_err();
-    let retried = append(&log, idempotent(1, 0, 2, 2)).unwrap();
+    append(&log, idempotent_batch(1, 0, 2, 2)).unwrap_err();
+    let retried = append(&log, idempotent_batch(1, 0, 2, 2)).unwrap();
     assert_eq!((retried.base_offset, retried.duplicate), (2, false));
 }
 
 #[test]
-fn an_index_that_cannot_be_written_stops_nobody() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn index_write_failure_does_not_fail_appends_or_lookups() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { index_interval_bytes: 0, ..config() };
     let (dir, log) = open_one(&disk, path.path(), config.clone());
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     disk.fail(Fault {
         operation: Operation::Write,
         suffix: "index",
@@ -261,7 +261,7 @@ fn an_index_that_cannot_be_written_stops_nobody() {
         error: ErrorKind::Other,
     });
     for i in 1..1_200 {
-        append(&log, plain(1, i, b"v")).unwrap();
+        append(&log, plain_batch(1, i, b"v")).unwrap();
     }
     assert!(disk.failures() > 0);
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
@@ -275,11 +275,11 @@ fn an_index_that_cannot_be_written_stops_nobody() {
 
 #[test]
 fn an_epoch_that_could_not_be_written_is_written_later() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     log.flush().unwrap();
-    log.append_as_leader(plain(1, 0, b"w"), 3, storage::AppendOrigin::Client, 0).unwrap();
+    log.append_as_leader(plain_batch(1, 0, b"w"), 3, storage::AppendOrigin::Client, 0).unwrap();
     disk.fail(once(Operation::Rename, "leader-epoch-checkpoint.tmp", ErrorKind::StorageFull));
     log.flush().unwrap_err();
     assert_eq!(log.flushed_offset(), 1);
@@ -291,10 +291,10 @@ fn an_epoch_that_could_not_be_written_is_written_later() {
 }
 
 #[test]
-fn bytes_that_were_read_back_are_made_durable_before_they_count() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn recovered_data_is_flushed_before_the_log_opens() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     drop((dir, log));
     disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
     let opened = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), config());
@@ -302,10 +302,10 @@ fn bytes_that_were_read_back_are_made_durable_before_they_count() {
 }
 
 #[test]
-fn reads_report_a_disk_that_cannot_read() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn reads_return_io_errors() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     drop((dir, log));
     let (_dir, log) = open_one(&disk, path.path(), config());
     disk.fail(once(Operation::Open, ".log", ErrorKind::Other));
@@ -315,13 +315,13 @@ fn reads_report_a_disk_that_cannot_read() {
 }
 
 #[test]
-fn a_deletion_that_fails_half_way_leaves_a_log() {
+fn partly_failed_deletion_leaves_a_valid_log() {
     for operation in [Operation::Rename, Operation::SyncDir, Operation::Sync, Operation::Open] {
         for after in 0..12 {
-            let (disk, path) = (RigDisk::default(), tempdir());
+            let (disk, path) = (FaultyDisk::default(), tempdir());
             let (dir, log) = open_one(&disk, path.path(), small_segments());
             for i in 0..9u8 {
-                append(&log, plain(1, 0, &[i; 250])).unwrap();
+                append(&log, plain_batch(1, 0, &[i; 250])).unwrap();
             }
             disk.fail(Fault { operation, suffix: "", after, times: 1, error: ErrorKind::Other });
             let _ = log.advance_log_start_offset(5, 0);

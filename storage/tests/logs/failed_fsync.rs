@@ -5,10 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use simdisk::{SimDisk, over_seeds};
+use simdisk::{SimDisk, run_seeds};
 use storage::{Disk, LogConfig, LogDir, PartitionLog, SharedLimits, files};
 
-use crate::rig::{append, config, partition, plain, read_all, topic_id};
+use crate::fixture::{append, config, partition, plain_batch, read_all, topic_id};
 
 fn open(disk: &SimDisk) -> (LogDir, PartitionLog) {
     let limits = SharedLimits { restart_interval_bytes: 500, ..SharedLimits::default() };
@@ -20,13 +20,13 @@ fn open(disk: &SimDisk) -> (LogDir, PartitionLog) {
 
 /// Appends and flushes a batch, and sometimes writes checkpoints. Returns false when the disk fails.
 fn write(dir: &LogDir, log: &PartitionLog, rng: &mut Rng) -> bool {
-    let batch = plain(rng.usize(1..4), log.log_end_offset(), &vec![rng.u8(1..); rng.usize(1..150)]);
+    let batch = plain_batch(rng.usize(1..4), log.log_end_offset(), &vec![rng.u8(1..); rng.usize(1..150)]);
     append(log, batch).is_ok() && log.flush().is_ok() && (rng.u8(..4) > 0 || dir.checkpoint([log].into_iter()).is_ok())
 }
 
 #[test]
 fn records_recovered_after_a_failed_fsync_survive_a_power_cut() {
-    over_seeds("failed fsync", 300, 300, |seed| {
+    run_seeds("failed fsync", 300, 300, |seed| {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let (dir, log) = open(&disk);
         disk.fail_sync_after(seed % 40);

@@ -10,8 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::compacted::NoLimit;
-use crate::rig::{RigDisk, config, files, idempotent, open_one, read_all, tempdir};
+use crate::compaction_model::NoLimit;
+use crate::fixture::{FaultyDisk, config, files, idempotent_batch, open_one, read_all, tempdir};
 use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker};
 
@@ -40,8 +40,8 @@ fn java(jars: &Path, class: &str, arguments: &[&str]) -> String {
     let mut command = Command::new("java");
     command.args(["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(jars.join("*"));
     // Use an argument file, because many file names would exceed the command line limit.
-    let (words, dir) = ([&[class], arguments].concat().join("\n"), tempdir());
-    fs::write(dir.path().join("words"), words).unwrap();
+    let (argfile, dir) = ([&[class], arguments].concat().join("\n"), tempdir());
+    fs::write(dir.path().join("words"), argfile).unwrap();
     command.arg(format!("@{}", dir.path().join("words").display()));
     let output = command.output().expect("a JDK runs the oracle");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -64,10 +64,10 @@ fn field<'l>(line: &'l str, name: &str) -> &'l str {
 }
 
 /// The fields that a dump shows for a batch.
-type Shown = BTreeMap<&'static str, String>;
+type DumpedBatch = BTreeMap<&'static str, String>;
 
 /// The batches in a dump.
-fn shown_batches(dump: &str) -> Vec<Shown> {
+fn dumped_batches(dump: &str) -> Vec<DumpedBatch> {
     const FIELDS: [&str; 11] = [
         "baseOffset",
         "lastOffset",
@@ -86,7 +86,7 @@ fn shown_batches(dump: &str) -> Vec<Shown> {
 }
 
 /// Returns the same fields for the batches in `bytes`.
-fn our_batches(bytes: &[u8]) -> Vec<Shown> {
+fn expected_batches(bytes: &[u8]) -> Vec<DumpedBatch> {
     let show = |batch: protocol::records::Batch<'_>| {
         BTreeMap::from([
             ("baseOffset", batch.base_offset().to_string()),
@@ -106,7 +106,7 @@ fn our_batches(bytes: &[u8]) -> Vec<Shown> {
 }
 
 /// Several segments: every codec, an idempotent producer, two leader epochs.
-fn write_some(log: &PartitionLog) {
+fn write_mixed_batches(log: &PartitionLog) {
     for (i, codec) in Codec::ALL.into_iter().cycle().take(40).enumerate() {
         let mut builder = BatchBuilder::new(0).codec(codec, None);
         for record in 0..5 {
@@ -116,7 +116,7 @@ fn write_some(log: &PartitionLog) {
         let epoch = if i < 15 { 2 } else { 5 };
         log.append_as_leader(builder.build().freeze(), epoch, AppendOrigin::Client, 1_700_000_000_000).unwrap();
         if i % 4 == 0 {
-            let batch = idempotent(4_000 + i as i64 % 3, 1, i as i32 / 12 * 2, 2);
+            let batch = idempotent_batch(4_000 + i as i64 % 3, 1, i as i32 / 12 * 2, 2);
             log.append_as_leader(batch, epoch, AppendOrigin::Client, 1_700_000_000_000).unwrap();
         }
     }
@@ -124,10 +124,10 @@ fn write_some(log: &PartitionLog) {
 
 #[test]
 fn kafka_reads_our_files() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 4_000, index_interval_bytes: 200, ..config() };
     let (dir, log) = open_one(&disk, path.path(), config);
-    write_some(&log);
+    write_mixed_batches(&log);
     let (ours, producers) = (read_all(&log, 0), log.producer_count());
     let (_, second_epoch) = log.end_offset_for_epoch(2).unwrap();
     log.close().unwrap();
@@ -149,7 +149,7 @@ fn kafka_reads(jars: &Path, path: &Path, ours: &[u8], producers: usize) {
     let logs = files(path, ".log");
     assert!(logs.len() > 3);
     let text = dump(jars, &logs, &["--deep-iteration", "--print-data-log"]);
-    assert_eq!(shown_batches(&text), our_batches(ours));
+    assert_eq!(dumped_batches(&text), expected_batches(ours));
     assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
     assert_eq!(text.lines().filter(|line| line.contains("payload: ")).count(), 40 * 5 + 10 * 2);
 
@@ -190,7 +190,7 @@ fn write_keys(log: &PartitionLog, round: i64) {
 
 #[test]
 fn kafka_reads_what_we_compacted() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig {
         compact: true,
         min_cleanable_dirty_ppm: 0,
@@ -208,7 +208,7 @@ fn kafka_reads_what_we_compacted() {
         (before, after) = (before + done.before_bytes, after + done.after_bytes);
     }
     assert!(after * 3 < before * 2);
-    let ours = crate::compacted::chunks(&log).concat();
+    let ours = crate::compaction_model::chunks(&log).concat();
     assert!(batches(&ours).any(|batch| batch.unwrap().has_delete_horizon()));
     assert!(batches(&ours).any(|batch| batch.unwrap().record_count() == 0), "a producer's last batch is empty");
     log.close().unwrap();
@@ -216,7 +216,7 @@ fn kafka_reads_what_we_compacted() {
     for (release, _) in DUMPS {
         let Some(jars) = jars("kafka_reads_what_we_compacted", release) else { continue };
         let text = dump(&jars, &files(path.path(), ".log"), &["--deep-iteration", "--print-data-log"]);
-        assert_eq!(shown_batches(&text), our_batches(&ours));
+        assert_eq!(dumped_batches(&text), expected_batches(&ours));
         assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
         let mut indexes = [files(path.path(), ".index"), files(path.path(), ".timeindex")].concat();
         // An almost empty segment has an empty index.
@@ -230,7 +230,7 @@ fn kafka_reads_what_we_compacted() {
 }
 
 /// The number of seeds for logs that are checked after each power failure.
-const LIVES: u64 = 24;
+const POWER_FAILURE_SEEDS: u64 = 24;
 
 /// Writes aborted and committed transactions of three producers that span segments.
 fn write_transactions(log: &PartitionLog) {
@@ -239,7 +239,7 @@ fn write_transactions(log: &PartitionLog) {
         let mut builder = BatchBuilder::new(0).producer(id, 0, round).transactional();
         builder.append(1_700_000_000_000, Some(b"key"), Some(&[7; 50]), &[]);
         let (bytes, check) = (builder.build().freeze(), TransactionCheck::Off);
-        log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, 1_700_000_000_000).unwrap();
+        log.append(bytes, 0, AppendOrigin::Client, check, 1_700_000_000_000).unwrap();
         if (round + i % 3) % 4 == 3 {
             let marker = TxnMarker {
                 producer_id: id,
@@ -255,7 +255,7 @@ fn write_transactions(log: &PartitionLog) {
 
 #[test]
 fn kafka_reads_our_transactions() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1_000, ..config() });
     write_transactions(&log);
     let mut ours: Vec<(i64, i64)> = log
@@ -265,7 +265,7 @@ fn kafka_reads_our_transactions() {
         .map(|txn| (txn.producer_id, txn.first_offset))
         .collect();
     let producers = log.producers();
-    assert!(ours.len() > 8 && producers.iter().any(|known| known.current_txn_start_offset.is_some()));
+    assert!(ours.len() > 8 && producers.iter().any(|producer| producer.current_txn_start_offset.is_some()));
     ours.sort_unstable();
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
@@ -274,17 +274,17 @@ fn kafka_reads_our_transactions() {
         let text = dump(&jars, &files(path.path(), ".txnindex"), &[]);
         let number = |line: &str, name| field(line, name).trim_end_matches(',').parse::<i64>().unwrap();
         let lines = text.lines().filter(|line| line.contains("lastStableOffset: "));
-        let mut theirs: Vec<(i64, i64)> =
+        let mut dumped: Vec<(i64, i64)> =
             lines.map(|line| (number(line, "producerId"), number(line, "firstOffset"))).collect();
-        theirs.sort_unstable();
-        assert_eq!(theirs, ours, "{text}");
+        dumped.sort_unstable();
+        assert_eq!(dumped, ours, "{text}");
 
         let text = dump(&jars, &files(path.path(), ".snapshot").split_off(1), &[]);
-        for known in &producers {
+        for producer in &producers {
             let line =
-                text.lines().find(|line| line.starts_with(&format!("producerId: {} ", known.producer_id))).unwrap();
+                text.lines().find(|line| line.starts_with(&format!("producerId: {} ", producer.producer_id))).unwrap();
             assert_eq!(number(line, "coordinatorEpoch"), 9, "{line}");
-            let first_offset = known.current_txn_start_offset.map(|offset| format!("OptionalLong[{offset}]"));
+            let first_offset = producer.current_txn_start_offset.map(|offset| format!("OptionalLong[{offset}]"));
             let expected = first_offset.unwrap_or("OptionalLong.empty".to_owned());
             assert_eq!(field(line, "currentTxnFirstOffset"), expected, "{line}");
         }
@@ -299,14 +299,15 @@ fn kafka_reads_what_power_failures_left() {
     let (release, _) = DUMPS[1];
     let Some(jars) = jars("kafka_reads_what_power_failures_left", release) else { return };
     let path = tempdir();
-    let states: Vec<crate::lives::Left> = (0..LIVES).flat_map(|seed| crate::lives::live(seed, path.path())).collect();
+    let states: Vec<crate::crash_states::CapturedState> =
+        (0..POWER_FAILURE_SEEDS).flat_map(|seed| crate::crash_states::capture_states(seed, path.path())).collect();
     let (mut all, mut indexes) = (Vec::new(), Vec::new());
-    for left in &states {
-        all.extend(files(&left.path, ".log"));
-        all.extend(files(&left.path, ".snapshot"));
+    for state in &states {
+        all.extend(files(&state.path, ".log"));
+        all.extend(files(&state.path, ".snapshot"));
         for suffix in [".index", ".timeindex"] {
             indexes
-                .extend(files(&left.path, suffix).into_iter().filter(|index| fs::metadata(index).unwrap().len() > 0));
+                .extend(files(&state.path, suffix).into_iter().filter(|index| fs::metadata(index).unwrap().len() > 0));
         }
     }
     all.extend(indexes.iter().cloned());
@@ -315,20 +316,20 @@ fn kafka_reads_what_power_failures_left() {
     assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
     assert_eq!(text.matches("passed sanity check").count(), indexes.len());
     assert!(text.lines().any(|line| line.contains("producerId: ") && line.contains("lastSequence")), "{text}");
-    let mut found: BTreeMap<&Path, Vec<Shown>> = BTreeMap::new();
-    for of_file in text.split("Dumping ").skip(1) {
-        let (name, rest) = of_file.split_once('\n').unwrap();
+    let mut found: BTreeMap<&Path, Vec<DumpedBatch>> = BTreeMap::new();
+    for file_dump in text.split("Dumping ").skip(1) {
+        let (name, rest) = file_dump.split_once('\n').unwrap();
         if name.ends_with(".log") {
             let dir = Path::new(name).parent().and_then(Path::parent).unwrap();
-            found.entry(dir).or_default().extend(shown_batches(rest));
+            found.entry(dir).or_default().extend(dumped_batches(rest));
         }
     }
-    for left in &states {
-        let found = found.remove(&*left.path).unwrap_or_default();
-        let first = found.len().saturating_sub(batches(&left.content).count());
-        assert_eq!(found[first..], our_batches(&left.content), "{}", left.path.display());
+    for state in &states {
+        let found = found.remove(&*state.path).unwrap_or_default();
+        let first = found.len().saturating_sub(batches(&state.content).count());
+        assert_eq!(found[first..], expected_batches(&state.content), "{}", state.path.display());
         // Records below the log start offset are still in the segment's file.
-        assert!(found[..first].iter().all(|batch| batch["lastOffset"].parse::<i64>().unwrap() < left.start));
+        assert!(found[..first].iter().all(|batch| batch["lastOffset"].parse::<i64>().unwrap() < state.start));
     }
     let text = dump(&jars, &indexes, &["--verify-index-only"]);
     assert!(!text.contains("Mismatches") && !text.contains("Found"), "{text}");

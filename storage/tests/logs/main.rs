@@ -2,29 +2,29 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-mod claims;
-mod compacted;
+mod batch_headers;
 mod compaction;
+mod compaction_model;
 mod concurrent;
+mod crash_states;
+mod data_loss;
 mod disk_errors;
 mod failed_fsync;
-mod following;
+mod fixture;
+mod follower_append;
+mod follower_power_loss;
 mod kafka_tools;
-mod lives;
-mod log_life;
-mod loss;
-mod model;
-mod model_log;
+mod lifecycle;
+mod log_model;
 mod power_loss;
+mod random_schedules;
 mod recovery;
-mod replica_lives;
-mod restart;
-mod rig;
+mod restart_points;
 mod salvage;
 mod scrub;
-mod sending;
 mod transaction_rules;
 mod transactions;
 mod truncation;
 mod txn_model;
 mod validation;
+mod zero_copy;

@@ -6,26 +6,26 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::rig::{idempotent, partition, plain, topic_id};
+use crate::fixture::{idempotent_batch, partition, plain_batch, topic_id};
 use fastrand::Rng;
 use protocol::records::{Batch, batches};
-use simdisk::{SimDisk, over_seeds};
+use simdisk::{SimDisk, run_seeds};
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
 
 const SEEDS: u64 = 1_800;
-const LIVES: usize = 5;
+const PROCESS_RUNS: usize = 5;
 const PRODUCER: i64 = 5;
 
 #[test]
-fn nothing_that_was_flushed_is_ever_lost() {
-    over_seeds("partition log", SEEDS, 9_000, |seed| Run::new(seed).go());
+fn flushed_records_survive_power_loss() {
+    run_seeds("partition log", SEEDS, 9_000, |seed| Scenario::new(seed).run());
 }
 
 /// The number of seeds, each of which yields a different crash state.
 const CRASHES: u64 = 40;
 
 #[test]
-fn a_clean_stop_is_forgotten_before_anything_else_happens() {
+fn clean_shutdown_marker_is_removed_durably_on_open() {
     for seed in 0..CRASHES {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
@@ -38,17 +38,17 @@ fn a_clean_stop_is_forgotten_before_anything_else_happens() {
 }
 
 #[test]
-fn a_checkpoint_that_was_written_is_there_after_a_power_cut() {
+fn written_checkpoint_survives_power_loss() {
     for seed in 0..CRASHES {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
-            let log = dir.open_log(&partition(0), topic_id(1), crate::rig::config()).unwrap();
+            let log = dir.open_log(&partition(0), topic_id(1), crate::fixture::config()).unwrap();
             (dir, log)
         };
         for start in [2, 4] {
             let (dir, log) = open();
-            log.append_as_leader(plain(3, 7, b"v"), 0, AppendOrigin::Client, 7).unwrap();
+            log.append_as_leader(plain_batch(3, 7, b"v"), 0, AppendOrigin::Client, 7).unwrap();
             log.flush().unwrap();
             log.advance_log_start_offset(start, 7).unwrap();
             dir.checkpoint(std::iter::once(&log)).unwrap();
@@ -62,17 +62,17 @@ fn a_checkpoint_that_was_written_is_there_after_a_power_cut() {
 /// Kills the process at each step of a roll, restarts and appends to the segment that it finds, and then cuts the
 /// power. The segment's name may have existed only in the page cache.
 #[test]
-fn a_segment_that_is_found_after_a_kill_is_there_after_a_power_cut() {
+fn segment_recovered_after_a_kill_survives_power_loss() {
     for (kill, seed) in (0..20).flat_map(|kill| (0..CRASHES).map(move |seed| (kill, seed))) {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
             let log = dir
-                .open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 150, ..crate::rig::config() })
+                .open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 150, ..crate::fixture::config() })
                 .unwrap();
             (dir, log)
         };
-        let append = |log: &PartitionLog| log.append_as_leader(plain(1, 7, b"v"), 0, AppendOrigin::Client, 7);
+        let append = |log: &PartitionLog| log.append_as_leader(plain_batch(1, 7, b"v"), 0, AppendOrigin::Client, 7);
         let (dir, log) = open();
         append(&log).unwrap();
         append(&log).unwrap();
@@ -101,42 +101,43 @@ fn a_segment_that_is_found_after_a_kill_is_there_after_a_power_cut() {
 /// fails at each step, either directly or after a kill and restart at that step. There are two logs, because one fsync
 /// of the log directory may cover both.
 #[test]
-fn first_records_that_were_flushed_are_there_with_all_that_belongs_to_them() {
+fn first_flush_makes_the_directory_files_and_epochs_durable() {
     const EPOCH: i32 = 3;
     for (changes, seed) in (0..40).flat_map(|changes| (0..CRASHES).map(move |seed| (changes, seed))) {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
-            let logs = [0, 1].map(|index| dir.open_log(&partition(index), topic_id(1), crate::rig::config()).unwrap());
+            let logs =
+                [0, 1].map(|index| dir.open_log(&partition(index), topic_id(1), crate::fixture::config()).unwrap());
             (dir, logs)
         };
-        let append = |log: &PartitionLog| log.append_as_leader(plain(1, 7, b"v"), EPOCH, AppendOrigin::Client, 7);
+        let append = |log: &PartitionLog| log.append_as_leader(plain_batch(1, 7, b"v"), EPOCH, AppendOrigin::Client, 7);
         let (dir, logs) = open();
         disk.fail_after(changes);
         let is_one_by_one = rng.bool();
-        let mut known = [0, 0];
-        let _ = logs.iter().zip(&mut known).try_for_each(|(log, known)| {
+        let mut durable = [0, 0];
+        let _ = logs.iter().zip(&mut durable).try_for_each(|(log, durable)| {
             append(log)?;
-            *known = if is_one_by_one { log.flush()? } else { 0 };
+            *durable = if is_one_by_one { log.flush()? } else { 0 };
             Ok::<(), storage::AppendError>(())
         });
-        for (log, known) in logs.iter().zip(&mut known) {
-            *known = log.flush().unwrap_or(*known);
+        for (log, durable) in logs.iter().zip(&mut durable) {
+            *durable = log.flush().unwrap_or(*durable);
         }
         drop((dir, logs));
         if rng.bool() {
             disk.end_process();
             let (dir, logs) = open();
             let found = logs.each_ref().map(PartitionLog::log_end_offset);
-            assert!(found[0] >= known[0] && found[1] >= known[1], "a kill after {changes} changes, seed {seed}");
-            known = found;
+            assert!(found[0] >= durable[0] && found[1] >= durable[1], "a kill after {changes} changes, seed {seed}");
+            durable = found;
             drop((dir, logs));
         }
         disk.restart(&mut rng);
         let (dir, logs) = open();
-        for (log, known) in logs.iter().zip(known) {
+        for (log, durable) in logs.iter().zip(durable) {
             let end = log.log_end_offset();
-            assert!(end >= known, "after {changes} changes, seed {seed}: {known} were flushed, {end} are there");
+            assert!(end >= durable, "after {changes} changes, seed {seed}: {durable} were flushed, {end} are there");
             assert!(end == 0 || log.epoch_for_offset(0) == Some(EPOCH), "seed {seed}");
             append(log).unwrap();
             assert_eq!(log.flush().unwrap(), end + 1);
@@ -145,7 +146,7 @@ fn first_records_that_were_flushed_are_there_with_all_that_belongs_to_them() {
     }
 }
 
-struct Run {
+struct Scenario {
     rng: Rng,
     disk: SimDisk,
     config: LogConfig,
@@ -161,39 +162,39 @@ struct Run {
     topic: u8,
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
+impl Scenario {
+    fn new(seed: u64) -> Scenario {
         let mut rng = Rng::with_seed(seed);
         let config = LogConfig {
             segment_bytes: [300, 1_000, 1 << 20][rng.usize(..3)],
             index_interval_bytes: [0, 200][rng.usize(..2)],
             retention_bytes: [None, Some(2_000)][rng.usize(..2)],
-            ..crate::rig::config()
+            ..crate::fixture::config()
         };
         let (disk, written) = (SimDisk::default(), Vec::new());
-        Run { rng, disk, config, written, flushed: 0, deleted: 0, sequence: 0, epoch: 0, topic: 1 }
+        Scenario { rng, disk, config, written, flushed: 0, deleted: 0, sequence: 0, epoch: 0, topic: 1 }
     }
 
     /// Returns the number of crash states checked.
-    fn go(mut self) -> u64 {
-        for _ in 0..LIVES {
+    fn run(mut self) -> u64 {
+        for _ in 0..PROCESS_RUNS {
             self.disk.fail_after(self.rng.u64(..200));
             // Any error here is caused by the simulated power failure.
-            let _ = self.live();
-            self.fail();
+            let _ = self.run_process();
+            self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
-                self.fail();
+                self.crash();
             }
-            self.inspect();
+            self.recover_and_check();
         }
-        LIVES as u64
+        PROCESS_RUNS as u64
     }
 
     /// Simulates either a power failure or a process kill.
-    fn fail(&mut self) {
+    fn crash(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
             _ => self.disk.restart(&mut self.rng),
@@ -207,7 +208,7 @@ impl Run {
         Ok((dir, log))
     }
 
-    fn live(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+    fn run_process(&mut self) -> Result<(), Box<dyn std::error::Error>> {
         let (dir, mut log) = self.open()?;
         for _ in 0..60 {
             match self.rng.u32(..20) {
@@ -254,9 +255,9 @@ impl Run {
         let count = self.rng.usize(1..4);
         let is_idempotent = self.rng.bool();
         let sent = if is_idempotent {
-            idempotent(PRODUCER, 0, self.sequence, count)
+            idempotent_batch(PRODUCER, 0, self.sequence, count)
         } else {
-            plain(count, self.rng.i64(990..1_010), &vec![self.rng.u8(..); self.rng.usize(..200)])
+            plain_batch(count, self.rng.i64(990..1_010), &vec![self.rng.u8(..); self.rng.usize(..200)])
         };
         let mut stored = bytes::BytesMut::from(&sent[..]);
         protocol::records::patch::set_base_offset(&mut stored, log.log_end_offset());
@@ -270,7 +271,7 @@ impl Run {
     }
 
     /// Opens and checks the log after a failure, and removes the lost batches from the model.
-    fn inspect(&mut self) {
+    fn recover_and_check(&mut self) {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert!(end >= self.flushed, "{} was flushed, and the log ends at {end}", self.flushed);
@@ -281,7 +282,7 @@ impl Run {
                 all.extend_from_slice(b.as_bytes());
                 all
             });
-        let found = crate::rig::read_all(&log, start);
+        let found = crate::fixture::read_all(&log, start);
         assert!(found == expected, "from {start} to {end} the log has something else than was written");
         for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted) {
             assert_eq!(log.epoch_for_offset(batch.base_offset()), Some(batch.partition_leader_epoch()));
@@ -304,14 +305,14 @@ impl Run {
 
     /// Retries the producer's last five batches, as after a failure. Those in the log must be detected as duplicates.
     fn check_retries(&mut self, log: &PartitionLog, start: i64) {
-        let of_producer: Vec<Batch<'_>> = self.batches().filter(|batch| batch.producer_id() == PRODUCER).collect();
-        for batch in of_producer.iter().rev().take(5).rev().filter(|batch| batch.base_offset() >= start) {
+        let producer_batches: Vec<Batch<'_>> = self.batches().filter(|batch| batch.producer_id() == PRODUCER).collect();
+        for batch in producer_batches.iter().rev().take(5).rev().filter(|batch| batch.base_offset() >= start) {
             let count = batch.record_count() as usize;
-            let again = idempotent(PRODUCER, 0, batch.base_sequence(), count);
+            let again = idempotent_batch(PRODUCER, 0, batch.base_sequence(), count);
             let again = log.append_as_leader(again, self.epoch, AppendOrigin::Client, 7).unwrap();
             assert!(again.duplicate, "sequence {} is in the log and not known", batch.base_sequence());
             assert_eq!(again.base_offset, batch.base_offset());
         }
-        self.sequence = of_producer.last().map_or(0, |batch| batch.last_sequence() + 1);
+        self.sequence = producer_batches.last().map_or(0, |batch| batch.last_sequence() + 1);
     }
 }

@@ -5,8 +5,9 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::rig::{
-    RigDisk, append, config, files, idempotent, open_dir, open_one, partition, plain, read_all, tempdir, topic_id,
+use crate::fixture::{
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
+    topic_id,
 };
 use protocol::Uuid;
 use protocol::records::{Batch, BatchBuilder, TimestampType, batches};
@@ -20,10 +21,10 @@ fn small_segments() -> LogConfig {
 }
 
 /// Writes a log with several segments and returns its bytes.
-fn filled(disk: &RigDisk, path: &Path) -> Vec<u8> {
+fn filled(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
     let (dir, log) = open_one(disk, path, small_segments());
     for i in 0..20 {
-        append(&log, plain(2, i, &[b'v'; 200])).unwrap();
+        append(&log, plain_batch(2, i, &[b'v'; 200])).unwrap();
     }
     log.flush().unwrap();
     dir.checkpoint(std::iter::once(&log)).unwrap();
@@ -43,13 +44,13 @@ fn flip_bit(path: &Path, position: u64) {
     file.write_all_at(&[byte[0] ^ 4], position).unwrap();
 }
 
-fn open_result(disk: &RigDisk, path: &Path) -> Result<PartitionLog, StorageError> {
+fn open_result(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageError> {
     open_dir(disk, path).open_log(&partition(0), topic_id(1), small_segments())
 }
 
 #[test]
-fn damage_in_an_older_segment_is_reported_and_never_cut() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn corruption_in_a_closed_segment_is_reported_and_never_truncated() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     // Without a recovery point every segment is checked.
     fs::remove_file(path.path().join("recovery-point-offset-checkpoint")).unwrap();
@@ -66,8 +67,8 @@ fn damage_in_an_older_segment_is_reported_and_never_cut() {
 }
 
 #[test]
-fn flushed_records_of_the_last_segment_are_not_cut_either() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn flushed_records_of_the_active_segment_are_never_truncated() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     let last = files(path.path(), ".log").pop().unwrap();
     let before = fs::read(&last).unwrap();
@@ -83,8 +84,8 @@ fn flushed_records_of_the_last_segment_are_not_cut_either() {
 }
 
 #[test]
-fn a_damaged_log_stays_shut_until_it_is_repaired() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn corrupt_log_fails_to_open_until_it_is_repaired() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let expected = filled(&disk, path.path());
     let last = files(path.path(), ".log").pop().unwrap();
     let length = fs::metadata(&last).unwrap().len();
@@ -95,7 +96,7 @@ fn a_damaged_log_stays_shut_until_it_is_repaired() {
         assert!(!dir.was_clean(), "a clean stop was claimed over a damaged log");
         dir.open_log(&partition(0), topic_id(1), small_segments()).unwrap_err();
         let other = dir.open_log(&partition(1), topic_id(1), small_segments()).unwrap();
-        append(&other, plain(1, 0, b"other")).unwrap();
+        append(&other, plain_batch(1, 0, b"other")).unwrap();
         dir.checkpoint(std::iter::once(&other)).unwrap();
         other.close().unwrap();
         dir.close_clean(std::iter::once(&other)).unwrap();
@@ -106,13 +107,13 @@ fn a_damaged_log_stays_shut_until_it_is_repaired() {
 }
 
 #[test]
-fn only_what_follows_the_recovery_point_is_cut() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn only_data_after_the_recovery_point_is_truncated() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let mut expected = filled(&disk, path.path());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
-    append(&log, plain(1, 0, b"kept")).unwrap();
+    append(&log, plain_batch(1, 0, b"kept")).unwrap();
     expected.extend(read_all(&log, 40));
-    append(&log, plain(1, 0, b"torn")).unwrap();
+    append(&log, plain_batch(1, 0, b"torn")).unwrap();
     drop((_dir, log));
     let last = files(path.path(), ".log").pop().unwrap();
     let file = OpenOptions::new().write(true).open(&last).unwrap();
@@ -120,17 +121,17 @@ fn only_what_follows_the_recovery_point_is_cut() {
     let (_dir, log) = open_one(&disk, path.path(), config());
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (41, 41));
     assert!(read_all(&log, 0) == expected);
-    append(&log, plain(1, 0, b"again")).unwrap();
+    append(&log, plain_batch(1, 0, b"again")).unwrap();
     assert_eq!(log.log_end_offset(), 42);
 }
 
 #[test]
-fn an_offset_that_cannot_be_is_no_panic() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn impossible_base_offset_is_truncated_without_a_panic() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(1, 0, b"first")).unwrap();
+    append(&log, plain_batch(1, 0, b"first")).unwrap();
     let size = log.size_bytes();
-    append(&log, plain(1, 0, b"second")).unwrap();
+    append(&log, plain_batch(1, 0, b"second")).unwrap();
     drop((dir, log));
     // The checksum does not cover the offset.
     flip_bit(&files(path.path(), ".log")[0], size);
@@ -140,12 +141,12 @@ fn an_offset_that_cannot_be_is_no_panic() {
 
 #[test]
 fn the_cache_and_the_files_give_the_same_bytes() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let without_cache = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let (dir, log) = open_one(&disk, path.path(), small_segments());
     for i in 0..30 {
-        append(&log, plain(3, i * 7, &vec![b'x'; 50 * i as usize % 400])).unwrap();
-        assert!(log.is_hot(0));
+        append(&log, plain_batch(3, i * 7, &vec![b'x'; 50 * i as usize % 400])).unwrap();
+        assert!(log.is_in_memory(0));
     }
     let around = log.read(47, 1, i64::MAX, true).unwrap().records.chunks().concat();
     assert_eq!(Batch::parse(&around).unwrap().base_offset(), 45);
@@ -154,7 +155,7 @@ fn the_cache_and_the_files_give_the_same_bytes() {
     for limits in [without_cache, SharedLimits { mapped_bytes: 0, ..without_cache }] {
         let dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
         let log = dir.open_log(&partition(0), topic_id(1), small_segments()).unwrap();
-        assert!(!log.is_hot(0));
+        assert!(!log.is_in_memory(0));
         assert!(read_all(&log, 0) == cached);
         for offset in 45..48 {
             let around = log.read(offset, 1, i64::MAX, true).unwrap().records.chunks().concat();
@@ -164,14 +165,14 @@ fn the_cache_and_the_files_give_the_same_bytes() {
 }
 
 #[test]
-fn windows_in_use_outlive_the_segment_and_the_log() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn mapped_reads_outlive_the_segment_and_the_log() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let dir = LogDir::open(Arc::new(disk), path.path(), limits).unwrap();
     let big = LogConfig { segment_bytes: 300_000, ..config() };
     let log = dir.open_log(&partition(0), topic_id(1), big).unwrap();
     for _ in 0..4 {
-        append(&log, plain(1, 0, &[b'w'; 100_000])).unwrap();
+        append(&log, plain_batch(1, 0, &[b'w'; 100_000])).unwrap();
     }
     let held = log.read(0, 1 << 20, i64::MAX, true).unwrap();
     let copy = held.records.chunks().concat();
@@ -183,14 +184,14 @@ fn windows_in_use_outlive_the_segment_and_the_log() {
 }
 
 #[test]
-fn retries_are_known_after_any_stop() {
+fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
     // Test with many segments, each ending in a snapshot, and with one segment that has no snapshot before the stop.
     for (clean, segment_bytes) in [(true, 300), (false, 300), (true, 1 << 20), (false, 1 << 20)] {
         let config = LogConfig { segment_bytes, ..config() };
-        let (disk, path) = (RigDisk::default(), tempdir());
+        let (disk, path) = (FaultyDisk::default(), tempdir());
         let (mut dir, mut log) = open_one(&disk, path.path(), config.clone());
         for i in 0..8 {
-            append(&log, idempotent(7, 0, i * 2, 2)).unwrap();
+            append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
         }
         for _ in 0..3 {
             if clean {
@@ -201,24 +202,24 @@ fn retries_are_known_after_any_stop() {
             (dir, log) = open_one(&disk, path.path(), config.clone());
             assert!(segment_bytes > 300 || log.segment_base_offsets().len() > 2);
             for i in 3..8 {
-                let again = append(&log, idempotent(7, 0, i * 2, 2)).unwrap();
+                let again = append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
                 assert!(again.duplicate, "batch {i} was forgotten; clean: {clean}");
                 assert_eq!(again.base_offset, i64::from(i) * 2);
             }
-            let too_old = append(&log, idempotent(7, 0, 4, 2));
+            let too_old = append(&log, idempotent_batch(7, 0, 4, 2));
             assert!(matches!(too_old, Err(AppendError::OutOfOrderSequence { .. })));
         }
     }
 }
 
 #[test]
-fn damaged_snapshots_are_made_up_for_from_the_log() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn producer_state_is_rebuilt_from_the_log_when_snapshots_are_corrupt() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 300, ..config() });
     // This producer writes only the very first batch.
-    append(&log, idempotent(9, 0, 0, 1)).unwrap();
+    append(&log, idempotent_batch(9, 0, 0, 1)).unwrap();
     for i in 0..8 {
-        append(&log, idempotent(7, 0, i * 2, 2)).unwrap();
+        append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
     }
     stop_cleanly(dir, log);
     let snapshots = files(path.path(), ".snapshot");
@@ -226,36 +227,36 @@ fn damaged_snapshots_are_made_up_for_from_the_log() {
     for (damaged, snapshot) in snapshots.iter().rev().enumerate() {
         flip_bit(snapshot, 20);
         let (dir, log) = open_one(&disk, path.path(), config());
-        assert!(append(&log, idempotent(7, 0, 6, 2)).unwrap().duplicate, "with {damaged} more damaged");
-        assert!(append(&log, idempotent(9, 0, 0, 1)).unwrap().duplicate, "with {damaged} more damaged");
+        assert!(append(&log, idempotent_batch(7, 0, 6, 2)).unwrap().duplicate, "with {damaged} more damaged");
+        assert!(append(&log, idempotent_batch(9, 0, 0, 1)).unwrap().duplicate, "with {damaged} more damaged");
         drop((dir, log));
     }
 }
 
 #[test]
-fn a_snapshot_from_beyond_the_end_is_not_believed() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn producer_snapshot_beyond_the_log_end_is_removed() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, idempotent(7, 0, 0, 2)).unwrap();
+    append(&log, idempotent_batch(7, 0, 0, 2)).unwrap();
     stop_cleanly(dir, log);
     let snapshot = files(path.path(), ".snapshot").pop().unwrap();
     let beyond = snapshot.with_file_name("00000000000000000009.snapshot");
     fs::copy(&snapshot, &beyond).unwrap();
     let (dir, log) = open_one(&disk, path.path(), config());
     assert!(!beyond.exists());
-    append(&log, idempotent(7, 0, 2, 2)).unwrap();
+    append(&log, idempotent_batch(7, 0, 2, 2)).unwrap();
     drop((dir, log));
     fs::copy(&snapshot, &beyond).unwrap();
     let (_dir, log) = open_one(&disk, path.path(), config());
-    assert!(append(&log, idempotent(7, 0, 2, 2)).unwrap().duplicate);
+    assert!(append(&log, idempotent_batch(7, 0, 2, 2)).unwrap().duplicate);
 }
 
 #[test]
-fn a_topic_of_the_same_name_inherits_nothing() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn recreated_topic_inherits_no_state() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
     for _ in 0..20 {
-        append(&log, plain(5, 0, b"old")).unwrap();
+        append(&log, plain_batch(5, 0, b"old")).unwrap();
     }
     log.advance_log_start_offset(90, 0).unwrap();
     log.flush().unwrap();
@@ -263,14 +264,14 @@ fn a_topic_of_the_same_name_inherits_nothing() {
     dir.delete_log(&log).unwrap();
     let recreated = dir.open_log(&partition(0), topic_id(2), config()).unwrap();
     assert_eq!((recreated.log_start_offset(), recreated.log_end_offset()), (0, 0));
-    append(&recreated, plain(3, 0, b"new")).unwrap();
+    append(&recreated, plain_batch(3, 0, b"new")).unwrap();
 
     // A stale handle to the old log must not touch the new log's files.
     assert!(matches!(log.read(95, 100, i64::MAX, true), Err(ReadError::Closed)));
     assert!(matches!(log.advance_log_start_offset(100, 0), Err(StorageError::Closed)));
     assert!(matches!(log.apply_retention(i64::MAX), Err(StorageError::Closed)));
     assert!(matches!(log.flush(), Err(StorageError::Closed)));
-    assert!(matches!(append(&log, plain(1, 0, b"x")), Err(AppendError::Closed)));
+    assert!(matches!(append(&log, plain_batch(1, 0, b"x")), Err(AppendError::Closed)));
 
     // After a crash before the next checkpoint, the old log's offsets must not be applied to the new log.
     drop((log, recreated, dir));
@@ -284,19 +285,19 @@ fn a_topic_of_the_same_name_inherits_nothing() {
 }
 
 #[test]
-fn a_directory_of_another_topic_makes_way() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn directory_with_another_topic_id_is_moved_aside() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     let dir = open_dir(&disk, path.path());
     let log = dir.open_log(&partition(0), topic_id(9), config()).unwrap();
     assert_eq!(log.log_end_offset(), 0);
-    append(&log, plain(1, 0, b"new")).unwrap();
+    append(&log, plain_batch(1, 0, b"new")).unwrap();
     assert_eq!(files(path.path(), ".log").len(), 1);
 }
 
 #[test]
-fn records_of_nobody_knows_whom_are_kept_aside() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     fs::write(path.path().join("orders-0/partition.metadata"), b"").unwrap();
     fs::remove_file(path.path().join("ottla-partition-inventory")).unwrap();
@@ -315,7 +316,7 @@ fn records_of_nobody_knows_whom_are_kept_aside() {
 /// A power failure before a log's first flush can leave a directory with empty files.
 #[test]
 fn a_directory_without_records_is_not_kept() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let empty = |name: &str| {
         let dir = path.path().join(name);
         fs::create_dir_all(&dir).unwrap();
@@ -349,13 +350,13 @@ fn a_directory_without_records_is_not_kept() {
 }
 
 #[test]
-fn an_index_that_leads_astray_hides_nothing() {
-    for place in [8, 12] {
-        let (disk, path) = (RigDisk::default(), tempdir());
+fn wrong_index_entry_hides_no_records() {
+    for variant in [8, 12] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
         let config = LogConfig { index_interval_bytes: 0, segment_bytes: 10_000, ..config() };
         let (dir, log) = open_one(&disk, path.path(), config.clone());
         for i in 0..60 {
-            append(&log, idempotent(1, 0, i * 2, 2)).unwrap();
+            append(&log, idempotent_batch(1, 0, i * 2, 2)).unwrap();
         }
         let expected = read_all(&log, 0);
         stop_cleanly(dir, log);
@@ -363,7 +364,7 @@ fn an_index_that_leads_astray_hides_nothing() {
         let index = &files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
         let last = content.len() - 8;
-        if place == 8 {
+        if variant == 8 {
             content.copy_within(last + 4.., 12)
         } else {
             content[15] ^= 3
@@ -379,8 +380,8 @@ fn an_index_that_leads_astray_hides_nothing() {
 }
 
 #[test]
-fn what_was_durable_and_is_damaged_does_not_take_the_place_of_anything() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn corrupt_swap_file_replaces_no_segment() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     let swap = path.path().join("orders-0/00000000000000000000.log.swap");
     fs::write(&swap, b"compacted").unwrap();
@@ -389,7 +390,7 @@ fn what_was_durable_and_is_damaged_does_not_take_the_place_of_anything() {
 }
 
 #[test]
-fn a_directory_belongs_to_one_process() {
+fn log_directory_is_locked_by_one_process() {
     let path = tempdir();
     let open = || LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default());
     let first = open().unwrap();
@@ -410,11 +411,11 @@ fn a_directory_belongs_to_one_process() {
 
 #[test]
 fn deleted_records_stay_deleted_when_the_tail_is_lost() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(3, 0, b"a")).unwrap();
+    append(&log, plain_batch(3, 0, b"a")).unwrap();
     let size = log.size_bytes();
-    append(&log, plain(5, 0, b"b")).unwrap();
+    append(&log, plain_batch(5, 0, b"b")).unwrap();
     log.advance_log_start_offset(6, 0).unwrap();
     dir.checkpoint(std::iter::once(&log)).unwrap();
     drop((dir, log));
@@ -422,32 +423,32 @@ fn deleted_records_stay_deleted_when_the_tail_is_lost() {
     file.set_len(size).unwrap();
     let (_dir, log) = open_one(&disk, path.path(), config());
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (6, 6));
-    assert_eq!(append(&log, plain(1, 0, b"c")).unwrap().base_offset, 6);
+    assert_eq!(append(&log, plain_batch(1, 0, b"c")).unwrap().base_offset, 6);
 }
 
 #[test]
-fn deleting_everything_before_an_empty_segment_keeps_that() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn deleting_all_records_keeps_the_empty_active_segment() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     filled(&disk, path.path());
     // Simulate a crash between a roll and the new segment's first batch.
     fs::write(path.path().join("orders-0/00000000000000000040.log"), b"").unwrap();
     let (dir, log) = open_one(&disk, path.path(), config());
     assert_eq!(log.advance_log_start_offset(40, 0).unwrap(), 40);
     assert_eq!(files(path.path(), ".log").len(), 1);
-    append(&log, plain(1, 0, b"kept")).unwrap();
+    append(&log, plain_batch(1, 0, b"kept")).unwrap();
     drop((dir, log));
     let (_dir, log) = open_one(&disk, path.path(), config());
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (40, 41));
 }
 
 #[test]
-fn old_records_fill_segments_like_new_ones() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn segment_age_uses_record_timestamps() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let week = 7 * 24 * 3_600_000;
     let (_dir, log) = open_one(&disk, path.path(), config());
     let now_ms = 1_700_000_000_000;
     let append_at = |timestamp| {
-        log.append_as_leader(plain(1, timestamp, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
+        log.append_as_leader(plain_batch(1, timestamp, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
         log.segment_base_offsets().len()
     };
     // Records that are twenty years old but within one week of each other share a segment.
@@ -461,10 +462,10 @@ fn old_records_fill_segments_like_new_ones() {
 
 #[test]
 fn segments_without_timestamps_age_by_the_clock() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_ms: 1_000, retention_ms: Some(5_000), ..config() };
     let (_dir, log) = open_one(&disk, path.path(), config);
-    let append_at = |now_ms| log.append_as_leader(plain(1, -1, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
+    let append_at = |now_ms| log.append_as_leader(plain_batch(1, -1, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
     append_at(10_000);
     append_at(10_900);
     append_at(11_500);
@@ -478,11 +479,11 @@ fn segments_without_timestamps_age_by_the_clock() {
 }
 
 #[test]
-fn log_append_time_is_ours_and_survives() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn log_append_time_is_set_by_the_broker_and_survives_a_restart() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { timestamp_type: TimestampType::LogAppendTime, ..config() };
     let (dir, log) = open_one(&disk, path.path(), config.clone());
-    let appended = append(&log, plain(3, 77, b"v")).unwrap();
+    let appended = append(&log, plain_batch(3, 77, b"v")).unwrap();
     assert_eq!(appended.log_append_time_ms, Some(1_000));
     stop_cleanly(dir, log);
     let (_dir, log) = open_one(&disk, path.path(), config);
@@ -492,11 +493,11 @@ fn log_append_time_is_ours_and_survives() {
 
 #[test]
 fn the_longest_topic_name_can_be_deleted() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = open_dir(&disk, path.path());
     let name = TopicPartition { topic: "n".repeat(249).into(), index: 0 };
     let log = dir.open_log(&name, topic_id(1), config()).unwrap();
-    append(&log, plain(1, 0, b"v")).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
     dir.delete_log(&log).unwrap();
     dir.remove_deleted().unwrap();
     assert!(dir.partitions().unwrap().is_empty());
@@ -505,7 +506,7 @@ fn the_longest_topic_name_can_be_deleted() {
 
 #[test]
 fn an_offset_too_far_from_the_base_opens_a_new_segment() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
     // Relative offsets in an index have 31 bits, and a single batch may span that whole range.
     let reach = i64::from(i32::MAX);
@@ -516,7 +517,7 @@ fn an_offset_too_far_from_the_base_opens_a_new_segment() {
     };
     assert_eq!(far(), reach);
     assert_eq!(far(), 2 * reach + 1);
-    append(&log, plain(1, 6, b"near")).unwrap();
+    append(&log, plain_batch(1, 6, b"near")).unwrap();
     let bases = [(2 * reach + 2, 1_000), (reach + 1, 5), (0, 5)];
     assert_eq!(log.segment_base_offsets(), bases);
     log.flush().unwrap();
@@ -533,12 +534,12 @@ fn an_offset_too_far_from_the_base_opens_a_new_segment() {
 
 #[test]
 fn a_clock_that_goes_back_deletes_nothing() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_ms: 1_000_000, retention_ms: Some(1_000_000), segment_bytes: 300, ..config() };
     let (_dir, log) = open_one(&disk, path.path(), config);
     let hour = 3_600_000;
     let append_at =
-        |now_ms| log.append_as_leader(plain(1, now_ms, &[0; 150]), 0, AppendOrigin::Client, now_ms).unwrap();
+        |now_ms| log.append_as_leader(plain_batch(1, now_ms, &[0; 150]), 0, AppendOrigin::Client, now_ms).unwrap();
     for now_ms in [10 * hour, 9 * hour, 10 * hour + 1] {
         append_at(now_ms);
     }

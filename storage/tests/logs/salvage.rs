@@ -6,16 +6,18 @@ use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
-use simdisk::over_seeds;
+use simdisk::run_seeds;
 use storage::salvage::{self, PartitionPlan};
-use storage::{LogConfig, LogDir, Pace, PartitionLog, SharedLimits, StorageError};
+use storage::{LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler};
 
-use crate::rig::{RigDisk, append, config, files, open_dir, open_one, partition, plain, read_all, tempdir, topic_id};
+use crate::fixture::{
+    FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
+};
 
-struct Unpaced;
+struct Unthrottled;
 
-impl Pace for Unpaced {
-    fn spend(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
+impl Throttler for Unthrottled {
+    fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
         true
     }
 }
@@ -25,19 +27,19 @@ fn small_segments(compact: bool) -> LogConfig {
 }
 
 /// A log directory that is in use. The value of each record is its offset.
-struct Original {
+struct LiveDir {
     dir: LogDir,
     log: PartitionLog,
     rng: Rng,
 }
 
-impl Original {
-    fn work(&mut self, steps: usize) {
+impl LiveDir {
+    fn run_workload(&mut self, steps: usize) {
         for _ in 0..steps {
             let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
             match self.rng.u8(..12) {
                 0 => drop(self.log.advance_log_start_offset((start + self.rng.i64(0..9)).min(end), 1_000).unwrap()),
-                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &Unpaced).unwrap()),
+                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &Unthrottled).unwrap()),
                 1..4 => {
                     self.log.flush().unwrap();
                     self.log.set_high_watermark(end);
@@ -72,13 +74,13 @@ fn contents(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Copies files in a random order while the log changes. Some are read in the middle of a write; a second listing finds newer
 /// ones.
-fn copy_while_in_use(original: &mut Original, to: &Path) {
+fn copy_while_in_use(original: &mut LiveDir, to: &Path) {
     for _ in 0..original.rng.usize(1..=2) {
         let mut names: Vec<PathBuf> = contents(original.dir.path()).into_keys().collect();
         original.rng.shuffle(&mut names);
         for name in names.into_iter().filter(|name| !to.join(name).exists()) {
             let steps = original.rng.usize(..3);
-            original.work(steps);
+            original.run_workload(steps);
             let Ok(mut bytes) = fs::read(original.dir.path().join(&name)) else { continue };
             if !name.ends_with("partition.metadata") && original.rng.u8(..16) == 0 {
                 bytes.truncate(original.rng.usize(..=bytes.len()));
@@ -109,16 +111,16 @@ fn offsets(log: &PartitionLog) -> Vec<i64> {
 }
 
 #[test]
-fn a_copy_of_a_directory_in_use_opens_after_salvage() {
+fn copy_of_a_live_directory_opens_after_salvage() {
     // Counts the copies whose checkpoints were ahead of their segments.
-    over_seeds("torn copies", 150, 50, |seed| {
-        let (disk, source, copy) = (RigDisk::default(), tempdir(), tempdir());
+    run_seeds("torn copies", 150, 50, |seed| {
+        let (disk, source, copy) = (FaultyDisk::default(), tempdir(), tempdir());
         let config = small_segments(seed % 2 == 0);
         let limits = SharedLimits { restart_interval_bytes: 200, ..SharedLimits::default() };
         let dir = LogDir::open(std::sync::Arc::new(disk.clone()), source.path(), limits).unwrap();
         let log = dir.open_log(&partition(0), topic_id(1), config.clone()).unwrap();
-        let mut original = Original { dir, log, rng: Rng::with_seed(seed) };
-        original.work(40);
+        let mut original = LiveDir { dir, log, rng: Rng::with_seed(seed) };
+        original.run_workload(40);
         copy_while_in_use(&mut original, copy.path());
 
         let (before, bytes_before) = (contents(copy.path()), record_bytes(copy.path()));
@@ -144,10 +146,10 @@ fn a_copy_of_a_directory_in_use_opens_after_salvage() {
 }
 
 /// Ten segments of one batch each, all checkpointed.
-fn ten_segments(disk: &RigDisk, path: &Path) -> Vec<PathBuf> {
+fn ten_segments(disk: &FaultyDisk, path: &Path) -> Vec<PathBuf> {
     let (dir, log) = open_one(disk, path, small_segments(false));
     for _ in 0..10 {
-        append(&log, plain(1, 0, &[1; 400])).unwrap();
+        append(&log, plain_batch(1, 0, &[1; 400])).unwrap();
     }
     log.flush().unwrap();
     dir.checkpoint([&log].into_iter()).unwrap();
@@ -156,18 +158,18 @@ fn ten_segments(disk: &RigDisk, path: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn the_longest_run_is_kept_and_the_rest_is_moved_aside() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let segments = ten_segments(&disk, path.path());
     fs::remove_file(&segments[2]).unwrap();
     let last = fs::read(&segments[9]).unwrap();
     fs::write(&segments[9], &last[..100]).unwrap();
-    let refused = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), small_segments(false));
-    assert!(matches!(refused, Err(StorageError::Corrupt { .. })));
+    let opened = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), small_segments(false));
+    assert!(matches!(opened, Err(StorageError::Corrupt { .. })));
 
     let plan = salvage::apply(&disk, path.path()).unwrap().remove(0);
     assert_eq!((plan.topic_id, plan.first_offset, plan.end_offset, plan.claimed_offset), (Some(topic_id(1)), 3, 9, 10));
     let aside = contents(&plan.set_aside_dir.unwrap());
-    let names = [0, 1, 9].map(|place| Path::new(segments[place].file_name().unwrap()));
+    let names = [0, 1, 9].map(|index| Path::new(segments[index].file_name().unwrap()));
     assert!(aside.keys().eq(names) && aside[names[2]] == last[..100]);
     let (_dir, log) = open_one(&disk, path.path(), small_segments(false));
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (3, 9));
@@ -175,7 +177,7 @@ fn the_longest_run_is_kept_and_the_rest_is_moved_aside() {
 
 #[test]
 fn a_partition_that_was_not_copied_is_reported() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     fs::remove_dir_all(ten_segments(&disk, path.path())[0].parent().unwrap()).unwrap();
     let plan = salvage::apply(&disk, path.path()).unwrap().remove(0);
     assert_eq!((plan.partition, plan.topic_id, plan.end_offset, plan.claimed_offset), (partition(0), None, 0, 10));

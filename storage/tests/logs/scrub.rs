@@ -9,24 +9,24 @@ use std::path::Path;
 use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
-use simdisk::over_seeds;
-use storage::{AppendError, AppendOrigin, Damage, LogConfig, LogDir, Pace, PartitionLog, ReadError, StorageError};
+use simdisk::run_seeds;
+use storage::{AppendError, AppendOrigin, Damage, LogConfig, LogDir, PartitionLog, ReadError, StorageError, Throttler};
 
-use crate::rig::{RigDisk, append, config, files, open_one, plain, read_all, tempdir};
+use crate::fixture::{FaultyDisk, append, config, files, open_one, plain_batch, read_all, tempdir};
 
 /// Runs between the scrubber's reads.
-struct Meanwhile<F>(RefCell<F>);
+struct BetweenReads<F>(RefCell<F>);
 
-impl<F: FnMut()> Pace for Meanwhile<F> {
-    fn spend(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
+impl<F: FnMut()> Throttler for BetweenReads<F> {
+    fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
         (self.0.borrow_mut())();
         true
     }
 }
 
-fn scrub_while(log: &PartitionLog, meanwhile: impl FnMut()) -> Vec<Damage> {
+fn scrub_while(log: &PartitionLog, between_reads: impl FnMut()) -> Vec<Damage> {
     let mut found = Vec::new();
-    log.scrub(&Meanwhile(RefCell::new(meanwhile)), &mut |damage| found.push(damage)).unwrap();
+    log.scrub(&BetweenReads(RefCell::new(between_reads)), &mut |damage| found.push(damage)).unwrap();
     found
 }
 
@@ -43,23 +43,23 @@ fn flip(path: &Path, position: u64, bit: u8) {
 /// Twelve batches of two records in epoch 5, four to a segment, reopened so that reads go to the files. Also returns the size
 /// of a batch.
 fn filled(path: &Path, value_bytes: usize) -> (LogDir, PartitionLog, u64) {
-    let batch = plain(2, 0, &vec![7; value_bytes]);
+    let batch = plain_batch(2, 0, &vec![7; value_bytes]);
     let size = batch.len() as u64;
     let config = LogConfig { segment_bytes: 4 * size, index_interval_bytes: 2 * size, ..config() };
-    let (dir, log) = open_one(&RigDisk::default(), path, config.clone());
+    let (dir, log) = open_one(&FaultyDisk::default(), path, config.clone());
     for _ in 0..12 {
         log.append_as_leader(Bytes::copy_from_slice(&batch), 5, AppendOrigin::Client, 1_000).unwrap();
     }
     log.close().unwrap();
     dir.close_clean([&log].into_iter()).unwrap();
     drop((log, dir));
-    let (dir, log) = open_one(&RigDisk::default(), path, config);
+    let (dir, log) = open_one(&FaultyDisk::default(), path, config);
     (dir, log, size)
 }
 
 /// The offsets at which a read fails. Every other read returns intact batches, starting with the wanted one.
 fn unreadable(log: &PartitionLog) -> Vec<i64> {
-    let fails = |offset: &i64| match log.read_to_send(*offset, 1 << 20, i64::MAX, true) {
+    let fails = |offset: &i64| match log.read_zero_copy(*offset, 1 << 20, i64::MAX, true) {
         Ok(read) => {
             let bytes = read.records.into_bytes();
             assert!(!bytes.is_empty());
@@ -83,8 +83,8 @@ fn any_flipped_bit_is_found_and_costs_only_its_batch() {
     for (position, bit) in (size..2 * size).flat_map(|position| (0..8).map(move |bit| (position, bit))) {
         flip(segment, position, bit);
         let found = scrub(&log);
-        let places: Vec<_> = found.iter().map(|damage| (&damage.path, damage.bytes.clone())).collect();
-        assert_eq!(places, [(segment, size..2 * size)], "byte {position}, bit {bit}");
+        let locations: Vec<_> = found.iter().map(|damage| (&damage.path, damage.bytes.clone())).collect();
+        assert_eq!(locations, [(segment, size..2 * size)], "byte {position}, bit {bit}");
         assert_eq!(unreadable(&log), [10, 11], "byte {position}, bit {bit}");
         assert_eq!((scrub(&log), log.damage()), (Vec::new(), found), "it is reported once");
         flip(segment, position, bit);
@@ -102,7 +102,7 @@ fn known_damage_is_not_sent_from_the_page_cache() {
     log.verify_around(20, &mut |damage| found.push(damage.offsets)).unwrap();
     assert_eq!((found.len(), &found[0]), (1, &(20..22)));
     assert_eq!(unreadable(&log), [20, 21]);
-    assert!(log.read_at_hand(16, 1 << 20, i64::MAX, true).is_none());
+    assert!(log.try_read(16, 1 << 20, i64::MAX, true).is_none());
 }
 
 #[test]
@@ -128,19 +128,19 @@ fn shortened_and_missing_segments_are_damage() {
     fs::remove_file(path.path().join("orders-0/segment-manifest")).unwrap();
     let config = LogConfig::clone(&log.config());
     drop((log, dir));
-    let (_dir, log) = open_one(&RigDisk::default(), path.path(), config);
+    let (_dir, log) = open_one(&FaultyDisk::default(), path.path(), config);
     assert_eq!(offsets(&log), [(6, 16)]);
     assert!(unreadable(&log).into_iter().eq(6..16));
 }
 
 #[test]
-fn a_follower_takes_no_batch_whose_base_offset_overlaps_the_next() {
+fn follower_rejects_a_batch_whose_base_offset_overlaps_the_next() {
     let (source, target) = (tempdir(), tempdir());
     let (_dir, leader, size) = filled(source.path(), 10);
     let mut bytes = read_all(&leader, 0);
     bytes[size as usize + 7] ^= 1;
-    let (_dir, follower) = open_one(&RigDisk::default(), target.path(), config());
-    follower.follow_leader();
+    let (_dir, follower) = open_one(&FaultyDisk::default(), target.path(), config());
+    follower.become_follower();
     let bytes = Bytes::from(bytes);
     assert_eq!(follower.append_as_follower(bytes.clone(), 5, 0).unwrap().log_end_offset, 2);
     assert!(matches!(follower.append_as_follower(bytes.slice(size as usize..), 5, 0), Err(AppendError::Corrupt(_))));
@@ -151,12 +151,12 @@ fn change(log: &PartitionLog, epoch: &mut i32, rng: &mut Rng) {
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     match rng.u8(..10) {
         0 => drop(log.advance_log_start_offset((start + rng.i64(0..6)).min(end), 1_000).unwrap()),
-        1 if log.config().compact => drop(log.compact(1_000, 1 << 16, &Meanwhile(RefCell::new(|| ()))).unwrap()),
+        1 if log.config().compact => drop(log.compact(1_000, 1 << 16, &BetweenReads(RefCell::new(|| ()))).unwrap()),
         2 => {
-            log.follow_leader();
+            log.become_follower();
             log.truncate_to((end - rng.i64(0..6)).max(start)).unwrap();
             *epoch += 1;
-            log.begin_epoch(*epoch).unwrap();
+            log.become_leader(*epoch).unwrap();
         }
         _ => {
             let mut batch = BatchBuilder::new(0);
@@ -168,10 +168,10 @@ fn change(log: &PartitionLog, epoch: &mut i32, rng: &mut Rng) {
 
 #[test]
 fn retention_compaction_and_truncation_raise_no_false_alarm() {
-    over_seeds("changes during a scrub", 20, 500, |seed| {
+    run_seeds("changes during a scrub", 20, 500, |seed| {
         let (path, mut rng, mut epoch, mut changes) = (tempdir(), Rng::with_seed(seed), 0, 0);
         let config = LogConfig { segment_bytes: 400_000, compact: seed % 2 == 0, file_delete_delay_ms: 0, ..config() };
-        let (_dir, log) = open_one(&RigDisk::default(), path.path(), config);
+        let (_dir, log) = open_one(&FaultyDisk::default(), path.path(), config);
         for _ in 0..10 {
             (0..10).for_each(|_| change(&log, &mut epoch, &mut rng));
             let found = scrub_while(&log, || {
@@ -185,12 +185,12 @@ fn retention_compaction_and_truncation_raise_no_false_alarm() {
 }
 
 #[test]
-fn epochs_that_fell_after_a_restore_are_no_damage() {
+fn lower_epochs_after_a_restore_are_not_damage() {
     let path = tempdir();
     let (_dir, log, _) = filled(path.path(), 10);
     for _ in 0..3 {
-        append(&log, plain(1, 0, b"in epoch 0")).unwrap();
+        append(&log, plain_batch(1, 0, b"in epoch 0")).unwrap();
     }
-    log.append_as_leader(plain(1, 0, b"later"), 5, AppendOrigin::Client, 1_000).unwrap();
+    log.append_as_leader(plain_batch(1, 0, b"later"), 5, AppendOrigin::Client, 1_000).unwrap();
     assert_eq!(scrub(&log), []);
 }

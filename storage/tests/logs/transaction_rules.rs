@@ -2,12 +2,13 @@
 
 use std::fs;
 
-use crate::compacted::NoLimit;
-use crate::rig::{RigDisk, append, config, files, open_one, partition, plain, tempdir, topic_id};
+use crate::compaction_model::NoLimit;
+use crate::fixture::{FaultyDisk, append, config, files, open_one, partition, plain_batch, tempdir, topic_id};
 use crate::txn_model::{batch, read_committed};
 use protocol::records::{Batch, BatchBuilder, batches};
 use storage::{
-    AppendError, AppendOrigin, Appended, Applicant, LogConfig, PartitionLog, TransactionCheck, TxnMarker, Verification,
+    AppendError, AppendOrigin, LogAppendInfo, LogConfig, PartitionLog, TransactionCheck, TxnMarker, Verification,
+    VerificationRequest,
 };
 
 const NOW_MS: i64 = 1_000;
@@ -17,17 +18,23 @@ fn pair(key: &str) -> (String, String) {
 }
 
 /// Appends a transactional record, with verification if needed.
-fn in_transaction(log: &PartitionLog, id: i64, epoch: i16, sequence: i32, key: &str) -> Result<Appended, AppendError> {
-    let applicant = Applicant { producer_id: id, epoch, sequence, supports_epoch_bump: false };
-    let check = match log.begin_verification(applicant, NOW_MS)? {
+fn append_transactional(
+    log: &PartitionLog,
+    id: i64,
+    epoch: i16,
+    sequence: i32,
+    key: &str,
+) -> Result<LogAppendInfo, AppendError> {
+    let request = VerificationRequest { producer_id: id, epoch, sequence, supports_epoch_bump: false };
+    let check = match log.begin_verification(request, NOW_MS)? {
         Verification::Ongoing => TransactionCheck::Ongoing,
         Verification::Needed(guard) => TransactionCheck::Verified(guard),
     };
     let bytes = batch((id, epoch), sequence, true, &[pair(key)], NOW_MS);
-    log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, NOW_MS)
+    log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS)
 }
 
-fn end(log: &PartitionLog, id: i64, epoch: i16, committed: bool) -> i64 {
+fn end_txn(log: &PartitionLog, id: i64, epoch: i16, committed: bool) -> i64 {
     let marker =
         TxnMarker { producer_id: id, producer_epoch: epoch, coordinator_epoch: 0, committed, transaction_version: 0 };
     log.append_marker(marker, 0, NOW_MS).unwrap().base_offset
@@ -41,132 +48,132 @@ fn roll(log: &PartitionLog) {
     log.set_config((*config).clone());
 }
 
-fn listed(log: &PartitionLog, from: i64, upper: i64) -> Vec<(i64, i64)> {
+fn aborted_txns(log: &PartitionLog, from: i64, upper: i64) -> Vec<(i64, i64)> {
     let found = log.aborted_transactions(from, upper).unwrap();
     found.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect()
 }
 
 /// Returns each batch's base offset, whether it is a marker, and its delete horizon.
-fn shown(log: &PartitionLog) -> Vec<(i64, bool, Option<i64>)> {
-    let bytes = crate::compacted::chunks(log).concat();
+fn batch_summaries(log: &PartitionLog) -> Vec<(i64, bool, Option<i64>)> {
+    let bytes = crate::compaction_model::chunks(log).concat();
     let show = |batch: Batch<'_>| (batch.base_offset(), batch.is_control(), batch.delete_horizon_ms());
     batches(&bytes).map(|batch| show(batch.unwrap())).collect()
 }
 
 #[test]
-fn readers_of_committed_records_wait_for_the_first_open_transaction_and_the_high_watermark() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn last_stable_offset_waits_for_open_transactions_and_the_high_watermark() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    append(&log, plain(2, NOW_MS, b"v")).unwrap();
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    in_transaction(&log, 2, 0, 0, "b").unwrap();
-    append(&log, plain(1, NOW_MS, b"v")).unwrap();
+    append(&log, plain_batch(2, NOW_MS, b"v")).unwrap();
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    append_transactional(&log, 2, 0, 0, "b").unwrap();
+    append(&log, plain_batch(1, NOW_MS, b"v")).unwrap();
     assert_eq!((log.last_stable_offset(5), log.last_stable_offset(1)), (2, 1));
-    assert_eq!(end(&log, 1, 0, true), 5);
+    assert_eq!(end_txn(&log, 1, 0, true), 5);
     assert_eq!(log.last_stable_offset(6), 3, "the second is still open");
-    assert_eq!(end(&log, 2, 0, false), 6);
+    assert_eq!(end_txn(&log, 2, 0, false), 6);
     assert_eq!(log.last_stable_offset(6), 3, "its marker is not replicated");
     assert_eq!(log.last_stable_offset(7), 7);
     assert_eq!(read_committed(&log, 2).keys().copied().collect::<Vec<_>>(), [2, 4]);
-    assert_eq!(listed(&log, 0, 7), [(2, 3)]);
-    assert_eq!(listed(&log, 6, 7), [(2, 3)], "from the middle of it on");
-    assert_eq!(listed(&log, 0, 3), [], "before it");
+    assert_eq!(aborted_txns(&log, 0, 7), [(2, 3)]);
+    assert_eq!(aborted_txns(&log, 6, 7), [(2, 3)], "from the middle of it on");
+    assert_eq!(aborted_txns(&log, 0, 3), [], "before it");
 }
 
 #[test]
 fn records_may_be_deleted_from_under_an_open_transaction() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    in_transaction(&log, 1, 0, 1, "b").unwrap();
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    append_transactional(&log, 1, 0, 1, "b").unwrap();
     log.advance_log_start_offset(1, NOW_MS).unwrap();
     assert_eq!(log.last_stable_offset(2), 1, "never below the log's start");
     log.advance_log_start_offset(2, NOW_MS).unwrap();
-    in_transaction(&log, 1, 0, 2, "c").unwrap();
+    append_transactional(&log, 1, 0, 2, "c").unwrap();
     assert_eq!(log.last_stable_offset(3), 2);
     assert_eq!(log.producers()[0].current_txn_start_offset, Some(0));
-    end(&log, 1, 0, false);
-    assert_eq!(listed(&log, 2, 4), [(1, 0)]);
+    end_txn(&log, 1, 0, false);
+    assert_eq!(aborted_txns(&log, 2, 4), [(1, 0)]);
     assert_eq!(read_committed(&log, 2).len(), 0);
 }
 
 #[test]
-fn a_transaction_begins_with_a_guard_that_no_marker_has_ended() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn transaction_starts_only_with_a_valid_verification_guard() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
     let sent = || batch((1, 0), 0, true, &[pair("a")], NOW_MS);
-    let applicant = Applicant { producer_id: 1, epoch: 0, sequence: 0, supports_epoch_bump: false };
-    let ask = |log: &PartitionLog| match log.begin_verification(applicant, NOW_MS).unwrap() {
+    let request = VerificationRequest { producer_id: 1, epoch: 0, sequence: 0, supports_epoch_bump: false };
+    let verify = |log: &PartitionLog| match log.begin_verification(request, NOW_MS).unwrap() {
         Verification::Needed(guard) => TransactionCheck::Verified(guard),
         Verification::Ongoing => panic!("nothing is open"),
     };
-    let send = |log: &PartitionLog, check| log.append_in_transaction(sent(), 0, AppendOrigin::Client, check, NOW_MS);
-    let is_refused = |result| matches!(result, Err(AppendError::InvalidTxnState { producer_id: 1, .. }));
-    assert!(is_refused(append(&log, sent())), "nobody was asked");
-    let first = ask(&log);
-    assert_eq!(ask(&log), first, "two who ask are one verification");
-    end(&log, 1, 0, false);
-    assert!(is_refused(send(&log, first)), "a marker has ended it");
-    let second = ask(&log);
-    assert!(is_refused(send(&log, first)));
+    let send = |log: &PartitionLog, check| log.append(sent(), 0, AppendOrigin::Client, check, NOW_MS);
+    let is_rejected = |result| matches!(result, Err(AppendError::InvalidTxnState { producer_id: 1, .. }));
+    assert!(is_rejected(append(&log, sent())), "nobody was asked");
+    let first = verify(&log);
+    assert_eq!(verify(&log), first, "two who ask are one verification");
+    end_txn(&log, 1, 0, false);
+    assert!(is_rejected(send(&log, first)), "a marker has ended it");
+    let second = verify(&log);
+    assert!(is_rejected(send(&log, first)));
     log.close().unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
-    let third = ask(&log);
-    assert!(is_refused(send(&log, second)), "of a life before");
+    let third = verify(&log);
+    assert!(is_rejected(send(&log, second)), "of a life before");
     assert!(!send(&log, third).unwrap().duplicate);
     assert!(send(&log, TransactionCheck::Ongoing).unwrap().duplicate, "a retry is a retry");
-    assert!(is_refused(append(&log, batch((1, 0), 1, false, &[pair("a")], NOW_MS))), "it is open");
-    end(&log, 1, 0, true);
+    assert!(is_rejected(append(&log, batch((1, 0), 1, false, &[pair("a")], NOW_MS))), "it is open");
+    end_txn(&log, 1, 0, true);
     let next = batch((1, 0), 1, true, &[pair("a")], NOW_MS);
-    assert!(is_refused(log.append_in_transaction(next.clone(), 0, AppendOrigin::Client, third, NOW_MS)));
-    log.append_in_transaction(next, 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
+    assert!(is_rejected(log.append(next.clone(), 0, AppendOrigin::Client, third, NOW_MS)));
+    log.append(next, 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
 }
 
 #[test]
-fn while_a_batch_is_verified_no_later_one_overtakes_it() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn later_batch_cannot_overtake_one_awaiting_verification() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    let ask = |id, sequence, supports_epoch_bump| {
-        let applicant = Applicant { producer_id: id, epoch: 0, sequence, supports_epoch_bump };
-        match log.begin_verification(applicant, NOW_MS).unwrap() {
+    let verify = |id, sequence, supports_epoch_bump| {
+        let request = VerificationRequest { producer_id: id, epoch: 0, sequence, supports_epoch_bump };
+        match log.begin_verification(request, NOW_MS).unwrap() {
             Verification::Needed(guard) => TransactionCheck::Verified(guard),
             Verification::Ongoing => panic!("nothing is open"),
         }
     };
     let send = |id, sequence, check| {
         let bytes = batch((id, 0), sequence, true, &[pair("a")], NOW_MS);
-        log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, NOW_MS)
+        log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS)
     };
     // An unknown producer may use any sequence, but must not overtake the lowest sequence that awaits verification.
-    let check = ask(1, 7, false);
-    assert_eq!(ask(1, 5, false), check);
+    let check = verify(1, 7, false);
+    assert_eq!(verify(1, 5, false), check);
     assert!(matches!(send(1, 7, check), Err(AppendError::OutOfOrderSequence { expected: 5, .. })));
     send(1, 5, check).unwrap();
     // With an epoch bump per transaction, the sequence must start at 0.
-    let check = ask(2, 3, true);
+    let check = verify(2, 3, true);
     assert!(matches!(send(2, 3, check), Err(AppendError::OutOfOrderSequence { expected: 0, .. })));
     send(2, 0, check).unwrap();
 }
 
 #[test]
-fn a_coordinators_records_take_part_in_a_transaction_without_sequences() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn coordinator_batches_join_a_transaction_without_sequences() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    let applicant = Applicant { producer_id: 9, epoch: 3, sequence: -1, supports_epoch_bump: true };
-    let Verification::Needed(guard) = log.begin_verification(applicant, NOW_MS).unwrap() else { panic!("it is open") };
+    let request = VerificationRequest { producer_id: 9, epoch: 3, sequence: -1, supports_epoch_bump: true };
+    let Verification::Needed(guard) = log.begin_verification(request, NOW_MS).unwrap() else { panic!("it is open") };
     let sent = |epoch| batch((9, epoch), -1, true, &[pair("group")], NOW_MS);
-    let append = |epoch, check| log.append_in_transaction(sent(epoch), 0, AppendOrigin::Coordinator, check, NOW_MS);
+    let append = |epoch, check| log.append(sent(epoch), 0, AppendOrigin::Coordinator, check, NOW_MS);
     assert_eq!(append(3, TransactionCheck::Verified(guard)).unwrap().base_offset, 0);
     assert_eq!(append(3, TransactionCheck::Ongoing).unwrap().base_offset, 1, "the same bytes are not the same commit");
     assert!(matches!(append(2, TransactionCheck::Off), Err(AppendError::InvalidProducerEpoch { .. })));
-    assert_eq!(log.first_undecided_offset(), Some(0));
-    assert_eq!(end(&log, 9, 4, false), 2);
-    assert_eq!(listed(&log, 0, 3), [(9, 0)]);
+    assert_eq!(log.first_open_txn_offset(), Some(0));
+    assert_eq!(end_txn(&log, 9, 4, false), 2);
+    assert_eq!(aborted_txns(&log, 0, 3), [(9, 0)]);
 }
 
 #[test]
-fn a_marker_of_a_coordinator_that_was_followed_is_refused() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn marker_from_a_fenced_coordinator_is_rejected() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, mut log) = open_one(&disk, path.path(), config());
     let marker = |coordinator_epoch, producer_epoch, transaction_version| TxnMarker {
         producer_id: 1,
@@ -175,7 +182,7 @@ fn a_marker_of_a_coordinator_that_was_followed_is_refused() {
         committed: true,
         transaction_version,
     };
-    in_transaction(&log, 1, 5, 0, "a").unwrap();
+    append_transactional(&log, 1, 5, 0, "a").unwrap();
     let late = log.append_marker(marker(4, 5, 2), 0, NOW_MS);
     assert!(matches!(late, Err(AppendError::InvalidProducerEpoch { epoch: 5, current: 5, .. })), "{late:?}");
     log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
@@ -189,7 +196,7 @@ fn a_marker_of_a_coordinator_that_was_followed_is_refused() {
         log.close().unwrap();
         log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
     }
-    assert_eq!((log.first_undecided_offset(), log.log_end_offset()), (None, 4));
+    assert_eq!((log.first_open_txn_offset(), log.log_end_offset()), (None, 4));
 }
 
 fn compacting() -> LogConfig {
@@ -197,26 +204,26 @@ fn compacting() -> LogConfig {
 }
 
 #[test]
-fn a_marker_goes_when_its_records_are_gone_and_its_time_has_passed() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn marker_is_removed_after_its_records_and_its_delete_horizon() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), compacting());
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    end(&log, 1, 0, false);
-    in_transaction(&log, 2, 0, 0, "a").unwrap();
-    end(&log, 2, 0, true);
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    end_txn(&log, 1, 0, false);
+    append_transactional(&log, 2, 0, 0, "a").unwrap();
+    end_txn(&log, 2, 0, true);
     // Give both producers later batches, so that these transactions are not retained as their last.
     append(&log, batch((1, 0), 1, false, &[pair("x")], NOW_MS)).unwrap();
     append(&log, batch((2, 0), 1, false, &[pair("y")], NOW_MS)).unwrap();
     let pass = |now_ms| {
         roll(&log);
         log.compact(now_ms, 1 << 20, &NoLimit).unwrap().unwrap();
-        let mut shown = shown(&log);
-        shown.retain(|(base, ..)| *base < 4);
-        (shown, listed(&log, 0, log.log_end_offset()))
+        let mut batch_summaries = batch_summaries(&log);
+        batch_summaries.retain(|(base, ..)| *base < 4);
+        (batch_summaries, aborted_txns(&log, 0, log.log_end_offset()))
     };
-    let void = vec![(1, 0)];
+    let aborted = vec![(1, 0)];
     // Aborted records are dropped immediately, but the marker stays for consumers that have read them.
-    assert_eq!(pass(10_000), (vec![(1, true, None), (2, false, None), (3, true, None)], void));
+    assert_eq!(pass(10_000), (vec![(1, true, None), (2, false, None), (3, true, None)], aborted));
     assert_eq!(pass(20_000), (vec![(1, true, Some(21_000)), (2, false, None), (3, true, None)], vec![]));
     assert_eq!(pass(20_999).0[0], (1, true, Some(21_000)));
     append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
@@ -228,79 +235,79 @@ fn a_marker_goes_when_its_records_are_gone_and_its_time_has_passed() {
 }
 
 #[test]
-fn compaction_keeps_what_a_producer_is_known_by() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn compaction_keeps_the_batches_that_hold_producer_state() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), compacting());
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    end(&log, 1, 0, false);
-    in_transaction(&log, 2, 0, 0, "b").unwrap();
-    end(&log, 2, 1, false);
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    end_txn(&log, 1, 0, false);
+    append_transactional(&log, 2, 0, 0, "b").unwrap();
+    end_txn(&log, 2, 1, false);
     for pass in 1..5 {
         roll(&log);
         log.compact(pass * 10_000, 1 << 20, &NoLimit).unwrap().unwrap();
     }
     // The first producer keeps the batch with its last sequence, and therefore its marker. The second keeps the marker
     // with its epoch.
-    let left: Vec<_> = shown(&log).into_iter().filter(|(base, ..)| *base < 4).collect();
+    let left: Vec<_> = batch_summaries(&log).into_iter().filter(|(base, ..)| *base < 4).collect();
     assert_eq!(left, [(0, false, None), (1, true, None), (3, true, None)]);
     assert!(!read_committed(&log, 0).values().any(|(key, _)| key != "roll"));
-    let known = log.producers();
+    let producers = log.producers();
     drop((dir, log));
     files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
     let (_dir, log) = open_one(&disk, path.path(), compacting());
-    assert_eq!(log.producers(), known);
+    assert_eq!(log.producers(), producers);
 }
 
 #[test]
 fn nothing_is_compacted_from_the_first_open_transaction_on() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), compacting());
     for _ in 0..2 {
         append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
     }
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    in_transaction(&log, 2, 0, 0, "b").unwrap();
-    end(&log, 2, 0, false);
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    append_transactional(&log, 2, 0, 0, "b").unwrap();
+    end_txn(&log, 2, 0, false);
     append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
     roll(&log);
     let done = log.compact(10_000, 1 << 20, &NoLimit).unwrap().unwrap();
-    assert_eq!((done.end_offset, log.cleanable(20_000)), (2, None));
-    let bases: Vec<i64> = shown(&log).iter().map(|(base, ..)| *base).collect();
+    assert_eq!((done.end_offset, log.compaction_backlog(20_000)), (2, None));
+    let bases: Vec<i64> = batch_summaries(&log).iter().map(|(base, ..)| *base).collect();
     assert_eq!(bases, [1, 2, 3, 4, 5, 6]);
-    assert_eq!(listed(&log, 0, 2), []);
-    end(&log, 1, 0, true);
+    assert_eq!(aborted_txns(&log, 0, 2), []);
+    end_txn(&log, 1, 0, true);
     roll(&log);
-    assert_eq!(listed(&log, 0, 9), [(2, 3)], "in the place of the segment it was in");
+    assert_eq!(aborted_txns(&log, 0, 9), [(2, 3)], "in the place of the segment it was in");
     assert!(log.compact(10_000, 1 << 20, &NoLimit).unwrap().unwrap().end_offset > 6);
     assert_eq!(read_committed(&log, 0).keys().copied().collect::<Vec<_>>(), [5, 6, 8]);
 }
 
 /// Writes several segments with aborted transactions, some of which span segments.
-fn write_some(log: &PartitionLog) {
+fn write_aborted_transactions(log: &PartitionLog) {
     for round in 0..12 {
         for id in 1..4 {
-            in_transaction(log, id, 0, round * 2, "a").unwrap();
-            in_transaction(log, id, 0, round * 2 + 1, "b").unwrap();
+            append_transactional(log, id, 0, round * 2, "a").unwrap();
+            append_transactional(log, id, 0, round * 2 + 1, "b").unwrap();
             if round % 3 == id as i32 % 3 {
-                append(log, plain(1, NOW_MS, &[7; 100])).unwrap();
+                append(log, plain_batch(1, NOW_MS, &[7; 100])).unwrap();
             } else {
-                end(log, id, 0, round % 2 == 0);
+                end_txn(log, id, 0, round % 2 == 0);
             }
         }
     }
     for id in 1..4 {
-        end(log, id, 0, false);
+        end_txn(log, id, 0, false);
     }
 }
 
 #[test]
-fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn missing_or_invalid_txn_index_is_rebuilt_identically() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 500, ..config() };
     let (dir, log) = open_one(&disk, path.path(), config.clone());
-    write_some(&log);
+    write_aborted_transactions(&log);
     let (start, upper) = (log.log_start_offset(), log.log_end_offset());
-    let (all, seen) = (listed(&log, start, upper), read_committed(&log, 0));
+    let (all, seen) = (aborted_txns(&log, start, upper), read_committed(&log, 0));
     assert!(all.len() > 10);
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
@@ -308,8 +315,8 @@ fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
     let content = || -> Vec<_> {
         files(path.path(), ".txnindex").into_iter().map(|file| (file.clone(), fs::read(file).unwrap())).collect()
     };
-    let sound = content();
-    assert!(sound.len() > 3, "{sound:?}");
+    let intact = content();
+    assert!(intact.len() > 3, "{intact:?}");
 
     // After a kill, recovery rereads everything that was not checkpointed.
     drop(open_one(&disk, path.path(), config.clone()));
@@ -320,43 +327,43 @@ fn an_index_of_aborted_transactions_that_is_gone_is_built_again_the_same() {
     }
     let _ = fs::remove_file(path.path().join("recovery-point-offset-checkpoint"));
     let (dir, log) = open_one(&disk, path.path(), config.clone());
-    assert_eq!((listed(&log, start, upper), read_committed(&log, 0)), (all.clone(), seen.clone()));
+    assert_eq!((aborted_txns(&log, start, upper), read_committed(&log, 0)), (all.clone(), seen.clone()));
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
-    assert_eq!(content(), sound);
+    assert_eq!(content(), intact);
 
     // An invalid index is rebuilt after a clean shutdown too.
-    for (file, bytes) in &sound {
+    for (file, bytes) in &intact {
         fs::write(file, &bytes[..bytes.len() - 1]).unwrap();
     }
     let (_dir, log) = open_one(&disk, path.path(), config);
-    assert_eq!((listed(&log, start, upper), read_committed(&log, 0)), (all, seen));
+    assert_eq!((aborted_txns(&log, start, upper), read_committed(&log, 0)), (all, seen));
 }
 
 #[test]
-fn an_index_of_aborted_transactions_that_is_lost_after_a_clean_stop_is_rebuilt() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn txn_index_lost_after_a_clean_shutdown_is_rebuilt() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_one(&disk, path.path(), config());
     for id in [1, 2] {
         roll(&log);
-        in_transaction(&log, id, 0, 0, "a").unwrap();
-        end(&log, id, 0, false);
+        append_transactional(&log, id, 0, 0, "a").unwrap();
+        end_txn(&log, id, 0, false);
     }
-    let aborted = listed(&log, 0, log.log_end_offset());
+    let aborted = aborted_txns(&log, 0, log.log_end_offset());
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
     files(path.path(), ".txnindex").iter().for_each(|index| fs::remove_file(index).unwrap());
     let (_dir, log) = open_one(&disk, path.path(), config());
-    assert_eq!((aborted.len(), listed(&log, 0, log.log_end_offset())), (2, aborted));
+    assert_eq!((aborted.len(), aborted_txns(&log, 0, log.log_end_offset())), (2, aborted));
 }
 
 #[test]
-fn an_index_of_aborted_transactions_goes_with_its_segment() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn txn_index_is_deleted_with_its_segment() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 500, ..config() });
-    write_some(&log);
+    write_aborted_transactions(&log);
     let before = files(path.path(), ".txnindex").len();
     let middle = log.segment_base_offsets()[log.segment_count() / 2].0;
     log.advance_log_start_offset(middle, NOW_MS).unwrap();
@@ -366,51 +373,51 @@ fn an_index_of_aborted_transactions_goes_with_its_segment() {
     assert!(after.iter().all(|file| logs.contains(&file.with_extension("log"))));
     log.advance_log_start_offset(log.log_end_offset(), NOW_MS).unwrap();
     assert_eq!(files(path.path(), ".txnindex"), [] as [std::path::PathBuf; 0]);
-    assert_eq!(listed(&log, log.log_end_offset(), log.log_end_offset()), []);
+    assert_eq!(aborted_txns(&log, log.log_end_offset(), log.log_end_offset()), []);
 }
 
 #[test]
-fn as_many_transactions_are_open_as_producers_are_remembered() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+fn open_transactions_are_limited_by_producers_per_log() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let limits = storage::SharedLimits { producers_per_log: 3, ..storage::SharedLimits::default() };
     let dir = storage::LogDir::open(std::sync::Arc::new(disk), path.path(), limits).unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
     for id in 1..4 {
-        in_transaction(&log, id, 0, 0, "a").unwrap();
+        append_transactional(&log, id, 0, 0, "a").unwrap();
     }
-    let refused = in_transaction(&log, 4, 0, 0, "a");
-    assert!(matches!(refused, Err(AppendError::TooManyTransactions { limit: 3 })), "{refused:?}");
-    assert!(in_transaction(&log, 1, 0, 1, "a").is_ok(), "who is in one goes on");
+    let rejected = append_transactional(&log, 4, 0, 0, "a");
+    assert!(matches!(rejected, Err(AppendError::TooManyTransactions { limit: 3 })), "{rejected:?}");
+    assert!(append_transactional(&log, 1, 0, 1, "a").is_ok(), "who is in one goes on");
     let mut builder = BatchBuilder::new(0).producer(5, 0, 0);
     builder.append(NOW_MS, None, Some(b"v"), &[]);
     append(&log, builder.build().freeze()).unwrap();
-    assert_eq!(log.first_undecided_offset(), Some(0));
-    end(&log, 2, 0, true);
-    assert!(in_transaction(&log, 4, 0, 0, "a").is_ok());
+    assert_eq!(log.first_open_txn_offset(), Some(0));
+    end_txn(&log, 2, 0, true);
+    assert!(append_transactional(&log, 4, 0, 0, "a").is_ok());
 }
 
 #[test]
 fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..compacting() });
     append(&log, batch((-1, -1), -1, false, &[pair("k")], NOW_MS)).unwrap();
-    in_transaction(&log, 1, 0, 0, "a").unwrap();
-    end(&log, 1, 0, false);
+    append_transactional(&log, 1, 0, 0, "a").unwrap();
+    end_txn(&log, 1, 0, false);
     append(&log, batch((-1, -1), -1, false, &[pair("x")], NOW_MS)).unwrap();
     // The first pass ends at this open transaction, which follows the other producer's aborted transaction.
-    in_transaction(&log, 2, 0, 0, "b").unwrap();
+    append_transactional(&log, 2, 0, 0, "b").unwrap();
     let deletion = || {
         let mut builder = BatchBuilder::new(0).producer(1, 0, 1).transactional();
         builder.append(NOW_MS, Some(b"k"), None, &[]);
         bytes::Bytes::from(builder.build())
     };
-    log.append_in_transaction(deletion(), 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
-    end(&log, 1, 0, true);
+    log.append(deletion(), 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
+    end_txn(&log, 1, 0, true);
     roll(&log);
     log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
-    end(&log, 2, 0, true);
+    end_txn(&log, 2, 0, true);
     roll(&log);
     log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
-    let is_first_there = shown(&log).iter().any(|(offset, ..)| *offset == 0);
-    assert!(!is_first_there, "the value that was deleted is still there: {:?}", shown(&log));
+    let has_first_record = batch_summaries(&log).iter().any(|(offset, ..)| *offset == 0);
+    assert!(!has_first_record, "the value that was deleted is still there: {:?}", batch_summaries(&log));
 }

@@ -9,36 +9,36 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::compacted::NoLimit;
-use crate::rig::{partition, topic_id};
-use crate::txn_model::{Event, Known, Pair, Replayed, Said, batch, events, read_committed};
+use crate::compaction_model::NoLimit;
+use crate::fixture::{partition, topic_id};
+use crate::txn_model::{BatchContent, Event, ExpectedProducer, Pair, ReplayedState, batch, events, read_committed};
 use fastrand::Rng;
-use simdisk::{SimDisk, over_seeds};
+use simdisk::{SimDisk, run_seeds};
 use storage::{
-    AppendError, AppendOrigin, Appended, Applicant, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError,
-    TransactionCheck, TxnMarker, Verification,
+    AppendError, AppendOrigin, Disk, LogAppendInfo, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError,
+    TransactionCheck, TxnMarker, Verification, VerificationRequest,
 };
 
 const SEEDS: u64 = 600;
-const LIVES: usize = 5;
+const PROCESS_RUNS: usize = 5;
 const STEPS: usize = 60;
 const DATA: &str = "/data";
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
 #[test]
-fn what_is_open_and_what_was_aborted_follows_from_the_log() {
-    over_seeds("transactions", SEEDS, 3_000, |seed| Run::new(seed).go());
+fn open_and_aborted_transactions_are_derived_from_the_log_after_crashes() {
+    run_seeds("transactions", SEEDS, 3_000, |seed| Scenario::new(seed).run());
 }
 
-struct Run {
+struct Scenario {
     rng: Rng,
     disk: SimDisk,
     config: LogConfig,
     limits: SharedLimits,
     events: Vec<Event>,
     /// The number of transactions that completed before the log was last opened.
-    decided_before: usize,
+    completed_before: usize,
     high_watermark: i64,
     flushed: i64,
     /// Whether this run deletes records. Otherwise it damages producer snapshots and indexes.
@@ -48,7 +48,7 @@ struct Run {
 }
 
 /// Returns the expected rejection. A storage error instead ends the run until the next restart.
-fn refused(result: Result<Appended, AppendError>) -> Outcome<AppendError> {
+fn expect_rejection(result: Result<LogAppendInfo, AppendError>) -> Outcome<AppendError> {
     match result {
         Err(AppendError::Storage(error)) => Err(error.into()),
         Err(error) => Ok(error),
@@ -56,8 +56,8 @@ fn refused(result: Result<Appended, AppendError>) -> Outcome<AppendError> {
     }
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
+impl Scenario {
+    fn new(seed: u64) -> Scenario {
         let mut rng = Rng::with_seed(seed);
         let config = LogConfig {
             segment_bytes: [400, 1_500, 1 << 20][rng.usize(..3)],
@@ -66,21 +66,21 @@ impl Run {
             delete: false,
             min_cleanable_dirty_ppm: 0,
             delete_retention_ms: 300,
-            ..crate::rig::config()
+            ..crate::fixture::config()
         };
         let limits = SharedLimits {
             tail_cache_bytes: [0, 1 << 20][rng.usize(..2)],
             restart_interval_bytes: [0, 1 << 20][rng.usize(..2)],
             ..SharedLimits::default()
         };
-        Run {
+        Scenario {
             deletes: rng.u32(..3) == 0,
             rng,
             disk: SimDisk::default(),
             config,
             limits,
             events: Vec::new(),
-            decided_before: 0,
+            completed_before: 0,
             high_watermark: 0,
             flushed: 0,
             now_ms: 1_000_000,
@@ -89,30 +89,30 @@ impl Run {
     }
 
     /// Returns the number of crash states checked.
-    fn go(mut self) -> u64 {
-        for _ in 0..LIVES {
+    fn run(mut self) -> u64 {
+        for _ in 0..PROCESS_RUNS {
             self.disk.fail_after(self.rng.u64(..400));
             // Any error here is caused by the simulated power failure.
-            let ended = self.live();
-            self.fail();
+            let ended = self.run_process();
+            self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
-                self.fail();
+                self.crash();
             }
             // After a clean shutdown, a missing snapshot can mean that there were no producers, so damage nothing
             // then.
             if !self.deletes && ended.is_err() {
                 self.damage();
             }
-            self.inspect();
+            self.recover_and_check();
         }
-        LIVES as u64
+        PROCESS_RUNS as u64
     }
 
     /// Simulates either a power failure or a process kill.
-    fn fail(&mut self) {
+    fn crash(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
             _ => self.disk.restart(&mut self.rng),
@@ -129,20 +129,20 @@ impl Run {
         self.events.last().map_or(0, Event::next)
     }
 
-    fn live(&mut self) -> Outcome<()> {
+    fn run_process(&mut self) -> Outcome<()> {
         let (dir, log) = self.open()?;
-        self.decided_before = Replayed::of(&self.events).decided.len();
+        self.completed_before = ReplayedState::from_events(&self.events).completed.len();
         self.high_watermark = 0;
         for _ in 0..STEPS {
             self.now_ms += self.rng.i64(0..100);
             match self.rng.u32(..30) {
                 0..10 => self.append_in_transaction(&log)?,
-                10..12 => self.append_plainly(&log)?,
+                10..12 => self.append_non_transactional(&log)?,
                 12..17 => self.end_transaction(&log)?,
-                17..19 => self.append_what_is_refused(&log)?,
-                19 => self.end_what_is_refused(&log)?,
-                20 => self.use_an_old_guard(&log)?,
-                21..24 => self.look(&log),
+                17..19 => self.append_rejected_batches(&log)?,
+                19 => self.append_rejected_markers(&log)?,
+                20 => self.use_stale_guard(&log)?,
+                21..24 => self.check_all(&log),
                 24 => self.flushed = log.flush()?,
                 25 => dir.checkpoint(std::iter::once(&log))?,
                 26 if self.deletes => self.delete_records(&log)?,
@@ -169,14 +169,14 @@ impl Run {
     }
 
     /// Returns a random producer and its expected state. Producers with odd IDs bump their epoch for each transaction.
-    fn producer(&mut self) -> (i64, Known) {
+    fn producer(&mut self) -> (i64, ExpectedProducer) {
         let id = self.rng.i64(1..5);
-        let unknown = Known { epoch: 0, next_sequence: 0, coordinator_epoch: -1, open: None };
-        (id, Replayed::of(&self.events).producers.get(&id).copied().unwrap_or(unknown))
+        let unknown = ExpectedProducer { epoch: 0, next_sequence: 0, coordinator_epoch: -1, open: None };
+        (id, ReplayedState::from_events(&self.events).producers.get(&id).copied().unwrap_or(unknown))
     }
 
-    fn applicant(id: i64, epoch: i16, sequence: i32) -> Applicant {
-        Applicant { producer_id: id, epoch, sequence, supports_epoch_bump: id % 2 == 1 }
+    fn verification_request(id: i64, epoch: i16, sequence: i32) -> VerificationRequest {
+        VerificationRequest { producer_id: id, epoch, sequence, supports_epoch_bump: id % 2 == 1 }
     }
 
     fn append(
@@ -188,137 +188,139 @@ impl Run {
         let (pairs, base) = (self.pairs(), self.end());
         let bytes = batch((id, epoch), sequence, check.is_some(), &pairs, self.now_ms);
         let appended = match check {
-            Some(check) => log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, self.now_ms)?,
+            Some(check) => log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms)?,
             None => log.append_as_leader(bytes, 0, AppendOrigin::Client, self.now_ms)?,
         };
         assert_eq!((appended.base_offset, appended.duplicate), (base, false));
-        let said = Said::Records { sequence, transactional: check.is_some(), pairs };
-        self.events.push(Event { base, producer: (id, epoch), said });
+        let content = BatchContent::Records { sequence, transactional: check.is_some(), pairs };
+        self.events.push(Event { base, producer: (id, epoch), content });
         Ok(())
     }
 
     fn append_in_transaction(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
-        let is_new_epoch = known.open.is_none() && self.rng.u32(..6) == 0;
-        let (epoch, sequence) = if is_new_epoch { (known.epoch + 1, 0) } else { (known.epoch, known.next_sequence) };
-        let check = match log.begin_verification(Run::applicant(id, epoch, sequence), self.now_ms)? {
+        let (id, state) = self.producer();
+        let is_new_epoch = state.open.is_none() && self.rng.u32(..6) == 0;
+        let (epoch, sequence) = if is_new_epoch { (state.epoch + 1, 0) } else { (state.epoch, state.next_sequence) };
+        let check = match log.begin_verification(Scenario::verification_request(id, epoch, sequence), self.now_ms)? {
             Verification::Ongoing => {
-                assert!(known.open.is_some(), "nothing is open of {id}");
+                assert!(state.open.is_some(), "nothing is open of {id}");
                 TransactionCheck::Ongoing
             }
             Verification::Needed(guard) => {
-                assert!(known.open.is_none(), "{id} is open");
+                assert!(state.open.is_none(), "{id} is open");
                 TransactionCheck::Verified(guard)
             }
         };
         self.append(log, (id, epoch, sequence), Some(check))
     }
 
-    fn append_plainly(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
-        if known.open.is_none() && self.rng.bool() {
-            return self.append(log, (id, known.epoch, known.next_sequence), None);
+    fn append_non_transactional(&mut self, log: &PartitionLog) -> Outcome<()> {
+        let (id, state) = self.producer();
+        if state.open.is_none() && self.rng.bool() {
+            return self.append(log, (id, state.epoch, state.next_sequence), None);
         }
         self.append(log, (-1, -1, -1), None)
     }
 
     /// Appends a marker as the coordinator would, occasionally a repeated marker.
     fn end_transaction(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
+        let (id, state) = self.producer();
         let bumps = id % 2 == 1;
-        let is_again = bumps && known.open.is_none() && self.rng.bool();
-        let producer_epoch = if bumps && !is_again { known.epoch + 1 } else { known.epoch };
-        let coordinator_epoch = known.coordinator_epoch.max(0) + i32::from(self.rng.u32(..4) == 0);
+        let is_retry = bumps && state.open.is_none() && self.rng.bool();
+        let producer_epoch = if bumps && !is_retry { state.epoch + 1 } else { state.epoch };
+        let coordinator_epoch = state.coordinator_epoch.max(0) + i32::from(self.rng.u32(..4) == 0);
         let committed = self.rng.bool();
         let transaction_version = if bumps { 2 } else { self.rng.i8(0..2) };
         let marker = TxnMarker { producer_id: id, producer_epoch, coordinator_epoch, committed, transaction_version };
         let base = self.end();
         assert_eq!(log.append_marker(marker, 0, self.now_ms)?.base_offset, base);
-        let said = Said::Marker { committed, coordinator_epoch };
-        self.events.push(Event { base, producer: (id, producer_epoch), said });
+        let content = BatchContent::Marker { committed, coordinator_epoch };
+        self.events.push(Event { base, producer: (id, producer_epoch), content });
         Ok(())
     }
 
-    fn append_what_is_refused(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
-        let (pairs, is_open) = (self.pairs(), known.open.is_some());
+    fn append_rejected_batches(&mut self, log: &PartitionLog) -> Outcome<()> {
+        let (id, state) = self.producer();
+        let (pairs, is_open) = (self.pairs(), state.open.is_some());
         let sent = |epoch, sequence, transactional| batch((id, epoch), sequence, transactional, &pairs, self.now_ms);
-        let append = |bytes| refused(log.append_as_leader(bytes, 0, AppendOrigin::Client, self.now_ms));
-        let wrong = append(sent(known.epoch, known.next_sequence, !is_open))?;
+        let append = |bytes| expect_rejection(log.append_as_leader(bytes, 0, AppendOrigin::Client, self.now_ms));
+        let wrong = append(sent(state.epoch, state.next_sequence, !is_open))?;
         assert!(matches!(wrong, AppendError::InvalidTxnState { .. }), "open: {is_open}; {wrong}");
-        if known.epoch > 0 {
-            let late = append(sent(known.epoch - 1, known.next_sequence, is_open))?;
+        if state.epoch > 0 {
+            let late = append(sent(state.epoch - 1, state.next_sequence, is_open))?;
             let expected = matches!(late, AppendError::InvalidProducerEpoch { .. });
             assert!(expected || (is_open && matches!(late, AppendError::InvalidTxnState { .. })), "{late}");
-            let asked = log.begin_verification(Run::applicant(id, known.epoch - 1, 0), self.now_ms);
-            match asked {
+            let verification_result =
+                log.begin_verification(Scenario::verification_request(id, state.epoch - 1, 0), self.now_ms);
+            match verification_result {
                 Err(AppendError::InvalidProducerEpoch { .. }) => {}
                 Err(error) => return Err(error.into()),
                 Ok(verification) => panic!("{verification:?}"),
             }
         }
         if is_open {
-            let gap = append(sent(known.epoch, known.next_sequence + 7, true))?;
+            let gap = append(sent(state.epoch, state.next_sequence + 7, true))?;
             assert!(matches!(gap, AppendError::OutOfOrderSequence { .. }), "{gap}");
         }
         Ok(())
     }
 
-    fn end_what_is_refused(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
-        if known.epoch == 0 {
+    fn append_rejected_markers(&mut self, log: &PartitionLog) -> Outcome<()> {
+        let (id, state) = self.producer();
+        if state.epoch == 0 {
             return Ok(());
         }
         let marker = TxnMarker {
             producer_id: id,
-            producer_epoch: known.epoch - 1,
+            producer_epoch: state.epoch - 1,
             coordinator_epoch: 100,
             committed: true,
             transaction_version: self.rng.i8(0..3),
         };
-        let late = refused(log.append_marker(marker, 0, self.now_ms))?;
+        let late = expect_rejection(log.append_marker(marker, 0, self.now_ms))?;
         assert!(matches!(late, AppendError::InvalidProducerEpoch { .. }), "{late}");
-        let same_epoch = TxnMarker { producer_epoch: known.epoch, transaction_version: 2, ..marker };
-        if known.open.is_some() {
-            let late = refused(log.append_marker(same_epoch, 0, self.now_ms))?;
+        let same_epoch = TxnMarker { producer_epoch: state.epoch, transaction_version: 2, ..marker };
+        if state.open.is_some() {
+            let late = expect_rejection(log.append_marker(same_epoch, 0, self.now_ms))?;
             assert!(matches!(late, AppendError::InvalidProducerEpoch { .. }), "{late}");
         }
         // Compaction removes markers, and with them the coordinator epoch.
         let knows_coordinator =
             log.producers().iter().any(|state| state.producer_id == id && state.coordinator_epoch > 0);
         if knows_coordinator {
-            let zombie = TxnMarker { producer_epoch: known.epoch + 1, coordinator_epoch: 0, ..marker };
-            let fenced = refused(log.append_marker(zombie, 0, self.now_ms))?;
+            let zombie = TxnMarker { producer_epoch: state.epoch + 1, coordinator_epoch: 0, ..marker };
+            let fenced = expect_rejection(log.append_marker(zombie, 0, self.now_ms))?;
             assert!(matches!(fenced, AppendError::TransactionCoordinatorFenced { .. }), "{fenced}");
         }
         Ok(())
     }
 
     /// A marker ends the transaction between the verification and the append.
-    fn use_an_old_guard(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let (id, known) = self.producer();
-        let asked = log.begin_verification(Run::applicant(id, known.epoch, known.next_sequence), self.now_ms)?;
-        let Verification::Needed(guard) = asked else { return Ok(()) };
+    fn use_stale_guard(&mut self, log: &PartitionLog) -> Outcome<()> {
+        let (id, state) = self.producer();
+        let verification_result =
+            log.begin_verification(Scenario::verification_request(id, state.epoch, state.next_sequence), self.now_ms)?;
+        let Verification::Needed(guard) = verification_result else { return Ok(()) };
         let marker = TxnMarker {
             producer_id: id,
-            producer_epoch: known.epoch,
-            coordinator_epoch: known.coordinator_epoch.max(0),
+            producer_epoch: state.epoch,
+            coordinator_epoch: state.coordinator_epoch.max(0),
             committed: false,
             transaction_version: 1,
         };
         let base = log.append_marker(marker, 0, self.now_ms)?.base_offset;
-        let said = Said::Marker { committed: false, coordinator_epoch: marker.coordinator_epoch };
-        self.events.push(Event { base, producer: (id, known.epoch), said });
+        let content = BatchContent::Marker { committed: false, coordinator_epoch: marker.coordinator_epoch };
+        self.events.push(Event { base, producer: (id, state.epoch), content });
         let (pairs, check) = (self.pairs(), TransactionCheck::Verified(guard));
-        let bytes = batch((id, known.epoch), known.next_sequence, true, &pairs, self.now_ms);
-        let late = refused(log.append_in_transaction(bytes, 0, AppendOrigin::Client, check, self.now_ms))?;
+        let bytes = batch((id, state.epoch), state.next_sequence, true, &pairs, self.now_ms);
+        let late = expect_rejection(log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms))?;
         assert!(matches!(late, AppendError::InvalidTxnState { .. }), "{late}");
         Ok(())
     }
 
     /// Deletes only completed transactions, so that the start of an open transaction is always in the log.
     fn delete_records(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let upper = Replayed::of(&self.events).undecided().unwrap_or(self.end());
+        let upper = ReplayedState::from_events(&self.events).first_open().unwrap_or(self.end());
         let start = log.log_start_offset();
         if start < upper {
             log.advance_log_start_offset(self.rng.i64(start..=upper), self.now_ms)?;
@@ -326,21 +328,21 @@ impl Run {
         Ok(())
     }
 
-    fn look(&mut self, log: &PartitionLog) {
-        let replayed = Replayed::of(&self.events);
+    fn check_all(&mut self, log: &PartitionLog) {
+        let replayed = ReplayedState::from_events(&self.events);
         self.check_stable(log, &replayed);
         self.check_view(log, &replayed);
         self.check_producers(log, &replayed, false);
     }
 
-    fn check_stable(&mut self, log: &PartitionLog, replayed: &Replayed) {
-        assert_eq!(log.first_undecided_offset(), replayed.undecided());
+    fn check_stable(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
+        assert_eq!(log.first_open_txn_offset(), replayed.first_open());
         let (start, end) = (log.log_start_offset(), self.end());
         self.high_watermark = self.rng.i64(self.high_watermark..=end);
         for high_watermark in [self.high_watermark, end] {
-            let recent = &replayed.decided[self.decided_before..];
+            let recent = &replayed.completed[self.completed_before..];
             let waiting = recent.iter().filter(|txn| txn.2 >= high_watermark).map(|txn| txn.1);
-            let first = waiting.chain(replayed.undecided()).min();
+            let first = waiting.chain(replayed.first_open()).min();
             let expected = first.map_or(high_watermark, |first| first.max(start).min(high_watermark));
             assert_eq!(log.last_stable_offset(high_watermark), expected, "under {high_watermark}");
         }
@@ -348,13 +350,17 @@ impl Run {
     }
 
     /// Checks the `read_committed` view and the reported aborted transactions.
-    fn check_view(&mut self, log: &PartitionLog, replayed: &Replayed) {
+    fn check_view(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
         let (start, end) = (log.log_start_offset(), self.end());
         let stable = log.last_stable_offset(end);
         let from = self.rng.i64(start..=stable.max(start));
         let seen = read_committed(log, from);
-        let committed: BTreeMap<i64, Pair> =
-            replayed.committed.iter().filter(|(offset, _)| (from..stable).contains(*offset)).map(own).collect();
+        let committed: BTreeMap<i64, Pair> = replayed
+            .committed
+            .iter()
+            .filter(|(offset, _)| (from..stable).contains(*offset))
+            .map(cloned_entry)
+            .collect();
         if self.config.compact {
             assert!(seen.iter().all(|(offset, pair)| committed.get(offset) == Some(pair)), "{seen:?} of {committed:?}");
             let last: BTreeMap<&str, i64> =
@@ -373,16 +379,20 @@ impl Run {
     }
 
     /// `is_rebuilt` is set after auxiliary files were lost; compaction may then have removed the coordinator epoch.
-    fn check_producers(&self, log: &PartitionLog, replayed: &Replayed, is_rebuilt: bool) {
-        let found: BTreeMap<i64, Known> =
-            log.producers().iter().map(|state| (state.producer_id, Known::of(state))).collect();
-        for (id, known) in &replayed.producers {
+    fn check_producers(&self, log: &PartitionLog, replayed: &ReplayedState, is_rebuilt: bool) {
+        let found: BTreeMap<i64, ExpectedProducer> =
+            log.producers().iter().map(|state| (state.producer_id, ExpectedProducer::from_state(state))).collect();
+        for (id, expected) in &replayed.producers {
             let found = found[id];
             let coordinator_epoch = match found.coordinator_epoch {
                 -1 if self.config.compact => -1,
-                _ => known.coordinator_epoch,
+                _ => expected.coordinator_epoch,
             };
-            assert_eq!(found, Known { coordinator_epoch, ..*known }, "producer {id}; rebuilt: {is_rebuilt}");
+            assert_eq!(
+                found,
+                ExpectedProducer { coordinator_epoch, ..*expected },
+                "producer {id}; rebuilt: {is_rebuilt}"
+            );
         }
         assert_eq!(found.len(), replayed.producers.len());
     }
@@ -417,7 +427,7 @@ impl Run {
         }
     }
 
-    fn inspect(&mut self) {
+    fn recover_and_check(&mut self) {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert!(end >= self.flushed, "{} was flushed, and the log ends at {end}", self.flushed);
@@ -428,8 +438,8 @@ impl Run {
             assert_eq!(events(&log), expected);
         }
         self.flushed = end;
-        let replayed = Replayed::of(&self.events);
-        self.decided_before = replayed.decided.len();
+        let replayed = ReplayedState::from_events(&self.events);
+        self.completed_before = replayed.completed.len();
         self.high_watermark = 0;
         self.check_stable(&log, &replayed);
         (0..3).for_each(|_| self.check_view(&log, &replayed));
@@ -438,6 +448,6 @@ impl Run {
     }
 }
 
-fn own((offset, pair): (&i64, &Pair)) -> (i64, Pair) {
+fn cloned_entry((offset, pair): (&i64, &Pair)) -> (i64, Pair) {
     (*offset, pair.clone())
 }

@@ -9,15 +9,15 @@ use std::thread;
 use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
-use storage::{LogConfig, LogDir, OsDisk, PartitionLog, ReadBatches, ReadError, SharedLimits, file_behind};
+use storage::{LogConfig, LogDir, OsDisk, PartitionLog, ReadBatches, ReadError, SharedLimits, file_location};
 
-use crate::compacted::{NoLimit, chunks};
-use crate::rig::{config, number, partition, tempdir, topic_id};
+use crate::compaction_model::{NoLimit, chunks};
+use crate::fixture::{config, env_number, partition, tempdir, topic_id};
 
 const NOW_MS: i64 = 1_000;
 const ROUNDS: usize = 300;
 /// The number of read results that are held while the log changes.
-const HELD: usize = 20;
+const HELD_READS: usize = 20;
 
 fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, PartitionLog) {
     let limits = SharedLimits { tail_cache_bytes, ..SharedLimits::default() };
@@ -27,7 +27,7 @@ fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, Par
 }
 
 /// Builds a single-record batch whose key has its predecessor's ID and its own, to detect reads that mix histories.
-fn link(offset: i64, before: u64, own: u64, bytes: usize) -> Vec<u8> {
+fn linked_batch(offset: i64, before: u64, own: u64, bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(offset);
     builder.append(
         NOW_MS + offset,
@@ -53,24 +53,24 @@ fn check_links(read: &[Bytes]) {
 }
 
 /// A read result, and a copy of its bytes from the time of the read.
-struct Held {
+struct HeldRead {
     chunks: Vec<Bytes>,
     content: Vec<u8>,
 }
 
-impl Held {
-    fn new(read: &ReadBatches) -> Held {
+impl HeldRead {
+    fn new(read: &ReadBatches) -> HeldRead {
         let chunks = read.records.chunks().to_vec();
-        Held { content: chunks.concat(), chunks }
+        HeldRead { content: chunks.concat(), chunks }
     }
 
     /// Asserts that the bytes are unchanged, both in memory and in the file used for zero-copy sends.
     fn check(&self) {
         assert!(self.chunks.concat() == self.content, "bytes that were given out have changed");
         for chunk in &self.chunks {
-            if let Some(part) = file_behind(chunk) {
+            if let Some(location) = file_location(chunk) {
                 let mut sent = vec![0; chunk.len()];
-                part.file.read_exact_at(&mut sent, part.position).unwrap();
+                location.file.read_exact_at(&mut sent, location.position).unwrap();
                 assert!(sent == chunk[..], "what is being sent has changed");
             }
         }
@@ -82,15 +82,15 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
     while !done.load(Ordering::Relaxed) {
         let offset = rng.i64(log.log_start_offset()..=log.log_end_offset().max(log.log_start_offset()));
         let max_bytes = rng.usize(..400_000);
-        let to_send = || log.read_to_send(offset, max_bytes, i64::MAX, true);
+        let zero_copy = || log.read_zero_copy(offset, max_bytes, i64::MAX, true);
         let read = match rng.u32(..3) {
             0 => log.read(offset, max_bytes, i64::MAX, true),
-            1 => to_send(),
-            _ => log.read_at_hand(offset, max_bytes, i64::MAX, true).unwrap_or_else(to_send),
+            1 => zero_copy(),
+            _ => log.try_read(offset, max_bytes, i64::MAX, true).unwrap_or_else(zero_copy),
         };
         match read {
             Ok(read) => {
-                let read = Held::new(&read);
+                let read = HeldRead::new(&read);
                 check_links(&read.chunks);
                 seen += usize::from(!read.content.is_empty());
                 held.push(read);
@@ -102,23 +102,23 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
             Ok(_) | Err(ReadError::OutOfRange { .. }) => {}
             Err(other) => panic!("looking for {offset}: {other}"),
         }
-        if held.len() > HELD {
+        if held.len() > HELD_READS {
             held.swap_remove(rng.usize(..held.len())).check();
         }
     }
-    held.iter().for_each(Held::check);
+    held.iter().for_each(HeldRead::check);
     seen
 }
 
 #[test]
 fn readers_see_one_history_or_an_error() {
-    let seed = number("SEED").unwrap_or_else(|| fastrand::u64(..));
+    let seed = env_number("SEED").unwrap_or_else(|| fastrand::u64(..));
     eprintln!("SEED={seed}");
     let mut rng = Rng::with_seed(seed);
     for tail_cache_bytes in [0, 100_000] {
         let path = tempdir();
         let (_dir, log) = open(path.path(), tail_cache_bytes, LogConfig { segment_bytes: 300_000, ..config() });
-        log.follow_leader();
+        log.become_follower();
         let done = AtomicBool::new(false);
         thread::scope(|scope| {
             let readers = [1, 2].map(|reader| {
@@ -126,22 +126,22 @@ fn readers_see_one_history_or_an_error() {
                 scope.spawn(move || read_until(log, seed ^ reader, done))
             });
             // The ID of the batch at each offset.
-            let (mut there, mut next) = (Vec::new(), 1);
+            let (mut batch_ids, mut next) = (Vec::new(), 1);
             for _ in 0..ROUNDS {
                 let mut sent = Vec::new();
                 for _ in 0..rng.usize(..30) {
-                    let before = there.last().copied().unwrap_or(0);
-                    sent.extend(link(there.len() as i64, before, next, rng.usize(..6_000)));
-                    there.push(next);
+                    let before = batch_ids.last().copied().unwrap_or(0);
+                    sent.extend(linked_batch(batch_ids.len() as i64, before, next, rng.usize(..6_000)));
+                    batch_ids.push(next);
                     next += 1;
                 }
                 log.append_as_follower(sent.into(), 0, NOW_MS).unwrap();
                 if rng.u32(..3) == 0 {
-                    let offset = rng.usize(there.len().saturating_sub(60)..=there.len());
+                    let offset = rng.usize(batch_ids.len().saturating_sub(60)..=batch_ids.len());
                     log.truncate_to(offset as i64).unwrap();
-                    there.truncate(offset);
+                    batch_ids.truncate(offset);
                 }
-                assert_eq!(log.log_end_offset(), there.len() as i64);
+                assert_eq!(log.log_end_offset(), batch_ids.len() as i64);
             }
             done.store(true, Ordering::Relaxed);
             let seen = readers.map(|reader| reader.join().unwrap());
@@ -152,30 +152,30 @@ fn readers_see_one_history_or_an_error() {
 
 /// Reading first ensures that parts of the file are mapped when it is truncated.
 #[test]
-fn what_was_given_out_stays_as_it_was() {
+fn returned_bytes_are_unchanged_by_truncation() {
     let path = tempdir();
     let (_dir, log) = open(path.path(), 0, config());
     let append = |from: i64, name: u64| {
-        let sent: Vec<u8> = (from..40).flat_map(|offset| link(offset, name, name, 5_000)).collect();
+        let sent: Vec<u8> = (from..40).flat_map(|offset| linked_batch(offset, name, name, 5_000)).collect();
         log.append_as_follower(sent.into(), 0, NOW_MS).unwrap();
     };
     append(0, 1);
     let held = [
-        Held::new(&log.read(0, 150_000, i64::MAX, true).unwrap()),
-        Held::new(&log.read_to_send(0, 150_000, i64::MAX, true).unwrap()),
+        HeldRead::new(&log.read(0, 150_000, i64::MAX, true).unwrap()),
+        HeldRead::new(&log.read_zero_copy(0, 150_000, i64::MAX, true).unwrap()),
     ];
-    assert!(held[1].chunks.iter().all(|chunk| file_behind(chunk).is_some()));
+    assert!(held[1].chunks.iter().all(|chunk| file_location(chunk).is_some()));
     for (offset, name) in [(39, 2), (11, 3), (0, 4)] {
         log.truncate_to(offset).unwrap();
-        held.iter().for_each(Held::check);
+        held.iter().for_each(HeldRead::check);
         append(offset, name);
-        held.iter().for_each(Held::check);
+        held.iter().for_each(HeldRead::check);
     }
     check_links(log.read(0, 1 << 20, i64::MAX, true).unwrap().records.chunks());
 }
 
 #[test]
-fn compaction_and_truncation_take_turns() {
+fn concurrent_compaction_and_truncation_leave_a_valid_log() {
     let path = tempdir();
     let config = LogConfig { segment_bytes: 2_000, compact: true, min_cleanable_dirty_ppm: 0, ..config() };
     let (dir, log) = open(path.path(), 0, config.clone());
@@ -190,7 +190,8 @@ fn compaction_and_truncation_take_turns() {
         });
         for _ in 0..200 {
             let end = log.log_end_offset();
-            let sent: Vec<u8> = (end..end + 20).flat_map(|offset| link(offset, offset as u64 % 5, 0, 40)).collect();
+            let sent: Vec<u8> =
+                (end..end + 20).flat_map(|offset| linked_batch(offset, offset as u64 % 5, 0, 40)).collect();
             log.append_as_follower(sent.into(), 0, NOW_MS).unwrap();
             let offset = rng.i64(log.log_start_offset()..=log.log_end_offset());
             log.truncate_to(offset).unwrap();

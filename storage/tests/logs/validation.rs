@@ -1,36 +1,36 @@
 //! Which batches a log accepts, and in which form it stores them.
 
-use crate::rig::{RigDisk, append, config, open_one, plain, read_all, tempdir};
+use crate::fixture::{FaultyDisk, append, config, open_one, plain_batch, read_all, tempdir};
 use bytes::{Bytes, BytesMut};
 use protocol::records::{BatchBuilder, Codec, TimestampType, batches, patch};
 use storage::{AppendError, AppendOrigin, LogConfig, PartitionLog, RecordError};
 
 fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
-    let (disk, path) = (RigDisk::default(), tempdir());
+    let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config);
     test(&log);
 }
 
 /// Asserts that appending the batch fails and leaves the log unchanged.
-fn refuse(log: &PartitionLog, batch: impl Into<Bytes>) -> AppendError {
+fn assert_rejected(log: &PartitionLog, batch: impl Into<Bytes>) -> AppendError {
     let before = (log.log_end_offset(), log.size_bytes());
-    let refused = append(log, batch.into()).unwrap_err();
+    let rejected = append(log, batch.into()).unwrap_err();
     assert_eq!((log.log_end_offset(), log.size_bytes()), before);
-    refused
+    rejected
 }
 
-fn changed(batch: &Bytes, change: impl FnOnce(&mut BytesMut)) -> Bytes {
+fn patched(batch: &Bytes, change: impl FnOnce(&mut BytesMut)) -> Bytes {
     let mut bytes = BytesMut::from(&batch[..]);
     change(&mut bytes);
     bytes.freeze()
 }
 
-fn places(records: &[RecordError]) -> Vec<u32> {
+fn record_indexes(records: &[RecordError]) -> Vec<u32> {
     records.iter().map(|record| record.index).collect()
 }
 
 #[test]
-fn a_topics_codec_replaces_the_producers() {
+fn topic_codec_replaces_the_producer_codec() {
     for codec in Codec::ALL {
         log_with(LogConfig { compression: Some((codec, None)), ..config() }, |log| {
             for sent_as in Codec::ALL {
@@ -56,86 +56,94 @@ fn a_topics_codec_replaces_the_producers() {
 }
 
 #[test]
-fn compacted_topics_want_keys() {
+fn compacted_topics_reject_records_without_keys() {
     log_with(LogConfig { compact: true, ..config() }, |log| {
         for codec in Codec::ALL {
             let mut builder = BatchBuilder::new(0).codec(codec, None);
             for key in [Some(&b"k"[..]), None, Some(b"k"), None] {
                 builder.append(0, key, Some(b"v"), &[]);
             }
-            let refused = refuse(log, builder.build());
-            assert!(matches!(refused, AppendError::InvalidRecord { records, .. } if places(&records) == [1, 3]));
+            let rejected = assert_rejected(log, builder.build());
+            assert!(
+                matches!(rejected, AppendError::InvalidRecord { records, .. } if record_indexes(&records) == [1, 3])
+            );
         }
     });
 }
 
 #[test]
-fn times_too_far_away_are_refused() {
+fn out_of_range_timestamps_are_rejected() {
     let limited = LogConfig { timestamp_before_max_ms: Some(300), timestamp_after_max_ms: Some(500), ..config() };
     log_with(limited.clone(), |log| {
         // The current time is 1,000.
-        for refused in [699, 1_501] {
-            assert!(matches!(refuse(log, plain(1, refused, b"v")), AppendError::InvalidTimestamp { .. }));
+        for rejected in [699, 1_501] {
+            assert!(matches!(
+                assert_rejected(log, plain_batch(1, rejected, b"v")),
+                AppendError::InvalidTimestamp { .. }
+            ));
         }
-        for taken in [700, 1_500, -1] {
-            append(log, plain(1, taken, b"v")).unwrap();
+        for accepted in [700, 1_500, -1] {
+            append(log, plain_batch(1, accepted, b"v")).unwrap();
         }
     });
     let by_broker = LogConfig { timestamp_type: TimestampType::LogAppendTime, ..limited };
-    log_with(by_broker, |log| assert!(append(log, plain(1, 77_777, b"v")).is_ok()));
+    log_with(by_broker, |log| assert!(append(log, plain_batch(1, 77_777, b"v")).is_ok()));
 }
 
 #[test]
-fn what_is_no_batch_of_a_producer_is_refused() {
+fn invalid_producer_batches_are_rejected() {
     log_with(LogConfig { max_message_bytes: 1_000, segment_bytes: 2_000, ..config() }, |log| {
-        let good = plain(2, 0, b"v");
-        assert!(matches!(refuse(log, good.slice(..good.len() - 1)), AppendError::Corrupt(_)));
-        assert!(matches!(refuse(log, changed(&good, |bytes| bytes[65] ^= 1)), AppendError::Corrupt(_)));
-        assert!(matches!(refuse(log, [&good[..], &good[..]].concat()), AppendError::InvalidRecord { .. }));
-        let moved = changed(&good, |bytes| patch::set_base_offset(bytes, 5));
-        assert!(matches!(refuse(log, moved), AppendError::InvalidRecord { .. }));
-        assert!(matches!(refuse(log, plain(1, 0, &[0; 2_000])), AppendError::TooLarge { limit: 1_000, .. }));
+        let good = plain_batch(2, 0, b"v");
+        assert!(matches!(assert_rejected(log, good.slice(..good.len() - 1)), AppendError::Corrupt(_)));
+        assert!(matches!(assert_rejected(log, patched(&good, |bytes| bytes[65] ^= 1)), AppendError::Corrupt(_)));
+        assert!(matches!(assert_rejected(log, [&good[..], &good[..]].concat()), AppendError::InvalidRecord { .. }));
+        let moved = patched(&good, |bytes| patch::set_base_offset(bytes, 5));
+        assert!(matches!(assert_rejected(log, moved), AppendError::InvalidRecord { .. }));
+        assert!(matches!(
+            assert_rejected(log, plain_batch(1, 0, &[0; 2_000])),
+            AppendError::TooLarge { limit: 1_000, .. }
+        ));
         let control = BatchBuilder::new(0).producer(1, 0, 0).control();
-        assert!(matches!(refuse(log, control.build()), AppendError::InvalidRecord { .. }));
-        assert!(matches!(refuse(log, BatchBuilder::new(0).build()), AppendError::InvalidRecord { .. }));
-        let stamped = changed(&good, |bytes| patch::set_log_append_time(bytes, -1));
-        assert!(matches!(refuse(log, stamped), AppendError::InvalidTimestamp { .. }));
+        assert!(matches!(assert_rejected(log, control.build()), AppendError::InvalidRecord { .. }));
+        assert!(matches!(assert_rejected(log, BatchBuilder::new(0).build()), AppendError::InvalidRecord { .. }));
+        let stamped = patched(&good, |bytes| patch::set_log_append_time(bytes, -1));
+        assert!(matches!(assert_rejected(log, stamped), AppendError::InvalidTimestamp { .. }));
         let no_sequence = {
             let mut builder = BatchBuilder::new(0).producer(1, 0, -1);
             builder.append(0, None, None, &[]);
             builder.build()
         };
-        assert!(matches!(refuse(log, no_sequence), AppendError::InvalidRecord { .. }));
+        assert!(matches!(assert_rejected(log, no_sequence), AppendError::InvalidRecord { .. }));
         append(log, good).unwrap();
     });
 }
 
 #[test]
-fn a_coordinators_batch_is_limited_by_the_segment_alone() {
+fn coordinator_batch_is_limited_only_by_segment_bytes() {
     log_with(LogConfig { max_message_bytes: 100, segment_bytes: 2_000, ..config() }, |log| {
-        let coordinators = |size| {
-            let batch = plain(1, 0, &vec![0; size]);
+        let append_as_coordinator = |size| {
+            let batch = plain_batch(1, 0, &vec![0; size]);
             log.append_as_leader(batch, 0, AppendOrigin::Coordinator, 1_000)
         };
-        coordinators(1_000).unwrap();
-        assert!(matches!(coordinators(2_000), Err(AppendError::LargerThanSegment { limit: 2_000, .. })));
+        append_as_coordinator(1_000).unwrap();
+        assert!(matches!(append_as_coordinator(2_000), Err(AppendError::LargerThanSegment { limit: 2_000, .. })));
     });
 }
 
 #[test]
-fn compressed_rubbish_of_earlier_releases_stops_no_lookup() {
+fn undecodable_batch_from_an_earlier_release_does_not_fail_timestamp_lookup() {
     log_with(config(), |log| {
         let mut builder = BatchBuilder::new(0).codec(Codec::Zstd, None);
         builder.append(500, None, Some(b"value"), &[]);
         // A batch that does not decompress, as stored by a writer that did not validate records.
-        let rubbish = changed(&builder.build().freeze(), |bytes| {
+        let undecodable = patched(&builder.build().freeze(), |bytes| {
             bytes[61..].fill(7);
             patch::set_create_time(bytes, 500);
         });
-        append(log, plain(1, 100, b"v")).unwrap();
-        assert!(matches!(refuse(log, rubbish.clone()), AppendError::InvalidRecord { .. }));
-        log.append_as_leader(rubbish, 0, AppendOrigin::Coordinator, 1_000).unwrap();
-        append(log, plain(1, 900, b"v")).unwrap();
+        append(log, plain_batch(1, 100, b"v")).unwrap();
+        assert!(matches!(assert_rejected(log, undecodable.clone()), AppendError::InvalidRecord { .. }));
+        log.append_as_leader(undecodable, 0, AppendOrigin::Coordinator, 1_000).unwrap();
+        append(log, plain_batch(1, 900, b"v")).unwrap();
         assert_eq!(log.offset_for_timestamp(800).unwrap(), Some((2, 900)));
         assert_eq!(log.offset_for_timestamp(200).unwrap(), Some((1, 500)));
         assert_eq!(log.offset_of_max_timestamp().unwrap(), Some((2, 900)));

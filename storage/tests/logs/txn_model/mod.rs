@@ -13,7 +13,7 @@ pub(crate) type Pair = (String, String);
 
 /// The contents of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Said {
+pub(crate) enum BatchContent {
     /// A producer's records, starting at a sequence number.
     Records { sequence: i32, transactional: bool, pairs: Vec<Pair> },
     /// A transaction marker.
@@ -26,30 +26,30 @@ pub(crate) struct Event {
     pub(crate) base: i64,
     /// The producer ID and epoch, or −1 for both.
     pub(crate) producer: (i64, i16),
-    pub(crate) said: Said,
+    pub(crate) content: BatchContent,
 }
 
 impl Event {
     pub(crate) fn next(&self) -> i64 {
-        match &self.said {
-            Said::Records { pairs, .. } => self.base + pairs.len() as i64,
-            Said::Marker { .. } => self.base + 1,
+        match &self.content {
+            BatchContent::Records { pairs, .. } => self.base + pairs.len() as i64,
+            BatchContent::Marker { .. } => self.base + 1,
         }
     }
 }
 
 /// A producer's expected state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct ExpectedProducer {
     pub(crate) epoch: i16,
     pub(crate) next_sequence: i32,
     pub(crate) coordinator_epoch: i32,
     pub(crate) open: Option<i64>,
 }
 
-impl Known {
-    pub(crate) fn of(state: &ProducerState) -> Known {
-        Known {
+impl ExpectedProducer {
+    pub(crate) fn from_state(state: &ProducerState) -> ExpectedProducer {
+        ExpectedProducer {
             epoch: state.producer_epoch,
             next_sequence: state.last_sequence + 1,
             coordinator_epoch: state.coordinator_epoch,
@@ -60,41 +60,41 @@ impl Known {
 
 /// The state derived from a list of batches.
 #[derive(Debug, Default)]
-pub(crate) struct Replayed {
-    pub(crate) producers: BTreeMap<i64, Known>,
+pub(crate) struct ReplayedState {
+    pub(crate) producers: BTreeMap<i64, ExpectedProducer>,
     /// Each completed transaction's producer, first and last offset, and whether it committed, in marker order.
-    pub(crate) decided: Vec<(i64, i64, i64, bool)>,
+    pub(crate) completed: Vec<(i64, i64, i64, bool)>,
     /// The records that a `read_committed` consumer sees, by offset.
     pub(crate) committed: BTreeMap<i64, Pair>,
 }
 
-impl Replayed {
-    pub(crate) fn of(events: &[Event]) -> Replayed {
-        let mut replayed = Replayed::default();
+impl ReplayedState {
+    pub(crate) fn from_events(events: &[Event]) -> ReplayedState {
+        let mut replayed = ReplayedState::default();
         let mut pending: BTreeMap<i64, Vec<(i64, Pair)>> = BTreeMap::new();
         for event in events {
             let (id, epoch) = event.producer;
-            let fresh = Known { epoch, next_sequence: 0, coordinator_epoch: -1, open: None };
-            let known = replayed.producers.entry(id).or_insert(fresh);
-            if known.epoch != epoch {
-                (known.epoch, known.next_sequence) = (epoch, 0);
+            let fresh = ExpectedProducer { epoch, next_sequence: 0, coordinator_epoch: -1, open: None };
+            let state = replayed.producers.entry(id).or_insert(fresh);
+            if state.epoch != epoch {
+                (state.epoch, state.next_sequence) = (epoch, 0);
             }
-            match &event.said {
-                Said::Records { sequence, transactional, pairs } => {
-                    known.next_sequence = sequence + pairs.len() as i32;
+            match &event.content {
+                BatchContent::Records { sequence, transactional, pairs } => {
+                    state.next_sequence = sequence + pairs.len() as i32;
                     let records = (event.base..).zip(pairs.iter().cloned());
                     if *transactional {
-                        known.open.get_or_insert(event.base);
+                        state.open.get_or_insert(event.base);
                         pending.entry(id).or_default().extend(records);
                     } else {
                         replayed.committed.extend(records);
                     }
                 }
-                Said::Marker { committed, coordinator_epoch } => {
-                    known.coordinator_epoch = *coordinator_epoch;
+                BatchContent::Marker { committed, coordinator_epoch } => {
+                    state.coordinator_epoch = *coordinator_epoch;
                     let records = pending.remove(&id).unwrap_or_default();
-                    if let Some(first) = known.open.take() {
-                        replayed.decided.push((id, first, event.base, *committed));
+                    if let Some(first) = state.open.take() {
+                        replayed.completed.push((id, first, event.base, *committed));
                     }
                     if *committed {
                         replayed.committed.extend(records);
@@ -106,14 +106,14 @@ impl Replayed {
         replayed
     }
 
-    pub(crate) fn undecided(&self) -> Option<i64> {
-        self.producers.values().filter_map(|known| known.open).min()
+    pub(crate) fn first_open(&self) -> Option<i64> {
+        self.producers.values().filter_map(|state| state.open).min()
     }
 
     /// Returns the producer and first offset of the aborted transactions that overlap `from..upper`, in marker order.
     pub(crate) fn aborted(&self, from: i64, upper: i64) -> Vec<(i64, i64)> {
         let overlaps = |txn: &&(i64, i64, i64, bool)| !txn.3 && txn.2 >= from && txn.1 < upper;
-        self.decided.iter().filter(overlaps).map(|txn| (txn.0, txn.1)).collect()
+        self.completed.iter().filter(overlaps).map(|txn| (txn.0, txn.1)).collect()
     }
 }
 
@@ -137,16 +137,20 @@ pub(crate) fn events(log: &PartitionLog) -> Vec<Event> {
     let mut found = Vec::new();
     for_each_batch(log, log.log_start_offset(), log.log_end_offset(), |batch, _| {
         let text = |bytes: Option<&[u8]>| String::from_utf8(bytes.unwrap_or_default().to_vec()).unwrap();
-        let said = match batch.end_txn_marker() {
-            Some(end) => Said::Marker { committed: end.committed, coordinator_epoch: end.coordinator_epoch },
+        let content = match batch.end_txn_marker() {
+            Some(end) => BatchContent::Marker { committed: end.committed, coordinator_epoch: end.coordinator_epoch },
             None => {
                 let records = batch.records(1 << 20).unwrap();
                 let pairs = records.iter().map(Result::unwrap).map(|record| (text(record.key), text(record.value)));
                 let (sequence, transactional) = (batch.base_sequence(), batch.is_transactional());
-                Said::Records { sequence, transactional, pairs: pairs.collect() }
+                BatchContent::Records { sequence, transactional, pairs: pairs.collect() }
             }
         };
-        found.push(Event { base: batch.base_offset(), producer: (batch.producer_id(), batch.producer_epoch()), said });
+        found.push(Event {
+            base: batch.base_offset(),
+            producer: (batch.producer_id(), batch.producer_epoch()),
+            content,
+        });
     });
     found
 }
@@ -156,26 +160,26 @@ pub(crate) fn events(log: &PartitionLog) -> Vec<Event> {
 pub(crate) fn read_committed(log: &PartitionLog, from: i64) -> BTreeMap<i64, Pair> {
     let upper = log.last_stable_offset(log.log_end_offset());
     let mut seen = BTreeMap::new();
-    let mut void: BTreeSet<i64> = BTreeSet::new();
+    let mut aborted_producers: BTreeSet<i64> = BTreeSet::new();
     let mut fetch = None;
     for_each_batch(log, from, upper, |batch, fetched| {
         if fetch.as_ref().is_none_or(|(range, _)| range != fetched) {
             let mut aborted = log.aborted_transactions(fetched.start, fetched.end).unwrap();
             aborted.sort_by_key(|txn| std::cmp::Reverse(txn.first_offset));
             fetch = Some((fetched.clone(), aborted));
-            void.clear();
+            aborted_producers.clear();
         }
         let (_, aborted) = fetch.as_mut().unwrap();
         while aborted.last().is_some_and(|txn| txn.first_offset <= batch.last_offset()) {
-            void.insert(aborted.pop().unwrap().producer_id);
+            aborted_producers.insert(aborted.pop().unwrap().producer_id);
         }
         if batch.is_control() {
             if batch.end_txn_marker().is_some_and(|marker| !marker.committed) {
-                void.remove(&batch.producer_id());
+                aborted_producers.remove(&batch.producer_id());
             }
             return;
         }
-        if batch.is_transactional() && void.contains(&batch.producer_id()) {
+        if batch.is_transactional() && aborted_producers.contains(&batch.producer_id()) {
             return;
         }
         for record in &batch.records(1 << 20).unwrap() {

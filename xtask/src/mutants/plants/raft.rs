@@ -36,8 +36,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "cluster-id-believed-after-a-kill",
         file: "storage/src/files.rs",
-        find: "named.into_iter().enumerate().rev()",
-        replace: "named.into_iter().enumerate().take(missing).rev()",
+        find: "ancestors.into_iter().enumerate().rev()",
+        replace: "ancestors.into_iter().enumerate().take(missing).rev()",
         package: "raft",
         target: "lib",
         test: "power_loss::a_cluster_keeps_its_id_from_its_first_start_on",

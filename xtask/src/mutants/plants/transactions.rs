@@ -215,12 +215,12 @@ pub(super) const PLANTS: &[Plant] = &[
     },
     Plant {
         name: "aborted-transactions-of-other-segments",
-        file: "storage/src/committed.rs",
+        file: "storage/src/read_committed.rs",
         find: "if self.0.load(Ordering::Acquire) == before {",
         replace: "if self.0.load(Ordering::Acquire) >= before {",
         package: "storage",
         target: "lib",
-        test: "committed::tests::whoever_reads_what_is_void_is_told_so_whatever_compaction_does_meanwhile",
+        test: "read_committed::tests::aborted_records_are_always_listed_despite_concurrent_compaction",
         why: "a slow reader of committed records takes aborted ones for committed",
     },
     Plant {
@@ -230,7 +230,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "        if found.is_err() && from < start {\n",
         package: "storage",
         target: "lib",
-        test: "committed::tests::whoever_reads_what_is_void_is_not_left_without_the_list_when_it_is_deleted",
+        test: "read_committed::tests::concurrent_deletion_of_aborted_records_gives_out_of_range",
         why: "readers of committed records take aborted ones for committed while their segment is deleted",
     },
     Plant {

@@ -1,0 +1,261 @@
+//! Detecting that a log has lost records, and reopening it once the loss may be accepted.
+//!
+//! Detection changes nothing on disk, so it finds the same loss after every restart. The evidence is erased only by
+//! [`LogDir::trim_to_intact`], [`LogDir::accept_loss`] and [`LogDir::set_aside_damaged`].
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use protocol::Uuid;
+use tracing::warn;
+
+use super::{LogDir, PartitionDir, TopicPartition};
+use crate::error::StorageError;
+use crate::files::read_file;
+use crate::intact_batches::{segment_bases, visit_intact};
+use crate::log::{PartitionLog, lock, remove_file};
+use crate::manifest::{self, Manifest};
+use crate::scan::scan;
+use crate::segment::file_name;
+use crate::{partition_metadata, recovery};
+
+/// A topic id that differs from the recorded one in at most this many bytes is damaged, not another topic's.
+const DAMAGED_ID_BYTES_MAX: usize = 4;
+
+/// The readable records at the end of a damaged log.
+#[derive(Clone, Copy, Debug, Default)]
+struct ReadableTail {
+    /// The offset after the last intact batch.
+    end_offset: i64,
+    /// The bytes of the last segment before its first damage.
+    intact_bytes: u64,
+    /// Whether intact batches follow the damage.
+    has_hole: bool,
+}
+
+impl LogDir {
+    pub(super) fn partition_dir(&self, partition: &TopicPartition) -> PathBuf {
+        self.path.join(partition.to_string())
+    }
+
+    fn has_dir(&self, partition: &TopicPartition) -> bool {
+        !self.shared.disk.list(&self.partition_dir(partition)).is_err_and(|error| error.kind() == ErrorKind::NotFound)
+    }
+
+    /// The topic id of a partition directory. A damaged `partition.metadata` is restored from the inventory.
+    pub(super) fn stored_topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>, StorageError> {
+        let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
+        let found = partition_metadata::read(disk, &dir)?;
+        let Some(recorded) = self.shared.inventory.get(partition).map(|entry| entry.topic_id) else { return Ok(found) };
+        let different_bytes = |id: Uuid| id.0.iter().zip(recorded.0).filter(|(one, other)| **one != *other).count();
+        if found.is_some_and(|id| id == recorded || different_bytes(id) > DAMAGED_ID_BYTES_MAX)
+            || !self.has_dir(partition)
+        {
+            return Ok(found);
+        }
+        match partition_metadata::write(disk, &dir, recorded).and_then(|()| partition_metadata::sync(disk, &dir)) {
+            Ok(()) => warn!(%partition, "partition.metadata was missing or damaged; restored it"),
+            Err(error) => warn!(%partition, %error, "partition.metadata is missing or damaged and cannot be rewritten"),
+        }
+        Ok(Some(recorded))
+    }
+
+    /// Returns what is recorded about a partition that should have a directory. A partition that the inventory does
+    /// not mention is recognized by its recovery point.
+    fn expected(&self, partition: &TopicPartition) -> Option<PartitionDir> {
+        let topic_id = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
+        let is_checkpointed = !self.shared.inventory.mentions(partition)
+            && self.shared.checkpoints.recovery_point_and_log_start(partition).0 > 0;
+        (topic_id.is_some() || is_checkpointed).then(|| PartitionDir { partition: partition.clone(), topic_id })
+    }
+
+    /// The partitions that had a directory and are not among `present`. The topic id is `None` where it was not recorded.
+    pub fn missing_partitions(&self, present: &BTreeSet<TopicPartition>) -> Vec<PartitionDir> {
+        let recorded = [self.shared.inventory.partitions(), self.shared.checkpoints.partitions()].concat();
+        let absent: BTreeSet<_> = recorded.into_iter().filter(|partition| !present.contains(partition)).collect();
+        absent.iter().filter_map(|partition| self.expected(partition)).collect()
+    }
+
+    /// Whether this topic's partition had a directory that is gone. [`LogDir::open_log`] would restart it at offset 0.
+    pub fn is_missing(&self, partition: &TopicPartition, topic_id: Uuid) -> bool {
+        let is_expected =
+            self.expected(partition).is_some_and(|recorded| recorded.topic_id.is_none_or(|id| id == topic_id));
+        is_expected && !self.has_dir(partition)
+    }
+
+    /// Forgets a partition that has no directory.
+    pub fn remove_missing_entries(&self, partition: &TopicPartition) {
+        self.shared.checkpoints.remove(partition);
+        self.shared.inventory.mark_removed(&*self.shared.disk, partition);
+        self.needs_recovery().remove(partition);
+    }
+
+    /// Closes a damaged log without writing to it. The next [`LogDir::open_log`] recovers it as after a crash.
+    pub fn release_log(&self, log: &PartitionLog) {
+        log.close_without_flush();
+        self.needs_recovery().insert(log.partition().clone());
+    }
+
+    /// The offset after the last intact batch of a log that cannot be opened; its recovery point if it cannot be read.
+    pub fn readable_end(&self, partition: &TopicPartition) -> i64 {
+        let dir = self.partition_dir(partition);
+        let readable_tail = segment_bases(&*self.shared.disk, &dir).and_then(|bases| self.readable_tail(&dir, &bases));
+        readable_tail.map_or_else(
+            |_| self.shared.checkpoints.recovery_point_and_log_start(partition).0,
+            |readable_tail| readable_tail.end_offset,
+        )
+    }
+
+    fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {
+        let Some(base) = bases.last().copied() else { return Ok(ReadableTail::default()) };
+        let mut readable_tail = ReadableTail { end_offset: base, ..ReadableTail::default() };
+        visit_intact(&*self.shared.disk, dir, base, |batch, position| {
+            readable_tail.has_hole |=
+                position != readable_tail.intact_bytes || batch.base_offset() < readable_tail.end_offset;
+            if !readable_tail.has_hole {
+                readable_tail.intact_bytes += batch.size_bytes() as u64;
+            }
+            readable_tail.end_offset = readable_tail.end_offset.max(batch.next_offset());
+            ControlFlow::Continue(())
+        })?;
+        Ok(readable_tail)
+    }
+
+    /// Lets a closed log open with its remaining records, if it has lost only its end or its whole directory. No
+    /// intact record is removed: a log that is damaged elsewhere is left unchanged.
+    pub fn trim_to_intact(&self, partition: &TopicPartition) -> Result<(), StorageError> {
+        if !self.has_dir(partition) {
+            self.remove_missing_entries(partition);
+            return Ok(());
+        }
+        let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
+        let (bases, listed) = (segment_bases(disk, &dir)?, Manifest::read(disk, &dir)?);
+        let (last, closed) = bases.split_last().map_or((None, &[][..]), |(last, closed)| (Some(*last), closed));
+        if listed.first_missing(&bases).is_some_and(|missing| Some(missing) < last) {
+            return Ok(());
+        }
+        for base in closed {
+            let path = dir.join(file_name(*base, ".log"));
+            let size_bytes = disk.open(&path, false).and_then(|file| file.len());
+            if listed.check_size(&dir, *base, size_bytes.map_err(StorageError::io("read", &path))?).is_err() {
+                return Ok(());
+            }
+        }
+        let readable_tail = self.readable_tail(&dir, &bases)?;
+        if readable_tail.has_hole { Ok(()) } else { self.cap_metadata_at(partition, readable_tail.end_offset) }
+    }
+
+    /// Removes all metadata that says the log extends beyond `end_offset`, so that recovery treats the rest as a torn
+    /// write.
+    fn cap_metadata_at(&self, partition: &TopicPartition, end_offset: i64) -> Result<(), StorageError> {
+        let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
+        self.needs_recovery().insert(partition.clone());
+        recovery::remove_snapshots_beyond(disk, &dir, end_offset)?;
+        manifest::remove(disk, &dir)?;
+        self.shared.checkpoints.truncate(disk, partition, end_offset)
+    }
+
+    /// The file with which an operator consents to opening a damaged log without the records that it has lost.
+    pub fn accept_loss_file(&self, partition: &TopicPartition) -> PathBuf {
+        self.path.join(format!("{partition}.accept-loss"))
+    }
+
+    /// Whether [`LogDir::accept_loss_file`] exists.
+    pub fn is_loss_accepted(&self, partition: &TopicPartition) -> bool {
+        matches!(read_file(&*self.shared.disk, &self.accept_loss_file(partition)), Ok(Some(_)))
+    }
+
+    /// Opens a damaged log through `open` with the segments that remain. Unreadable segments are set aside. A log
+    /// without records continues after its last known offset. Removes the operator's consent file.
+    pub fn accept_loss(
+        &self,
+        partition: &TopicPartition,
+        open: impl Fn() -> Result<PartitionLog, StorageError>,
+    ) -> Result<PartitionLog, StorageError> {
+        let disk = &*self.shared.disk;
+        let known_end =
+            self.shared.checkpoints.recovery_point_and_log_start(partition).0.max(self.readable_end(partition));
+        if self.has_dir(partition) {
+            manifest::remove(disk, &self.partition_dir(partition))?;
+        }
+        self.trim_to_intact(partition)?;
+        let log = match open() {
+            Err(StorageError::Corrupt { .. }) => self.set_aside_damaged(partition).and_then(|_| open())?,
+            opened => opened?,
+        };
+        if log.size_bytes() == 0 && log.log_end_offset() < known_end {
+            log.reset_to(known_end)?;
+        }
+        remove_file(disk, &self.accept_loss_file(partition))?;
+        Ok(log)
+    }
+}
+
+impl PartitionLog {
+    /// Checks that the log's files still exist under their names. Writes to a removed file succeed, but are lost when
+    /// the process ends.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if a segment is missing or truncated, or an I/O error.
+    pub fn check_files(&self) -> Result<(), StorageError> {
+        // Rolling, retention and compaction rename files under the writer's lock, which is taken only to confirm a finding.
+        self.compare_files().or_else(|_| {
+            let _writer = lock(&self.writer);
+            if self.check_open().is_ok() { self.compare_files() } else { Ok(()) }
+        })
+    }
+
+    /// Returns the offset from which the end of the log is implausible, if any. No checksum covers a batch's offset
+    /// and leader epoch, so one flipped bit there can make a log look more complete than an intact replica. No valid
+    /// record has an epoch above `leader_epoch`.
+    pub fn first_implausible_offset(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+        let (disk, segments) = (&*self.shared.disk, self.segments());
+        let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };
+        let file = segment.file(disk)?;
+        // Returns the end of the previous batch, and the base offset and epoch of the last one.
+        let read_last = |from_offset: i64| {
+            let (mut previous_end, mut last) = (segment.base_offset(), None);
+            let range = segment.position_before(disk, from_offset)?..segment.size();
+            let scan_end = scan(&*file, segment.path(), range, false, |batch, _| {
+                last = Some((previous_end, batch.base_offset(), batch.partition_leader_epoch()));
+                previous_end = batch.next_offset();
+                Ok(())
+            })?;
+            Ok::<_, StorageError>(last.filter(|_| scan_end.invalid.is_none()))
+        };
+        let Some((_, base_offset, _)) = read_last(self.log_end_offset() - 1)? else { return Ok(None) };
+        // The index may have led directly to the last batch.
+        let Some((previous_end, _, epoch)) = read_last(base_offset - 1)? else { return Ok(None) };
+        if base_offset > previous_end && !self.config().compact && self.cleaned_offset() == 0 {
+            return Ok(Some(previous_end));
+        }
+        let last_epoch = self.last_epoch();
+        let is_wrong = last_epoch > epoch.min(leader_epoch) && last_epoch >= 0;
+        Ok(self.end_offset_for_epoch(last_epoch - 1).filter(|_| is_wrong).map(|(_, start)| start))
+    }
+
+    fn compare_files(&self) -> Result<(), StorageError> {
+        let (disk, segments) = (&*self.shared.disk, self.segments());
+        let Some(active) = segments.last() else { return Ok(()) };
+        let damaged = |path: &Path, position, reason: &str| {
+            Err(StorageError::Corrupt { path: path.to_owned(), position, reason: reason.to_owned() })
+        };
+        let bases = match segment_bases(disk, &self.dir) {
+            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                return damaged(&self.dir, 0, "the directory was removed");
+            }
+            listed => listed?,
+        };
+        if let Some(missing) = segments.iter().find(|segment| bases.binary_search(&segment.base_offset()).is_err()) {
+            return damaged(missing.path(), 0, "the segment was removed");
+        }
+        let expected_bytes = active.size();
+        let length = disk.open(active.path(), false).and_then(|file| file.len());
+        match length.map_err(StorageError::io("read", active.path()))? {
+            length if length < expected_bytes => damaged(active.path(), length, "the segment was truncated"),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Copies that a replica keeps outside its log: a damaged log that is being fetched again, and committed records that
+//! were truncated after an unclean leader election.
+
+use std::io::ErrorKind;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{LogDir, TopicPartition, aside_name, is_aside_name, parse_dir_name};
+use crate::disk::Disk;
+use crate::error::{ReadError, StorageError};
+use crate::intact_batches::{segment_bases, visit_intact};
+use crate::log::PartitionLog;
+use crate::partition_metadata;
+use crate::segment::file_name;
+
+const DAMAGED_SUFFIX: &str = "-damaged";
+const TRUNCATED_SUFFIX: &str = "-truncated";
+/// Copies of each kind that are kept per partition. The oldest is removed first.
+const COPIES_MAX: usize = 2;
+/// Salvaging stops after this many bytes, enough to pass the leader's next index entry.
+const SALVAGE_BYTES: usize = 64 << 10;
+/// The size of the copy buffer.
+const COPY_BUFFER_BYTES: usize = 1 << 20;
+
+/// A damaged log that was set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamagedCopy {
+    /// The partition that it belonged to.
+    pub partition: TopicPartition,
+    /// Its directory.
+    pub path: PathBuf,
+}
+
+/// Lists the directories in `root` with this suffix, with the partition parsed from each name. Each partition's oldest
+/// copy comes first.
+fn list_copies(disk: &dyn Disk, root: &Path, suffix: &str) -> Result<Vec<DamagedCopy>, StorageError> {
+    let mut names = disk.list(root).map_err(StorageError::io("list", root))?;
+    names.retain(|(name, is_dir)| *is_dir && is_aside_name(name, suffix));
+    names.sort();
+    let copy = |(name, _): (String, bool)| {
+        Some(DamagedCopy { partition: parse_dir_name(name.rsplit_once('.')?.0)?, path: root.join(name) })
+    };
+    Ok(names.into_iter().filter_map(copy).collect())
+}
+
+/// The copies of one partition, the oldest first.
+fn partition_copies(
+    disk: &dyn Disk,
+    root: &Path,
+    partition: &TopicPartition,
+    suffix: &str,
+) -> Result<Vec<PathBuf>, StorageError> {
+    // The topic name in a copy's directory name may be shortened.
+    let shortened = aside_name(partition, suffix).rsplit_once('.').and_then(|(name, _)| parse_dir_name(name));
+    let copies = list_copies(disk, root, suffix)?.into_iter();
+    Ok(copies.filter(|copy| Some(&copy.partition) == shortened.as_ref()).map(|copy| copy.path).collect())
+}
+
+/// Removes the oldest copies, so that one more fits within `COPIES_MAX`.
+fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition, suffix: &str) -> Result<(), StorageError> {
+    let copies = partition_copies(disk, root, partition, suffix)?;
+    let surplus = &copies[..(copies.len() + 1).saturating_sub(COPIES_MAX)];
+    surplus.iter().try_for_each(|path| disk.remove_dir(path).map_err(StorageError::io("remove", path)))
+}
+
+impl LogDir {
+    /// Renames the directory of a closed log, so that the partition opens empty. Returns the new path, or `None` if
+    /// there was no directory.
+    pub fn set_aside_damaged(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
+        let disk = &*self.shared.disk;
+        let kept = match disk.list(&self.partition_dir(partition)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            _ => {
+                remove_oldest(disk, &self.path, partition, DAMAGED_SUFFIX)?;
+                Some(self.rename_aside(partition, DAMAGED_SUFFIX, Duration::ZERO)?)
+            }
+        };
+        self.remove_missing_entries(partition);
+        Ok(kept)
+    }
+
+    /// Lists the damaged logs that were set aside.
+    pub fn damaged_copies(&self) -> Result<Vec<DamagedCopy>, StorageError> {
+        list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
+    }
+
+    /// Deletes a damaged copy.
+    pub fn remove_damaged_copy(&self, copy: &DamagedCopy) -> Result<(), StorageError> {
+        self.shared.disk.remove_dir(&copy.path).map_err(StorageError::io("remove", &copy.path))
+    }
+}
+
+impl PartitionLog {
+    fn root(&self) -> &Path {
+        self.dir.parent().unwrap_or(&self.dir)
+    }
+
+    /// Returns intact batches from this log's damaged copies that directly follow the log end offset, or nothing if
+    /// the copies are damaged there too. They let a follower get past an offset at which the leader's log is damaged.
+    pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
+        let disk = &*self.shared.disk;
+        for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
+            if partition_metadata::read(disk, copy)? != Some(self.topic_id) {
+                continue;
+            }
+            let batches = self.batches_after_end(copy)?;
+            if !batches.is_empty() {
+                return Ok(batches.into());
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    fn batches_after_end(&self, copy: &Path) -> Result<Vec<u8>, StorageError> {
+        let (disk, end, last_epoch) = (&*self.shared.disk, self.log_end_offset(), self.last_epoch());
+        let Some(base) = segment_bases(disk, copy)?.into_iter().rfind(|base| *base <= end) else {
+            return Ok(Vec::new());
+        };
+        let (mut batches, mut next_position) = (Vec::new(), 0);
+        visit_intact(disk, copy, base, |batch, position| {
+            // A gap in the offsets is compaction only if no damaged bytes were skipped.
+            let is_adjacent = position == std::mem::replace(&mut next_position, position + batch.size_bytes() as u64);
+            if batch.last_offset() < end {
+                return ControlFlow::Continue(());
+            }
+            let follows = is_adjacent || (batches.is_empty() && batch.base_offset() == end);
+            if !follows || batch.partition_leader_epoch() < last_epoch || batches.len() >= SALVAGE_BYTES {
+                return ControlFlow::Break(());
+            }
+            batches.extend_from_slice(batch.as_bytes());
+            ControlFlow::Continue(())
+        })?;
+        Ok(batches)
+    }
+
+    /// Copies the batches from `offset` on into a segment file outside the log, before they are truncated. Returns the
+    /// file's path.
+    ///
+    /// # Errors
+    /// On a read or write error, the incomplete copy is removed.
+    pub fn copy_tail(&self, offset: i64) -> Result<PathBuf, ReadError> {
+        let (disk, offset) = (&*self.shared.disk, offset.max(self.log_start_offset()));
+        remove_oldest(disk, self.root(), &self.partition, TRUNCATED_SUFFIX)?;
+        let dir = self.root().join(aside_name(&self.partition, TRUNCATED_SUFFIX));
+        disk.create_dir(&dir).map_err(StorageError::io("create", &dir))?;
+        let path = dir.join(file_name(offset, ".log"));
+        self.write_tail(offset, &path).inspect_err(|_| drop(disk.remove_dir(&dir)))?;
+        for durable in [&dir, self.root()] {
+            disk.sync_dir(durable).map_err(StorageError::io("flush", durable))?;
+        }
+        Ok(path)
+    }
+
+    fn write_tail(&self, mut offset: i64, path: &Path) -> Result<(), ReadError> {
+        let file = self.shared.disk.open(path, true).map_err(StorageError::io("create", path))?;
+        let mut position = 0;
+        loop {
+            let read = self.read(offset, COPY_BUFFER_BYTES, i64::MAX, true)?;
+            let bytes = read.records.into_bytes();
+            let Some(last) = protocol::records::batches(&bytes).map_while(Result::ok).last() else { break };
+            file.write_at(&bytes, position).map_err(StorageError::io("write", path))?;
+            (position, offset) = (position + bytes.len() as u64, last.next_offset());
+        }
+        Ok(file.sync().map_err(StorageError::io("flush", path))?)
+    }
+}

@@ -1,0 +1,150 @@
+//! Validates producer batches and transaction markers by the rules of Kafka's partition leader.
+
+use protocol::records::Batch;
+
+use super::verification::VerificationRequest;
+use super::{BatchMetadata, ProducerEntry, ProducerStates, TransactionCheck, Verification};
+use crate::AppendError;
+use crate::transactions::TxnMarker;
+use crate::validate::AppendOrigin;
+
+/// The first transaction version in which every marker bumps the producer epoch (KIP-890).
+const EPOCH_BUMP_VERSION: i8 = 2;
+
+/// The result of a successful sequence check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SequenceCheck {
+    /// The batch is the next in sequence.
+    New,
+    /// The batch is already in the log.
+    Duplicate {
+        /// The offset of the original batch's first record.
+        base_offset: i64,
+        /// The offset of the original batch's last record.
+        last_offset: i64,
+        /// The original batch's timestamp, for topics with LogAppendTime.
+        timestamp: i64,
+    },
+}
+
+impl ProducerStates {
+    /// Checks a batch against its producer's state. Batches from coordinators have no sequence numbers.
+    pub(crate) fn check(
+        &self,
+        batch: &Batch<'_>,
+        origin: AppendOrigin,
+        check: TransactionCheck,
+    ) -> Result<SequenceCheck, AppendError> {
+        let (producer_id, epoch) = (batch.producer_id(), batch.producer_epoch());
+        let producer = self.producers.get(&producer_id);
+        let same_epoch = producer.filter(|producer| producer.epoch == epoch);
+        if origin.is_client()
+            && let Some(original) = same_epoch.and_then(|producer| producer.find_duplicate(batch))
+        {
+            return Ok(SequenceCheck::Duplicate {
+                base_offset: original.last_offset - i64::from(original.offset_delta),
+                last_offset: original.last_offset,
+                timestamp: original.timestamp,
+            });
+        }
+        let is_open = same_epoch.is_some_and(|producer| producer.txn_first_offset.is_some());
+        if batch.is_transactional() && !is_open {
+            self.check_txn_start(producer_id, check)?;
+        }
+        if let Some(producer) = producer.filter(|producer| epoch < producer.epoch) {
+            return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: producer.epoch });
+        }
+        if origin.is_client() {
+            self.check_sequence(producer, batch)?;
+        }
+        if !batch.is_transactional() && producer.is_some_and(|producer| producer.txn_first_offset.is_some()) {
+            let reason = "a non-transactional batch was sent while a transaction is open in this partition";
+            return Err(AppendError::InvalidTxnState { producer_id, reason });
+        }
+        Ok(SequenceCheck::New)
+    }
+
+    /// Whether a transaction may begin in this log.
+    fn check_txn_start(&self, producer_id: i64, check: TransactionCheck) -> Result<(), AppendError> {
+        if !self.verifications.allows_txn_start(producer_id, check) {
+            let reason = "no transaction is open in this partition, and none was verified since the last marker";
+            return Err(AppendError::InvalidTxnState { producer_id, reason });
+        }
+        if self.open_txns.len() >= self.limit {
+            return Err(AppendError::TooManyTransactions { limit: self.limit });
+        }
+        Ok(())
+    }
+
+    fn check_sequence(&self, producer: Option<&ProducerEntry>, batch: &Batch<'_>) -> Result<(), AppendError> {
+        let (producer_id, sequence) = (batch.producer_id(), batch.base_sequence());
+        let out_of_order = |expected| AppendError::OutOfOrderSequence { producer_id, sequence, expected };
+        let has_batches = producer.is_some_and(|producer| !producer.batches.is_empty());
+        if let Some(highest) = self.verifications.highest_sequence(producer_id, has_batches)
+            && sequence > highest
+        {
+            return Err(out_of_order(highest));
+        }
+        // Accept any sequence from an unknown producer, because its earlier batches may have expired.
+        let Some(producer) = producer else { return Ok(()) };
+        // Earlier batches without an epoch do not determine the next sequence.
+        if producer.epoch < 0 {
+            return Ok(());
+        }
+        let last = producer.batches.back().filter(|_| producer.epoch == batch.producer_epoch());
+        let expected = last.map_or(0, |original| next_sequence(original.last_sequence));
+        if sequence == expected { Ok(()) } else { Err(out_of_order(expected)) }
+    }
+
+    /// Starts verifying that a producer may open a transaction on this partition.
+    pub(crate) fn start_verification(
+        &mut self,
+        request: VerificationRequest,
+        now_ms: i64,
+    ) -> Result<Verification, AppendError> {
+        let VerificationRequest { producer_id, epoch, .. } = request;
+        match self.producers.get(&producer_id) {
+            Some(producer) if epoch < producer.epoch => {
+                Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: producer.epoch })
+            }
+            Some(producer) if epoch == producer.epoch && producer.txn_first_offset.is_some() => {
+                Ok(Verification::Ongoing)
+            }
+            _ if self.open_txns.len() >= self.limit => Err(AppendError::TooManyTransactions { limit: self.limit }),
+            _ => Ok(Verification::Needed(self.verifications.start(request, now_ms))),
+        }
+    }
+}
+
+impl ProducerEntry {
+    /// Finds a retained batch with the same sequence range.
+    fn find_duplicate(&self, batch: &Batch<'_>) -> Option<&BatchMetadata> {
+        let sequences = (batch.base_sequence(), batch.last_sequence());
+        self.batches.iter().find(|original| (original.first_sequence, original.last_sequence) == sequences)
+    }
+}
+
+/// Checks whether a marker may be appended. A repeated marker is accepted and ends no transaction.
+pub(crate) fn check_marker(producers: &ProducerStates, marker: &TxnMarker) -> Result<(), AppendError> {
+    let TxnMarker { producer_id, producer_epoch: epoch, coordinator_epoch, .. } = *marker;
+    let Some(producer) = producers.producers.get(&producer_id) else { return Ok(()) };
+    let is_fenced = if marker.transaction_version >= EPOCH_BUMP_VERSION {
+        // The coordinator resends a marker after a restart or a lost response.
+        let is_retry = epoch == producer.epoch && producer.txn_first_offset.is_none();
+        epoch <= producer.epoch && !is_retry
+    } else {
+        epoch < producer.epoch
+    };
+    if is_fenced {
+        return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: producer.epoch });
+    }
+    if coordinator_epoch < producer.coordinator_epoch {
+        let current = producer.coordinator_epoch;
+        return Err(AppendError::TransactionCoordinatorFenced { producer_id, coordinator_epoch, current });
+    }
+    Ok(())
+}
+
+fn next_sequence(sequence: i32) -> i32 {
+    if sequence == i32::MAX { 0 } else { sequence + 1 }
+}

@@ -1,0 +1,173 @@
+//! Reads one partition's segments and chooses which of them to keep.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use super::{PartitionPlan, SetAside};
+use crate::checkpoint::Checkpoints;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::log_dir::TopicPartition;
+use crate::partition_metadata;
+use crate::recovery::parse_file_offset;
+use crate::scan::scan;
+
+/// A finished result of compaction that has not replaced its sources yet.
+const SWAP_SUFFIX: &str = ".log.swap";
+/// Files that hold records and that recovery would delete.
+const LEFTOVER_SUFFIXES: [&str; 3] = [".log.deleted", ".log.cleaned", ".log.tmp"];
+
+/// The contents of a partition directory, and the salvage plan for it.
+pub(super) struct PartitionAnalysis {
+    pub(super) plan: PartitionPlan,
+    /// All files in the directory.
+    pub(super) names: Vec<String>,
+    /// The segments to keep, in order.
+    pub(super) kept: Vec<SegmentFile>,
+}
+
+/// A segment's data file.
+pub(super) struct SegmentFile {
+    pub(super) name: String,
+    pub(super) base_offset: i64,
+    pub(super) bytes: u64,
+    /// The length of the intact batches at the start of the file.
+    pub(super) intact_bytes: u64,
+    /// The offset after the last of those batches.
+    end_offset: i64,
+    /// Why the bytes after the intact batches are invalid.
+    tail_error: Option<String>,
+    /// Whether compaction has removed records from it.
+    is_compacted: bool,
+}
+
+impl PartitionAnalysis {
+    pub(super) fn read(
+        disk: &dyn Disk,
+        data_dir: &Path,
+        partition: TopicPartition,
+        checkpoints: &Checkpoints,
+    ) -> Result<PartitionAnalysis, StorageError> {
+        let dir = data_dir.join(partition.to_string());
+        let names: Vec<String> = match disk.list(&dir) {
+            Ok(names) => names.into_iter().filter(|(_, is_dir)| !is_dir).map(|(name, _)| name).collect(),
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            Err(error) => return Err(StorageError::io("list", &dir)(error)),
+        };
+        let (mut segments, mut set_aside) = (Vec::new(), Vec::new());
+        for name in &names {
+            if let Some(base_offset) = parse_file_offset(name, ".log").or_else(|| parse_file_offset(name, SWAP_SUFFIX))
+            {
+                segments.push(SegmentFile::read(disk, &dir, name, base_offset)?);
+            } else if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+                let path = dir.join(name);
+                let bytes = disk.open(&path, false).and_then(|file| file.len());
+                let bytes = bytes.map_err(StorageError::io("read", &path))?;
+                let reason = "left over from a deletion or a rewrite".to_owned();
+                set_aside.push(SetAside { file: name.clone(), position: 0, bytes, reason });
+            }
+        }
+        let (recovery_point, log_start) = checkpoints.recovery_point_and_log_start(&partition);
+        let is_compacted =
+            checkpoints.cleaned_offset(&partition) > 0 || segments.iter().any(|segment| segment.is_compacted);
+        let segments = without_superseded(segments, &mut set_aside);
+        let kept = longest_run(segments, ContinuityRules { log_start, is_compacted }, &mut set_aside);
+        set_aside.extend(kept.iter().filter_map(SegmentFile::set_aside_tail));
+        let snapshots = names.iter().filter_map(|name| parse_file_offset(name, ".snapshot"));
+        let plan = PartitionPlan {
+            topic_id: partition_metadata::read(disk, &dir)?,
+            first_offset: kept.first().map_or(log_start, |first| first.base_offset.max(log_start)),
+            end_offset: kept.last().map_or(log_start, |last| last.end_offset),
+            claimed_offset: snapshots.fold(recovery_point.max(checkpoints.high_watermark(&partition)), i64::max),
+            partition,
+            set_aside,
+            set_aside_dir: None,
+        };
+        Ok(PartitionAnalysis { plan, names, kept })
+    }
+}
+
+impl SegmentFile {
+    fn read(disk: &dyn Disk, dir: &Path, name: &str, base_offset: i64) -> Result<SegmentFile, StorageError> {
+        let path = dir.join(name);
+        let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
+        let bytes = file.len().map_err(StorageError::io("read", &path))?;
+        let (mut end_offset, mut is_compacted) = (base_offset, name.ends_with(SWAP_SUFFIX));
+        let scan_end = scan(&*file, &path, 0..bytes, true, |batch, _| {
+            let (first, last) = (batch.base_offset(), batch.last_offset());
+            if first < end_offset || last < first || last - base_offset > i64::from(i32::MAX) {
+                return Err(format!("offsets {first} to {last} cannot follow offset {end_offset}"));
+            }
+            is_compacted |= i64::from(batch.record_count()) < batch.next_offset() - end_offset;
+            end_offset = batch.next_offset();
+            Ok(())
+        })?;
+        let (name, intact_bytes, tail_error) = (name.to_owned(), scan_end.position, scan_end.invalid);
+        Ok(SegmentFile { name, base_offset, bytes, intact_bytes, end_offset, tail_error, is_compacted })
+    }
+
+    fn set_aside_whole(&self, reason: &str) -> SetAside {
+        SetAside { file: self.name.clone(), position: 0, bytes: self.bytes, reason: reason.to_owned() }
+    }
+
+    fn set_aside_tail(&self) -> Option<SetAside> {
+        let reason = self.tail_error.clone()?;
+        Some(SetAside {
+            file: self.name.clone(),
+            position: self.intact_bytes,
+            bytes: self.bytes - self.intact_bytes,
+            reason,
+        })
+    }
+}
+
+/// Sorts the segments. Sets aside segments without an intact first batch, and segments that overlap a compacted
+/// segment, which has their surviving records.
+fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
+    segments.sort_by_key(|segment| (segment.base_offset, !segment.name.ends_with(SWAP_SUFFIX)));
+    let mut distinct: Vec<SegmentFile> = Vec::new();
+    for segment in segments {
+        let overlaps =
+            |before: &SegmentFile| segment.base_offset < before.end_offset || segment.base_offset == before.base_offset;
+        if segment.tail_error.is_some() && segment.name.ends_with(SWAP_SUFFIX) {
+            set_aside.push(segment.set_aside_whole("an incomplete result of compaction"));
+        } else if segment.tail_error.is_some() && segment.intact_bytes == 0 {
+            set_aside.extend(segment.set_aside_tail());
+        } else if distinct.last().is_some_and(overlaps) {
+            set_aside.push(segment.set_aside_whole("a compacted segment replaces it"));
+        } else {
+            distinct.push(segment);
+        }
+    }
+    distinct
+}
+
+#[derive(Clone, Copy)]
+struct ContinuityRules {
+    /// Records below this offset were deleted.
+    log_start: i64,
+    /// Compaction leaves gaps between segments, which are indistinguishable from missing records.
+    is_compacted: bool,
+}
+
+/// Returns the run of consecutive segments that spans the most offsets. The newest run wins a tie.
+fn longest_run(segments: Vec<SegmentFile>, rules: ContinuityRules, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
+    let mut runs: Vec<Vec<SegmentFile>> = Vec::new();
+    for segment in segments {
+        let follows = |before: &SegmentFile| {
+            before.end_offset == segment.base_offset || (rules.is_compacted && before.tail_error.is_none())
+        };
+        match runs.last_mut().filter(|run| run.last().is_some_and(follows)) {
+            Some(run) => run.push(segment),
+            None => runs.push(vec![segment]),
+        }
+    }
+    let span = |run: &[SegmentFile]| run[run.len() - 1].end_offset - run[0].base_offset.max(rules.log_start);
+    let longest = (0..runs.len()).filter(|index| span(&runs[*index]) >= 0).max_by_key(|index| span(&runs[*index]));
+    let kept = longest.map(|index| runs.remove(index)).unwrap_or_default();
+    let others = runs.iter().flatten();
+    set_aside.extend(
+        others.map(|segment| segment.set_aside_whole("records are missing between this segment and the retained ones")),
+    );
+    kept
+}

@@ -1,0 +1,192 @@
+//! Segment truncation, by which a follower drops records that its leader does not have.
+//!
+//! A concurrent read sees the segment either before or after the truncation, never a mix. Readers hold `truncation_lock`
+//! shared while they search the file, and truncation takes it exclusively.
+//!
+//! Copied data belongs to the reader, but mapped data and zero-copy sends refer to the file's pages. If any such range
+//! ever extended beyond the new end, the file is left intact for those readers, and the segment continues in a copy of
+//! the retained part. Bytes that were handed out therefore never change and their pages never disappear, as `mmap.rs`
+//! requires.
+
+use std::sync::atomic::Ordering;
+use std::sync::{PoisonError, RwLockReadGuard};
+
+use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, lock, with_suffix};
+use crate::StorageError;
+use crate::disk::{Disk, DiskFile};
+use crate::files::{TEMP_SUFFIX, read_exact};
+use crate::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
+use crate::scan::scan;
+use crate::txn_index::TXN_ENTRY_BYTES;
+
+/// The size of the copy buffer.
+const COPY_BUFFER_BYTES: usize = 256 << 10;
+
+/// The number of index entries to keep, and the last of them.
+type IndexPrefix<const N: usize> = (usize, Option<[u8; N]>);
+
+/// The state of a segment after a planned truncation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TruncationPlan {
+    /// The offset after the last retained batch.
+    pub(crate) end_offset: i64,
+    position: u64,
+    last_position: u64,
+    max_timestamp: i64,
+    offset_of_max_timestamp: i64,
+    bytes_since_entry: u64,
+    offset_index: IndexPrefix<OFFSET_ENTRY_BYTES>,
+    time_index: IndexPrefix<TIME_ENTRY_BYTES>,
+    txn_index: IndexPrefix<TXN_ENTRY_BYTES>,
+}
+
+impl Segment {
+    /// Blocks truncation. Hold the guard while searching the file for batches.
+    pub(crate) fn block_truncation(&self) -> RwLockReadGuard<'_, ()> {
+        self.truncation_lock.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Like `block_truncation`, but returns `None` instead of waiting for a truncation.
+    pub(crate) fn try_block_truncation(&self) -> Option<RwLockReadGuard<'_, ()>> {
+        self.truncation_lock.try_read().ok()
+    }
+
+    /// Records that mapped file memory up to position `until` has been handed out.
+    pub(crate) fn record_mapped(&self, until: u64) {
+        self.mapped_until.fetch_max(until, Ordering::AcqRel);
+    }
+
+    /// Plans a truncation that drops every batch with an offset at or above `offset`. The caller must prevent
+    /// concurrent appends.
+    pub(crate) fn plan_truncation(&self, disk: &dyn Disk, offset: i64) -> Result<TruncationPlan, StorageError> {
+        let (offset_index, time_index, txn_index) = {
+            let indexes = lock(&self.indexes);
+            let is_before = |relative: u32| self.base_offset + i64::from(relative) < offset;
+            (
+                indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0))?,
+                // The entry of a retained batch remains valid, because no earlier record has a later timestamp.
+                indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1))?,
+                indexes.aborted.count_below(disk, offset)?,
+            )
+        };
+        let from = offset_index.1.map_or(0, |entry| u64::from(parse_offset_entry(&entry).1));
+        let plan = TruncationPlan {
+            end_offset: self.base_offset,
+            position: from,
+            last_position: NO_BATCH,
+            max_timestamp: -1,
+            offset_of_max_timestamp: self.base_offset,
+            bytes_since_entry: 0,
+            offset_index,
+            time_index,
+            txn_index,
+        };
+        match self.extend_plan(disk, offset, plan) {
+            // The index is wrong. It is only an optimization, so drop its entries and scan from the start.
+            Err(StorageError::Corrupt { .. }) if from > 0 => {
+                let plan = TruncationPlan { position: 0, offset_index: (0, None), time_index: (0, None), ..plan };
+                self.extend_plan(disk, offset, plan)
+            }
+            other => other,
+        }
+    }
+
+    /// Extends `plan` with the batches from `kept.position` on that end before `offset`.
+    fn extend_plan(
+        &self,
+        disk: &dyn Disk,
+        offset: i64,
+        mut plan: TruncationPlan,
+    ) -> Result<TruncationPlan, StorageError> {
+        if let Some((timestamp, relative)) = plan.time_index.1.as_ref().map(parse_time_entry) {
+            plan.max_timestamp = timestamp;
+            plan.offset_of_max_timestamp = self.base_offset + i64::from(relative);
+        }
+        let (from, mut is_reached, file) = (plan.position, false, self.file(disk)?);
+        let scan_end = scan(&*file, &self.path, from..self.size(), true, |batch, position| {
+            if batch.last_offset() >= offset {
+                is_reached = true;
+                return Err("the index does not point to the start of a batch".to_owned());
+            }
+            let extent = BatchSummary::from_batch(batch);
+            if extent.max_timestamp > plan.max_timestamp {
+                (plan.max_timestamp, plan.offset_of_max_timestamp) = (extent.max_timestamp, extent.last_offset);
+            }
+            (plan.last_position, plan.end_offset) = (position, batch.next_offset());
+            plan.bytes_since_entry += extent.size as u64;
+            Ok(())
+        })?;
+        plan.position = scan_end.position;
+        // The batch of a retained index entry must be retained, so accepting nothing means that the entry is wrong.
+        let is_index_wrong = from > 0 && scan_end.position == from;
+        match scan_end.invalid {
+            // Damage after the retained batches is not an error, because it is truncated too.
+            Some(reason) if is_index_wrong || (!is_reached && plan.end_offset < offset) => {
+                Err(StorageError::Corrupt { path: self.path.clone(), position: scan_end.position, reason })
+            }
+            _ => Ok(plan),
+        }
+    }
+
+    /// Truncates the in-memory state. Call [`Segment::truncate_files`] before the next append.
+    pub(crate) fn truncate_in_memory(&self, plan: &TruncationPlan) {
+        let _exclusive = self.truncation_lock.write().unwrap_or_else(PoisonError::into_inner);
+        let indexes = &mut *lock(&self.indexes);
+        indexes.offset.truncate_in_memory(plan.offset_index.0, plan.offset_index.1);
+        indexes.time.truncate_in_memory(plan.time_index.0, plan.time_index.1);
+        indexes.aborted.truncate_in_memory(plan.txn_index.0, plan.txn_index.1);
+        indexes.bytes_since_entry = plan.bytes_since_entry;
+        lock(&self.read_ends).clear();
+        self.record_truncation(plan.position);
+        if plan.position == 0 {
+            self.first_timestamp.store(NOT_READ, Ordering::Release);
+        }
+        self.last_position.store(plan.last_position, Ordering::Release);
+        self.max_timestamp.store(plan.max_timestamp, Ordering::Release);
+        self.offset_of_max_timestamp.store(plan.offset_of_max_timestamp, Ordering::Release);
+        self.size.store(plan.position, Ordering::Release);
+    }
+
+    /// Durably truncates the files to match the in-memory state.
+    pub(crate) fn truncate_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.keep_open(disk)?;
+        if self.mapped_until.load(Ordering::Acquire) > self.size() {
+            self.replace_with_copy(disk)?;
+        }
+        self.truncate_to_size(disk)?;
+        self.dirty.store(false, Ordering::Release);
+        let indexes = &mut *lock(&self.indexes);
+        indexes.offset.truncate_file(disk)?;
+        indexes.time.truncate_file(disk)?;
+        indexes.aborted.truncate_file(disk)
+    }
+
+    /// Replaces the data file with a copy of its published part. Current readers keep the original.
+    fn replace_with_copy(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let temp_path = with_suffix(&self.path, TEMP_SUFFIX);
+        let copy = disk.open(&temp_path, true).map_err(StorageError::io("create", &temp_path))?;
+        copy.truncate(0).map_err(StorageError::io("truncate", &temp_path))?;
+        copy_bytes(&*self.file(disk)?, &*copy, self.size()).map_err(StorageError::io("write", &temp_path))?;
+        copy.sync().map_err(StorageError::io("flush", &temp_path))?;
+        {
+            let _exclusive = self.truncation_lock.write().unwrap_or_else(PoisonError::into_inner);
+            disk.rename(&temp_path, &self.path).map_err(StorageError::io("rename", &temp_path))?;
+            *lock(&self.file) = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
+            self.send_mapping.release();
+            self.mapped_until.store(0, Ordering::Release);
+        }
+        let dir = self.path.parent().unwrap_or(&self.path);
+        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
+    }
+}
+
+fn copy_bytes(from: &dyn DiskFile, to: &dyn DiskFile, length: u64) -> std::io::Result<()> {
+    let (mut position, mut block) = (0, vec![0; COPY_BUFFER_BYTES]);
+    while position < length {
+        let count = usize::try_from(length - position).unwrap_or(usize::MAX).min(COPY_BUFFER_BYTES);
+        read_exact(from, &mut block[..count], position)?;
+        to.write_at(&block[..count], position)?;
+        position += count as u64;
+    }
+    Ok(())
+}

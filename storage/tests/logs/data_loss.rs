@@ -1,0 +1,216 @@
+//! Lost and damaged files: every loss of records is detected, and damage to any other file is repaired.
+
+use std::collections::BTreeSet;
+use std::fs::{self, OpenOptions};
+use std::path::{Path, PathBuf};
+
+use protocol::records::batches;
+use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
+
+use crate::fixture::{
+    FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
+};
+
+const END: i64 = 40;
+
+fn small_segments() -> LogConfig {
+    LogConfig { segment_bytes: 2_000, index_interval_bytes: 300, ..config() }
+}
+
+/// Writes several segments in two leader epochs, stops cleanly, and returns the log's bytes.
+fn filled(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
+    let (dir, log) = open_one(disk, path, small_segments());
+    for i in 0..END / 2 {
+        let epoch = if i < 10 { 1 } else { 4 };
+        log.append_as_leader(plain_batch(2, 5_000 + i, &[b'v'; 200]), epoch, AppendOrigin::Client, 1_000).unwrap();
+    }
+    log.advance_log_start_offset(2, 1_000).unwrap();
+    log.set_high_watermark(30);
+    let bytes = read_all(&log, 2);
+    stop(dir, log);
+    bytes
+}
+
+fn stop(dir: LogDir, log: PartitionLog) {
+    log.close().unwrap();
+    dir.close_clean(std::iter::once(&log)).unwrap();
+    drop((dir, log));
+}
+
+fn open(dir: &LogDir) -> Result<PartitionLog, StorageError> {
+    dir.open_log(&partition(0), topic_id(1), small_segments())
+}
+
+fn flip(path: &Path, position: usize, bit: u8) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[position] ^= 1 << bit;
+    fs::write(path, bytes).unwrap();
+}
+
+fn truncate(path: &Path, length: u64) {
+    OpenOptions::new().write(true).open(path).unwrap().set_len(length).unwrap();
+}
+
+fn first_batch_bytes(segment: &Path) -> u64 {
+    batches(&fs::read(segment).unwrap()).next().unwrap().unwrap().size_bytes() as u64
+}
+
+#[test]
+fn any_removed_or_truncated_segment_is_detected_without_checkpoints() {
+    for (index, is_removed) in (0..5).flat_map(|index| [(index, true), (index, false)]) {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        filled(&disk, path.path());
+        fs::remove_file(path.path().join("recovery-point-offset-checkpoint")).unwrap();
+        let segments = files(path.path(), ".log");
+        assert_eq!(segments.len(), 5);
+        let segment = &segments[index];
+        if is_removed {
+            fs::remove_file(segment).unwrap()
+        } else {
+            truncate(segment, first_batch_bytes(segment))
+        }
+        for _restart in 0..2 {
+            let opened = open(&open_dir(&disk, path.path()));
+            assert!(matches!(&opened, Err(StorageError::Corrupt { path, .. }) if path == segment), "{opened:?}");
+        }
+        // Only a log that has lost its end can continue with what is left.
+        let dir = open_dir(&disk, path.path());
+        dir.trim_to_intact(&partition(0)).unwrap();
+        let end = open(&dir).ok().map(|log| log.log_end_offset());
+        assert_eq!(end, (index == 4).then_some(if is_removed { 32 } else { 34 }), "segment {index}");
+    }
+}
+
+#[test]
+fn removed_directory_is_reported_missing_until_its_loss_is_accepted() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_one(&disk, path.path(), config());
+    append(&log, plain_batch(3, 0, b"flushed, and killed before any checkpoint")).unwrap();
+    log.flush().unwrap();
+    log.check_files().unwrap();
+    fs::remove_dir_all(path.path().join("orders-0")).unwrap();
+    assert!(matches!(log.check_files(), Err(StorageError::Corrupt { .. })));
+    drop((dir, log));
+    for _restart in 0..2 {
+        let dir = open_dir(&disk, path.path());
+        assert_eq!(dir.missing_partitions(&BTreeSet::new()).len(), 1);
+        assert!(dir.is_missing(&partition(0), topic_id(1)));
+        assert!(!dir.is_missing(&partition(0), topic_id(2)), "a new topic of the same name has lost nothing");
+        assert!(!dir.is_missing(&partition(1), topic_id(1)), "a partition without records has no directory");
+        dir.close_clean(std::iter::empty()).unwrap();
+    }
+    let dir = open_dir(&disk, path.path());
+    dir.trim_to_intact(&partition(0)).unwrap();
+    assert!(!dir.is_missing(&partition(0), topic_id(1)));
+}
+
+#[test]
+fn deleted_log_is_not_reported_missing() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    filled(&disk, path.path());
+    let (dir, log) = open_one(&disk, path.path(), config());
+    dir.delete_log(&log).unwrap();
+    drop((dir, log));
+    assert!(open_dir(&disk, path.path()).missing_partitions(&BTreeSet::new()).is_empty());
+}
+
+#[test]
+fn an_accepted_loss_reuses_no_offset() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    filled(&disk, path.path());
+    fs::remove_dir_all(path.path().join("orders-0")).unwrap();
+    let dir = open_dir(&disk, path.path());
+    fs::write(dir.accept_loss_file(&partition(0)), "").unwrap();
+    assert!(dir.is_loss_accepted(&partition(0)));
+    let log = dir.accept_loss(&partition(0), || open(&dir)).unwrap();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (END, END));
+    assert!(!dir.is_loss_accepted(&partition(0)), "the consent does not cover the next loss");
+}
+
+/// Every file that is not a segment.
+fn auxiliary_files(path: &Path) -> Vec<PathBuf> {
+    let all = [path.to_owned(), path.join("orders-0")].into_iter().flat_map(|dir| fs::read_dir(dir).unwrap());
+    let mut files: Vec<_> = all.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()).collect();
+    files.retain(|path| path.extension().is_none_or(|extension| extension != "log"));
+    files.sort();
+    files
+}
+
+#[test]
+fn damage_to_any_auxiliary_file_loses_no_record() {
+    let mut random = fastrand::Rng::with_seed(31);
+    for round in 0..300 {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let expected = filled(&disk, path.path());
+        let all = auxiliary_files(path.path());
+        let file = &all[round % all.len()];
+        match (round / all.len(), fs::metadata(file).unwrap().len()) {
+            (0, _) | (_, 0) => fs::remove_file(file).unwrap(),
+            (1 | 2, length) => truncate(file, random.u64(..length)),
+            (_, length) => flip(file, random.usize(..length as usize), random.u8(..8)),
+        }
+        let context = format!("round {round}, {}", file.display());
+        let dir = open_dir(&disk, path.path());
+        assert_eq!(dir.partitions().unwrap()[0].topic_id, Some(topic_id(1)), "{context}");
+        let log = open(&dir).unwrap_or_else(|error| panic!("{context}: {error}"));
+        assert!(log.log_start_offset() <= 2 && log.checkpointed_high_watermark() <= 30, "{context}");
+        assert!(read_all(&log, 2) == expected, "{context}");
+        assert_eq!((log.end_offset_for_epoch(3), log.last_epoch()), (Some((1, 20)), 4), "{context}");
+        let newest: Vec<i64> = log.deletable_segments().iter().map(|segment| segment.newest_ms).collect();
+        assert_eq!(newest, [5_003, 5_007, 5_011, 5_015], "retention would delete other segments: {context}");
+    }
+}
+
+#[test]
+fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
+    // The positions of the base offset's and the leader epoch's lowest bytes in a batch.
+    for (batch, field) in [(0, 7), (3, 7), (7, 7), (0, 15), (3, 15), (7, 15)] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
+        for _ in 0..8 {
+            append(&log, plain_batch(2, 0, b"v")).unwrap();
+        }
+        log.flush().unwrap();
+        assert_eq!(log.first_implausible_offset(5).unwrap(), None);
+        drop((dir, log));
+        let segment = files(path.path(), ".log").remove(0);
+        flip(&segment, batch * first_batch_bytes(&segment) as usize + field, 6);
+        let (_dir, log) = open_one(&disk, path.path(), config());
+        assert_eq!(log.first_implausible_offset(5).unwrap(), Some(2 * batch as i64), "batch {batch}, byte {field}");
+    }
+}
+
+#[test]
+fn a_damaged_copy_provides_the_batches_around_its_damage() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    filled(&disk, path.path());
+    let first = files(path.path(), ".log").remove(0);
+    let intact = fs::read(&first).unwrap();
+    let batch_bytes = first_batch_bytes(&first) as usize;
+    // The length of the second batch.
+    flip(&first, batch_bytes + 10, 3);
+    let dir = open_dir(&disk, path.path());
+    dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
+    let log = open(&dir).unwrap();
+    let follow = |bytes: &[u8]| log.append_as_follower(bytes.to_vec().into(), 4, 0).unwrap();
+    assert_eq!(log.salvage_next_batches().unwrap(), intact[..batch_bytes]);
+    follow(&intact[..batch_bytes]);
+    assert!(log.salvage_next_batches().unwrap().is_empty(), "the next batch is the damaged one");
+    follow(&intact[batch_bytes..2 * batch_bytes]);
+    assert_eq!(log.salvage_next_batches().unwrap(), intact[2 * batch_bytes..]);
+    assert_eq!(fs::read(log.copy_tail(2).unwrap()).unwrap(), intact[batch_bytes..2 * batch_bytes]);
+}
+
+#[test]
+fn only_the_newest_damaged_copies_are_kept() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let dir = open_dir(&disk, path.path());
+    let mut copies = Vec::new();
+    for _ in 0..4 {
+        let log = open(&dir).unwrap();
+        assert_eq!(append(&log, plain_batch(1, 0, b"v")).unwrap().base_offset, 0);
+        dir.release_log(&log);
+        copies.push(dir.set_aside_damaged(&partition(0)).unwrap().unwrap());
+    }
+    assert_eq!(dir.damaged_copies().unwrap().into_iter().map(|copy| copy.path).collect::<Vec<_>>(), copies[2..]);
+}

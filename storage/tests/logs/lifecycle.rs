@@ -1,0 +1,370 @@
+//! The life cycle of a log: segment rolling, preallocation, producer expiration and deletion.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use crate::compaction_model::{NoLimit, chunks, read};
+use crate::fixture::{
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, tempdir, topic_id,
+};
+use bytes::{Bytes, BytesMut};
+use protocol::records::{BatchBuilder, batches, patch};
+use storage::{
+    AppendError, AppendOrigin, ClosedSegment, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, Throttler,
+};
+
+const MAP_BYTES: usize = 1 << 20;
+
+fn append_at(log: &PartitionLog, batch: Bytes, now_ms: i64) {
+    log.append_as_leader(batch, 0, AppendOrigin::Client, now_ms).unwrap();
+}
+
+/// Returns the segments' base offsets, oldest first.
+fn bases(log: &PartitionLog) -> Vec<i64> {
+    log.segment_base_offsets().iter().rev().map(|(base, _)| *base).collect()
+}
+
+/// Rolls the active segment by appending one record.
+fn roll(log: &PartitionLog) {
+    let config = log.config();
+    log.set_config(LogConfig { segment_bytes: 100, ..(*config).clone() });
+    append(log, keyed("roll", "x")).unwrap();
+    log.set_config((*config).clone());
+}
+
+fn keyed(key: &str, value: &str) -> Bytes {
+    let mut builder = BatchBuilder::new(0);
+    builder.append(1_000, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
+    builder.build().freeze()
+}
+
+#[test]
+fn jitter_rolls_segments_earlier_and_staggered() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let dir = open_dir(&disk, path.path());
+    let jittery = LogConfig { segment_ms: 10_000, segment_jitter_ms: 4_000, ..config() };
+    let age_of_roll = |index| {
+        let log = dir.open_log(&partition(index), topic_id(1), jittery.clone()).unwrap();
+        append_at(&log, plain_batch(1, 0, b"v"), 0);
+        (1..).map(|step| step * 100).find(|ms| {
+            append_at(&log, plain_batch(1, *ms, b"v"), 0);
+            bases(&log).len() == 2
+        })
+    };
+    let ages: BTreeSet<i64> = (0..20).map(|index| age_of_roll(index).unwrap()).collect();
+    assert!(ages.iter().all(|age| (6_000..=10_100).contains(age)), "{ages:?}");
+    assert!(ages.len() > 10, "they close together: {ages:?}");
+    assert!(ages.last().unwrap() - ages.first().unwrap() > 2_000, "{ages:?}");
+}
+
+#[test]
+fn jitter_above_segment_ms_does_not_roll_on_every_append() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let dir = open_dir(&disk, path.path());
+    for (index, jitter_ms) in [10_000, 240_000, u64::MAX].into_iter().enumerate() {
+        let jittery = LogConfig { segment_ms: 10_000, segment_jitter_ms: jitter_ms, ..config() };
+        let log = dir.open_log(&partition(index as i32), topic_id(1), jittery).unwrap();
+        (0..1_000).for_each(|step| append_at(&log, plain_batch(1, step * 100, b"v"), 0));
+        // With jitter, each segment lasts a fraction of its ten seconds, five on average.
+        assert!((12..40).contains(&bases(&log).len()), "{jitter_ms}: {:?}", bases(&log));
+    }
+}
+
+#[test]
+fn max_compaction_lag_rolls_segments_of_compacted_logs_only() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_one(&disk, path.path(), LogConfig { max_compaction_lag_ms: Some(500), ..config() });
+    let at = |timestamp| {
+        let mut builder = BatchBuilder::new(0);
+        builder.append(timestamp, Some(b"k"), Some(b"v"), &[]);
+        append(&log, builder.build().freeze()).unwrap();
+    };
+    at(0);
+    at(501);
+    assert_eq!(bases(&log), [0]);
+    log.set_config(LogConfig { compact: true, ..(*log.config()).clone() });
+    at(500);
+    assert_eq!(bases(&log), [0]);
+    at(501);
+    assert_eq!(bases(&log), [0, 3]);
+}
+
+#[test]
+fn batch_beyond_the_max_relative_offset_rolls_the_segment() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_one(&disk, path.path(), config());
+    append(&log, plain_batch(1, 1, b"v")).unwrap();
+    log.close().unwrap();
+    drop((dir, log));
+    // Simulate a compaction gap: one record at the start, and the next about two billion offsets later.
+    let far = i64::from(i32::MAX) - 1;
+    let mut batch = BytesMut::from(&plain_batch(1, 2, b"far")[..]);
+    patch::set_base_offset(&mut batch, far);
+    let file = &files(path.path(), ".log")[0];
+    fs::write(file, [fs::read(file).unwrap(), batch.to_vec()].concat()).unwrap();
+    let (_dir, log) = open_one(&disk, path.path(), config());
+    append(&log, plain_batch(2, 3, b"both")).unwrap();
+    assert_eq!(bases(&log), [0, far + 1]);
+}
+
+#[test]
+fn full_offset_or_time_index_rolls_the_segment() {
+    // An entry takes 8 bytes in the offset index and 12 in the time index.
+    let indexed = LogConfig { index_interval_bytes: 0, segment_index_bytes: 48, ..config() };
+    let segments = |timestamp: fn(i64) -> i64| {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (_dir, log) = open_one(&disk, path.path(), indexed.clone());
+        (0..20).for_each(|i| append_at(&log, plain_batch(1, timestamp(i), b"v"), 0));
+        for suffix in [".index", ".timeindex"] {
+            for file in files(path.path(), suffix).iter().rev().skip(1) {
+                // Closing the segment adds a final time index entry.
+                assert!(fs::metadata(file).unwrap().len() <= 48 + 12, "{}", file.display());
+            }
+        }
+        bases(&log).len()
+    };
+    assert_eq!(segments(|i| i), 4, "five batches to a segment: four entries of each, and the first batch has none");
+    assert_eq!(segments(|_| 7), 3, "one time, so the offsets fill theirs: six entries");
+}
+
+#[test]
+fn preallocated_space_is_released_when_the_segment_rolls() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let whole = LogConfig { preallocate: true, segment_bytes: 3 << 20, ..config() };
+    let (_dir, log) = open_one(&disk, path.path(), whole.clone());
+    let occupied = |file: &Path| fs::metadata(file).unwrap().blocks() * 512;
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
+    let first = files(path.path(), ".log").remove(0);
+    assert!(occupied(&first) >= 3 << 20, "{} bytes", occupied(&first));
+    assert_eq!(fs::metadata(&first).unwrap().len(), log.size_bytes(), "readers of the file see batches only");
+    log.set_config(LogConfig { preallocate: false, ..whole });
+    roll(&log);
+    assert!(occupied(&first) < 64 << 10, "{} bytes", occupied(&first));
+    let second = files(path.path(), ".log").remove(1);
+    assert!(occupied(&second) < 1 << 20, "{} bytes", occupied(&second));
+}
+
+#[test]
+fn space_is_preallocated_for_small_flushes_only() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_one(&disk, path.path(), config());
+    let flush_after = |batches: usize| {
+        for _ in 0..batches {
+            append(&log, plain_batch(1, 0, &[7; 100_000])).unwrap();
+        }
+        log.flush().unwrap();
+        let file = fs::metadata(files(path.path(), ".log").remove(0)).unwrap();
+        (file.blocks() * 512).saturating_sub(file.len())
+    };
+    assert!(flush_after(1) > 50_000);
+    assert!(flush_after(40) < 50_000);
+    assert!(flush_after(1) < 50_000, "the next is likely to be as large as the last");
+    assert!(flush_after(1) > 500_000);
+}
+
+#[test]
+fn producers_expire_and_are_evicted_over_the_limit() {
+    let path = tempdir();
+    let limits = SharedLimits { producers_per_log: 3, ..SharedLimits::default() };
+    let dir = LogDir::open(std::sync::Arc::new(OsDisk), path.path(), limits).unwrap();
+    let config = LogConfig { producer_id_expiration_ms: 5_000, ..config() };
+    let log = dir.open_log(&partition(0), topic_id(1), config.clone()).unwrap();
+    for id in 0..5 {
+        append_at(&log, idempotent_batch(id, 0, 0, 1), 1_000 + id);
+    }
+    assert_eq!(log.producer_count(), 3, "the three that were heard of last");
+    let retry =
+        |id| log.append_as_leader(idempotent_batch(id, 0, 0, 1), 0, AppendOrigin::Client, 1_100).map(|a| a.duplicate);
+    assert_eq!([retry(4).unwrap(), retry(3).unwrap(), retry(2).unwrap()], [true; 3]);
+    assert!(!retry(0).unwrap(), "nobody knows it any more");
+
+    // The retries of producers 4, 3 and 2 were duplicates. Producer 0 evicted producer 2 at time 1100.
+    log.apply_retention(6_003).unwrap();
+    assert_eq!(log.producer_count(), 2);
+    log.set_config(LogConfig { producer_id_expiration_ms: 4_000, ..config });
+    log.apply_retention(6_003).unwrap();
+    assert_eq!(log.producer_count(), 0, "a shorter time holds at once");
+    append_at(&log, idempotent_batch(4, 0, 9, 1), 6_004);
+    assert_eq!(log.producer_count(), 1, "who was forgotten is taken at its word, as in Kafka");
+}
+
+#[test]
+fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
+    let (dir, log) = open_one(&disk, path.path(), compacted.clone());
+    let producer_batch = |sequence| {
+        let mut builder = BatchBuilder::new(0).producer(7, 2, sequence);
+        builder.append(1_000, Some(b"k"), Some(b"v"), &[]);
+        builder.build().freeze()
+    };
+    append(&log, producer_batch(0)).unwrap();
+    append(&log, producer_batch(1)).unwrap();
+    append(&log, keyed("k", "of nobody")).unwrap();
+    roll(&log);
+    log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    let bytes = chunks(&log).concat();
+    let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.record_count())).collect();
+    assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch says where the producer is");
+
+    // After this crash, producer state must be recovered from the batches alone.
+    dir.checkpoint(std::iter::once(&log)).unwrap();
+    drop((dir, log));
+    files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
+    let (_dir, log) = open_one(&disk, path.path(), compacted);
+    let again = append(&log, producer_batch(1)).unwrap();
+    assert_eq!((again.duplicate, again.base_offset), (true, 1));
+    let gap = append(&log, producer_batch(3));
+    assert!(matches!(gap, Err(AppendError::OutOfOrderSequence { expected: 2, .. })), "{gap:?}");
+    assert_eq!(append(&log, producer_batch(2)).unwrap().base_offset, 4);
+    // The producer has a later batch now, so the empty batch can be dropped.
+    roll(&log);
+    log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    assert_eq!(read(&log).keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
+    assert_eq!(batches(&chunks(&log).concat()).next().unwrap().unwrap().base_offset(), 3);
+}
+
+#[test]
+fn control_batches_are_not_compacted_by_key() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
+    let (_dir, log) = open_one(&disk, path.path(), compacted);
+    // All markers have the same key, which must not be treated as a record key.
+    let marker = || {
+        let mut builder = BatchBuilder::new(0).producer(7, 0, -1).transactional().control();
+        builder.append(1_000, Some(&[0, 0, 0, 1]), Some(&[0, 0, 0, 0, 0, 0]), &[]);
+        builder.build().freeze()
+    };
+    append(&log, keyed("a", "1")).unwrap();
+    let appended = log.append_as_leader(marker(), 0, AppendOrigin::Coordinator, 1_000).unwrap();
+    append(&log, keyed("a", "2")).unwrap();
+    log.append_as_leader(marker(), 0, AppendOrigin::Coordinator, 1_000).unwrap();
+    assert_eq!(appended.base_offset, 1);
+    roll(&log);
+    let done = log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    assert_eq!((done.end_offset, done.keys), (4, 1));
+    let bytes = chunks(&log).concat();
+    let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.is_control())).collect();
+    assert_eq!(left, [(1, true), (2, false), (3, true), (4, false)]);
+}
+
+#[test]
+fn deleting_closed_segments_moves_the_log_start_durably() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    // One batch per segment.
+    let small = LogConfig { segment_bytes: 100, ..config() };
+    let (dir, log) = open_one(&disk, path.path(), small.clone());
+    assert_eq!(log.deletable_segments(), []);
+    for timestamp in [500, -1, 300] {
+        append_at(&log, plain_batch(2, timestamp, b"v"), 700);
+    }
+    let size_bytes = log.size_bytes() / 3;
+    let first = ClosedSegment { end_offset: 2, size_bytes, newest_ms: 500 };
+    let second = ClosedSegment { end_offset: 4, size_bytes, newest_ms: 700 };
+    assert_eq!(log.deletable_segments(), [first, second], "without timestamps, when it was written");
+    log.set_config(LogConfig { delete: false, compact: true, ..small });
+    assert_eq!(log.deletable_segments(), []);
+    log.set_config(small.clone());
+
+    assert_eq!(log.delete_segments_below(1).unwrap(), 0, "the first ends behind it");
+    assert_eq!(log.delete_segments_below(3).unwrap(), size_bytes);
+    assert_eq!((log.log_start_offset(), log.deletable_segments()), (2, vec![second]));
+    drop((dir, log));
+    let (dir, log) = open_one(&disk, path.path(), small);
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 6), "after a crash that no checkpoint saw");
+    assert_eq!(log.delete_segments_below(i64::MAX).unwrap(), size_bytes);
+    assert_eq!((log.log_start_offset(), read(&log).len()), (4, 2), "the active segment stays");
+    assert_eq!(files(path.path(), ".log").len(), 1);
+    dir.delete_log(&log).unwrap();
+    assert!(log.delete_segments_below(i64::MAX).is_err());
+    assert_eq!(log.deletable_segments(), []);
+}
+
+/// Deletes the segments below an offset once a pass has read a given number of batches.
+struct DeleteAfter<'a> {
+    log: &'a PartitionLog,
+    left: Cell<usize>,
+    end_offset: i64,
+}
+
+impl Throttler for DeleteAfter<'_> {
+    fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
+        if self.left.replace(self.left.get().wrapping_sub(1)) == 0 {
+            self.log.delete_segments_below(self.end_offset).unwrap();
+        }
+        true
+    }
+}
+
+#[test]
+fn segments_may_be_deleted_while_they_are_compacted() {
+    let both = LogConfig { compact: true, min_cleanable_dirty_ppm: 0, segment_bytes: 300, ..config() };
+    let mut deleted = BTreeSet::new();
+    for read_before in 0..60 {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (dir, log) = open_one(&disk, path.path(), both.clone());
+        for i in 0..20 {
+            append(&log, keyed(&format!("key {}", i % 7), &i.to_string())).unwrap();
+        }
+        let (bases, end) = (bases(&log), log.log_end_offset());
+        let middle = bases[bases.len() / 2];
+        let throttler = DeleteAfter { log: &log, left: Cell::new(read_before), end_offset: middle };
+        let done = log.compact(1_000, MAP_BYTES, &throttler).unwrap();
+        assert_eq!(done.expect("the rest is compacted").end_offset, *bases.last().unwrap(), "{read_before}");
+        let found = read(&log);
+        let start = log.log_start_offset();
+        assert!(found.keys().all(|offset| *offset >= start), "{read_before}");
+        let closed = found.range(..bases.last().unwrap()).filter_map(|(_, record)| record.key.clone());
+        let closed: Vec<_> = closed.collect();
+        assert_eq!(closed.len(), closed.iter().collect::<BTreeSet<_>>().len(), "{read_before}: a key twice");
+        assert!((end - 7..end).all(|offset| found.contains_key(&offset)), "{read_before}: {:?}", found.keys());
+        deleted.insert(start);
+        drop((dir, log));
+        let (_dir, log) = open_one(&disk, path.path(), both.clone());
+        assert_eq!(read(&log), found, "{read_before}: after a crash");
+        for suffix in [".cleaned", ".swap", ".deleted"] {
+            assert!(files(path.path(), suffix).is_empty(), "{suffix}");
+        }
+    }
+    assert!(deleted.len() > 1, "early, and never: {deleted:?}");
+}
+
+#[test]
+fn deleted_files_stay_for_file_delete_delay_ms() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let delayed = LogConfig { segment_bytes: 200, file_delete_delay_ms: 3_600_000, ..config() };
+    let (dir, log) = open_one(&disk, path.path(), delayed.clone());
+    for _ in 0..3 {
+        append(&log, plain_batch(1, 0, &[b'v'; 100])).unwrap();
+    }
+    let pending_deletes = |path: &Path| {
+        let names = fs::read_dir(path).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        names.filter(|name| name.ends_with(".log.deleted") || name.ends_with("-delete")).count()
+    };
+    assert_eq!(dir.next_removal(), None);
+    log.advance_log_start_offset(1, 0).unwrap();
+    assert!(dir.next_removal().is_some());
+    dir.remove_deleted().unwrap();
+    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 1, "it waits");
+    dir.remove_all_deleted().unwrap();
+    assert_eq!((pending_deletes(log_path(path.path()).as_path()), dir.next_removal()), (0, None));
+
+    log.set_config(LogConfig { file_delete_delay_ms: 0, ..delayed });
+    log.advance_log_start_offset(2, 0).unwrap();
+    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 0, "nothing waits");
+
+    log.set_config(LogConfig { file_delete_delay_ms: u64::MAX, ..delayed });
+    dir.delete_log(&log).unwrap();
+    dir.remove_deleted().unwrap();
+    assert_eq!(pending_deletes(path.path()), 1, "the whole log waits");
+    drop((log, dir));
+    open_dir(&disk, path.path());
+    assert_eq!(pending_deletes(path.path()), 0, "and no longer than the process");
+}
+
+fn log_path(dir: &Path) -> std::path::PathBuf {
+    dir.join(partition(0).to_string())
+}
