@@ -190,7 +190,7 @@ impl Run {
             group_id,
             committer: Committer { generation_id: -1, member_id: String::new(), group_instance_id: None },
             retention_time_ms: None,
-            knows_group_id_not_found: true,
+            supports_group_id_not_found: true,
             topics: vec![CommitTopic { name: "orders".to_owned(), topic_id: Uuid::ZERO, partitions }],
         })
     }

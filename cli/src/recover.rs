@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use raft::{RecoveredPartition, RecoveryPlan, Takeover};
+use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
 
 use crate::arguments::OutputArgs;
@@ -57,11 +57,13 @@ impl Partition {
     fn of(plan: RecoveredPartition) -> Partition {
         let mut risks = Vec::new();
         match plan.takeover {
-            Takeover::InSync => {}
-            Takeover::OutOfSync => {
+            RecoveryOutcome::InSync => {}
+            RecoveryOutcome::OutOfSync => {
                 risks.push("this replica was out of sync: acknowledged records may be lost".to_owned())
             }
-            Takeover::Elsewhere => risks.push(format!("offline until brokers {} rejoin", commas(&plan.replicas))),
+            RecoveryOutcome::AwaitsOtherBrokers => {
+                risks.push(format!("offline until brokers {} rejoin", commas(&plan.replicas)))
+            }
         }
         if plan.known_end_offset > plan.end_offset {
             risks.push(format!(

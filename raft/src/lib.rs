@@ -51,7 +51,7 @@ pub use quorum::Quorum;
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
 #[cfg(simulation)]
 pub use runtime::simulated;
-pub use state::cluster::Takeover;
+pub use state::cluster::RecoveryOutcome;
 pub use status::{QuorumMember, QuorumStatus};
 pub use storage::OsDisk;
 pub use turns::in_turns;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use openraft::error::{ClientWriteError, RaftError};
 use serde::{Deserialize, Serialize};
-use state::cluster::{Applied, Command};
+use state::cluster::{Command, CommandResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ const PENDING_BYTES_MAX: usize = 4 * MAX_COMMAND_BYTES;
 /// The outcome of a command and the index of its log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Done {
-    pub(crate) applied: Applied,
+    pub(crate) applied: CommandResult,
     pub(crate) index: u64,
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Applied, Command, Image, MetadataVersion};
-use state::liveness::{Heartbeat, Standing};
+use state::cluster::{Command, CommandResult, Image, MetadataVersion};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -144,7 +144,7 @@ impl Quorum {
     /// The command is forwarded to the leader, waiting for an election if necessary. On `Ok`, the command is durable
     /// and its effect is visible in [`Quorum::image`]; the outcome says whether its preconditions held. Dropping the
     /// future does not cancel the command.
-    pub async fn propose(&self, command: Command) -> Result<Applied, ProposeError> {
+    pub async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
         match &self.0.node {
             None => self.0.core.proposals.propose(command).await.map(|done| done.applied),
             Some(node) => node.propose(command).await,
@@ -156,17 +156,17 @@ impl Quorum {
     /// # Errors
     /// STALE_BROKER_EPOCH or BROKER_ID_NOT_REGISTERED: the broker must register. NOT_CONTROLLER or REQUEST_TIMED_OUT:
     /// no controller with a majority responded in time.
-    pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Standing, ErrorCode> {
+    pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         if let Some(node) = &self.0.node {
             return node.heartbeat(heartbeat).await;
         }
-        let run = heartbeat.run;
+        let run = heartbeat.incarnation;
         let image = self.image();
         let broker = image.broker(run.broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
         if broker.epoch != run.broker_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        Ok(Standing { is_caught_up: true, is_fenced: broker.fenced, may_stop: true })
+        Ok(BrokerHeartbeatResponse { is_caught_up: true, is_fenced: broker.fenced, should_shut_down: true })
     }
 
     /// Whether this is a single-node quorum, which needs no heartbeats and has no failover.

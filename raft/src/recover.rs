@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use openraft::{CommittedLeaderId, EntryPayload};
-use state::cluster::{Image, Takeover};
+use state::cluster::{Image, RecoveryOutcome};
 use storage::salvage::{self, PartitionPlan};
 use storage::{Disk, files};
 
@@ -54,7 +54,7 @@ pub struct RecoveredPartition {
     /// The broker ids of the replicas.
     pub replicas: Vec<i32>,
     /// Whether this node becomes the partition's leader.
-    pub takeover: Takeover,
+    pub takeover: RecoveryOutcome,
     /// The first offset that this directory keeps.
     pub start_offset: i64,
     /// The offset after the last record that this directory keeps.
@@ -155,7 +155,7 @@ impl Metadata {
                     topic: topic.name.to_string(),
                     partition,
                     replicas: state.replicas.clone(),
-                    takeover: state.takeover(own_id, &voters),
+                    takeover: state.recovery_outcome(own_id, &voters),
                     start_offset: log.as_ref().map_or(0, |log| log.first_offset),
                     end_offset: log.as_ref().map_or(0, |log| log.end_offset),
                     known_end_offset: log.as_ref().map_or(0, |log| log.claimed_offset.max(log.end_offset)),

@@ -175,7 +175,7 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
             }
             (RECORD, Some(_)) => {
                 let record = serde_json::from_slice(frame.payload).map_err(json)?;
-                image.add(record).map_err(|invalid| corrupt(invalid.to_string()))?;
+                image.add_record(record).map_err(|invalid| corrupt(invalid.to_string()))?;
                 records += 1;
             }
             (FOOTER, Some(meta)) => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use openraft::{AnyError, StorageError, StorageIOError, TokioRuntime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use state::cluster::{Applied, Command};
+use state::cluster::{Command, CommandResult};
 
 use crate::snapshot::SnapshotFile;
 
@@ -143,7 +143,7 @@ impl fmt::Debug for Proposal {
 
 /// The outcome of each command of a proposal; empty for openraft's own entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outcomes(pub(crate) Vec<Applied>);
+pub(crate) struct Outcomes(pub(crate) Vec<CommandResult>);
 
 pub(crate) fn write_failed(error: impl std::error::Error + 'static) -> Failure {
     StorageIOError::write_logs(AnyError::new(&error)).into()

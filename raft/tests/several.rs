@@ -14,9 +14,10 @@ use protocol::{ErrorCode, Uuid};
 use raft::{MemberAddress, MemberTls, Members, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
 use security::{Authority, ClientTls, Secret, ServerTls, TlsSettings};
 use state::cluster::{
-    Applied, BrokerRun, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, RegisterBroker,
+    BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
+    RegisterBroker,
 };
-use state::liveness::{Heartbeat, LivenessConfig, Wish};
+use state::liveness::{Heartbeat, LivenessConfig, TargetState};
 use tempfile::TempDir;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, Stream};
@@ -196,11 +197,11 @@ fn count(image: &Image) -> usize {
 
 async fn propose(quorum: &Quorum, key: &str) {
     let applied = in_time(quorum.propose(set(key, "1".to_owned())), "a proposal").await;
-    assert_eq!(applied, Ok(Applied::Items(vec![Ok(())])));
+    assert_eq!(applied, Ok(CommandResult::Items(vec![Ok(())])));
     assert!(has(&quorum.image(), key), "who was answered does not see it");
 }
 
-async fn register(quorum: &Quorum, broker_id: i32) -> BrokerRun {
+async fn register(quorum: &Quorum, broker_id: i32) -> BrokerIncarnation {
     let command = Command::RegisterBroker(RegisterBroker {
         broker_id,
         incarnation_id: Uuid([broker_id as u8 + 1; 16]),
@@ -212,15 +213,19 @@ async fn register(quorum: &Quorum, broker_id: i32) -> BrokerRun {
         lost_records: false,
     });
     let registered = in_time(quorum.propose(command), "a registration").await.unwrap();
-    BrokerRun { broker_id, broker_epoch: registered.into_broker_epoch().unwrap() }
+    BrokerIncarnation { broker_id, broker_epoch: registered.into_broker_epoch().unwrap() }
 }
 
 /// Sends broker heartbeats until the task is aborted.
-fn live(quorum: &Quorum, run: BrokerRun) -> tokio::task::JoinHandle<()> {
+fn live(quorum: &Quorum, run: BrokerIncarnation) -> tokio::task::JoinHandle<()> {
     let quorum = quorum.clone();
     tokio::spawn(async move {
         loop {
-            let heartbeat = Heartbeat { run, applied_index: quorum.applied_index(), wish: Wish::Serve };
+            let heartbeat = Heartbeat {
+                incarnation: run,
+                applied_index: quorum.applied_index(),
+                target_state: TargetState::Active,
+            };
             let _ = quorum.heartbeat(heartbeat).await;
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -449,8 +454,8 @@ async fn the_controller_fences_the_silent_and_takes_back_who_lives() {
     living.insert(silent, live(&cluster.nodes[&silent], runs[&silent]));
     eventually(watcher, |image| image.is_alive(silent)).await;
 
-    let stale = BrokerRun { broker_id: silent, broker_epoch: runs[&silent].broker_epoch + 100 };
-    let heartbeat = Heartbeat { run: stale, applied_index: 0, wish: Wish::Serve };
+    let stale = BrokerIncarnation { broker_id: silent, broker_epoch: runs[&silent].broker_epoch + 100 };
+    let heartbeat = Heartbeat { incarnation: stale, applied_index: 0, target_state: TargetState::Active };
     let answer = cluster.nodes[&silent].heartbeat(heartbeat).await;
     assert_eq!(answer, Err(ErrorCode::STALE_BROKER_EPOCH));
 
@@ -482,7 +487,7 @@ async fn a_large_command_gets_there_from_any_node() {
                 }
             }
         };
-        assert_eq!(in_time(proposed, "a large proposal").await, Ok(Applied::Items(vec![Ok(())])));
+        assert_eq!(in_time(proposed, "a large proposal").await, Ok(CommandResult::Items(vec![Ok(())])));
     }
     cluster.agree().await;
     cluster.stop_all().await;

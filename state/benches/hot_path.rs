@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use state::acl::{EVERYBODY, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
+use state::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, WILDCARD_PRINCIPAL};
 use state::authorizer::Authorizer;
 use state::cluster::AclBinding;
 
@@ -37,23 +37,23 @@ fn authorize(criterion: &mut Criterion) {
         }
         callers.push((principal, format!("orders.{}", user * 7 + 3), format!("service-{user}.events")));
     }
-    let deny = acl(EVERYBODY, "secret.".to_owned(), PatternType::Prefixed, Operation::All);
+    let deny = acl(WILDCARD_PRINCIPAL, "secret.".to_owned(), PatternType::Prefixed, Operation::All);
     acls.push(AclBinding { permission: Permission::Deny, ..deny });
     let authorizer = Authorizer::new(acls.iter(), &BTreeSet::new(), false);
     let host = IpAddr::from([10, 0, 0, 1]);
     let mut group = criterion.benchmark_group(format!("one decision among {} ACLs", acls.len()));
-    let mut ask = |name: &str, operation, topic: fn(&(String, String, String)) -> &String, expected| {
+    let mut bench = |name: &str, operation, topic: fn(&(String, String, String)) -> &String, expected| {
         let mut next = (0..callers.len()).cycle().step_by(389);
         group.bench_function(name, |bencher| {
             bencher.iter(|| {
                 let caller = &callers[next.next().unwrap_or_default()];
-                let is_allowed = authorizer.may(&caller.0, host, operation, Resource::topic(topic(caller)));
+                let is_allowed = authorizer.is_allowed(&caller.0, host, operation, Resource::topic(topic(caller)));
                 assert_eq!(is_allowed, expected);
             });
         });
     };
-    ask("by the topic's name", Operation::Read, |caller| &caller.1, true);
-    ask("by the beginning of its name", Operation::Write, |caller| &caller.2, true);
-    ask("not at all", Operation::Write, |caller| &caller.1, false);
+    bench("by the topic's name", Operation::Read, |caller| &caller.1, true);
+    bench("by the beginning of its name", Operation::Write, |caller| &caller.2, true);
+    bench("not at all", Operation::Write, |caller| &caller.1, false);
     group.finish();
 }

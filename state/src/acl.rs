@@ -112,7 +112,7 @@ pub const CLUSTER_NAME: &str = "kafka-cluster";
 /// In an ACL, matches any resource name or any host.
 pub const WILDCARD: &str = "*";
 /// In an ACL, matches any principal.
-pub const EVERYBODY: &str = "User:*";
+pub const WILDCARD_PRINCIPAL: &str = "User:*";
 
 /// The target of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,52 +8,52 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{BitOr, BitOrAssign};
 
-use crate::acl::{EVERYBODY, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
+use crate::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, WILDCARD_PRINCIPAL};
 use crate::cluster::AclBinding;
-use crate::text_table::TextTable;
+use crate::string_table::StringTable;
 
-const KINDS: usize = ResourceType::ALL.len();
+const RESOURCE_TYPE_COUNT: usize = ResourceType::ALL.len();
 
 /// Allowed and denied operations as bit sets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Bits {
+struct OperationBits {
     allowed: u16,
     denied: u16,
 }
 
 const ALL_OPERATIONS: u16 = u16::MAX;
 
-impl Bits {
-    const NONE: Bits = Bits { allowed: 0, denied: 0 };
+impl OperationBits {
+    const NONE: OperationBits = OperationBits { allowed: 0, denied: 0 };
 
-    fn of(acl: &AclBinding) -> Bits {
+    fn of(acl: &AclBinding) -> OperationBits {
         match acl.permission {
-            Permission::Allow => Bits { allowed: allowed_by(acl.operation), denied: 0 },
+            Permission::Allow => OperationBits { allowed: implied_operations(acl.operation), denied: 0 },
             // Unlike an allow, a deny does not extend to implied operations.
-            Permission::Deny if acl.operation == Operation::All => Bits { allowed: 0, denied: ALL_OPERATIONS },
-            Permission::Deny => Bits { allowed: 0, denied: acl.operation.bit() },
+            Permission::Deny if acl.operation == Operation::All => OperationBits { allowed: 0, denied: ALL_OPERATIONS },
+            Permission::Deny => OperationBits { allowed: 0, denied: acl.operation.bit() },
         }
     }
 }
 
-impl BitOr for Bits {
-    type Output = Bits;
+impl BitOr for OperationBits {
+    type Output = OperationBits;
 
     #[inline]
-    fn bitor(self, other: Bits) -> Bits {
-        Bits { allowed: self.allowed | other.allowed, denied: self.denied | other.denied }
+    fn bitor(self, other: OperationBits) -> OperationBits {
+        OperationBits { allowed: self.allowed | other.allowed, denied: self.denied | other.denied }
     }
 }
 
-impl BitOrAssign for Bits {
-    fn bitor_assign(&mut self, other: Bits) {
+impl BitOrAssign for OperationBits {
+    fn bitor_assign(&mut self, other: OperationBits) {
         *self = *self | other;
     }
 }
 
 /// Returns the operations that allowing `operation` implies: for example, Read, Write, Delete and Alter imply
 /// Describe.
-fn allowed_by(operation: Operation) -> u16 {
+fn implied_operations(operation: Operation) -> u16 {
     match operation {
         Operation::All => ALL_OPERATIONS,
         Operation::Read | Operation::Write | Operation::Delete | Operation::Alter => {
@@ -65,7 +65,7 @@ fn allowed_by(operation: Operation) -> u16 {
 }
 
 /// Parses an ACL's host as an IP address. Host names and ranges are not supported and match no client.
-fn address(host: &str) -> Option<IpAddr> {
+fn parse_host(host: &str) -> Option<IpAddr> {
     // Strip the `%interface` suffix that Java appends to scoped addresses.
     let text = host.split('%').next().unwrap_or(host);
     text.parse().ok().map(|address: IpAddr| address.to_canonical())
@@ -73,140 +73,141 @@ fn address(host: &str) -> Option<IpAddr> {
 
 impl AclBinding {
     /// Whether this ACL allows or denies `operation` on `resource` from `host`, ignoring the principal.
-    pub fn decides(&self, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
-        let Bits { allowed, denied } = Bits::of(self);
+    pub fn matches_action(&self, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
+        let OperationBits { allowed, denied } = OperationBits::of(self);
         (allowed | denied) & operation.bit() != 0
-            && self.covers(resource)
-            && (self.host == WILDCARD || address(&self.host) == Some(host.to_canonical()))
+            && self.matches_resource(resource)
+            && (self.host == WILDCARD || parse_host(&self.host) == Some(host.to_canonical()))
     }
 
     /// Whether this ACL applies to `principal`.
-    pub fn concerns(&self, principal: &str) -> bool {
-        self.principal == principal || self.principal == EVERYBODY
+    pub fn matches_principal(&self, principal: &str) -> bool {
+        self.principal == principal || self.principal == WILDCARD_PRINCIPAL
     }
 }
 
 /// The permissions of one resource pattern, by host.
 #[derive(Debug, Default)]
-struct Grants {
-    everywhere: Bits,
+struct HostPermissions {
+    any_host: OperationBits,
     /// Sorted by address.
-    hosts: Box<[(IpAddr, Bits)]>,
+    hosts: Box<[(IpAddr, OperationBits)]>,
 }
 
-impl Grants {
+impl HostPermissions {
     #[inline]
-    fn at(&self, host: IpAddr) -> Bits {
+    fn for_host(&self, host: IpAddr) -> OperationBits {
         match self.hosts.binary_search_by_key(&host, |(address, _)| *address) {
-            Ok(found) => self.everywhere | self.hosts[found].1,
-            Err(_) => self.everywhere,
+            Ok(found) => self.any_host | self.hosts[found].1,
+            Err(_) => self.any_host,
         }
     }
 }
 
 /// ACLs by pattern and host while the index is being built. A `None` host is the wildcard.
-type Draft<'a> = BTreeMap<(PatternType, &'a str), BTreeMap<Option<IpAddr>, Bits>>;
-type Drafts<'a> = [Draft<'a>; KINDS];
+type PendingAcls<'a> = BTreeMap<(PatternType, &'a str), BTreeMap<Option<IpAddr>, OperationBits>>;
+type PendingAclsByType<'a> = [PendingAcls<'a>; RESOURCE_TYPE_COUNT];
 
 /// One principal's ACLs for one resource type.
 #[derive(Debug)]
-struct OfKind {
+struct PatternIndex {
     /// The ACLs for the wildcard resource name.
-    every: Grants,
-    literals: TextTable<Grants>,
-    prefixes: TextTable<Grants>,
+    wildcard: HostPermissions,
+    literals: StringTable<HostPermissions>,
+    prefixes: StringTable<HostPermissions>,
     /// The distinct prefix lengths in bytes, ascending.
     prefix_lengths: Box<[usize]>,
 }
 
-impl OfKind {
-    fn new(draft: Draft<'_>) -> Option<Box<OfKind>> {
-        if draft.is_empty() {
+impl PatternIndex {
+    fn new(pending: PendingAcls<'_>) -> Option<Box<PatternIndex>> {
+        if pending.is_empty() {
             return None;
         }
-        let (mut every, mut literals, mut prefixes) = (Grants::default(), Vec::new(), Vec::new());
-        for ((pattern, name), mut hosts) in draft {
-            let everywhere = hosts.remove(&None).unwrap_or_default();
+        let (mut wildcard, mut literals, mut prefixes) = (HostPermissions::default(), Vec::new(), Vec::new());
+        for ((pattern, name), mut hosts) in pending {
+            let any_host = hosts.remove(&None).unwrap_or_default();
             let hosts = hosts.into_iter().filter_map(|(host, bits)| Some((host?, bits))).collect();
-            let grants = Grants { everywhere, hosts };
+            let grants = HostPermissions { any_host, hosts };
             match pattern {
-                PatternType::Literal if name == WILDCARD => every = grants,
+                PatternType::Literal if name == WILDCARD => wildcard = grants,
                 PatternType::Literal => literals.push((name, grants)),
                 PatternType::Prefixed => prefixes.push((name, grants)),
             }
         }
         let lengths: BTreeSet<usize> = prefixes.iter().map(|(name, _)| name.len()).collect();
-        Some(Box::new(OfKind {
-            every,
-            literals: TextTable::new(literals),
-            prefixes: TextTable::new(prefixes),
+        Some(Box::new(PatternIndex {
+            wildcard,
+            literals: StringTable::new(literals),
+            prefixes: StringTable::new(prefixes),
             prefix_lengths: lengths.into_iter().collect(),
         }))
     }
 
     #[inline]
-    fn of_literal(&self, host: IpAddr, name: &[u8]) -> Bits {
-        self.literals.get(name).map_or(Bits::NONE, |grants| grants.at(host))
+    fn literal_bits(&self, host: IpAddr, name: &[u8]) -> OperationBits {
+        self.literals.get(name).map_or(OperationBits::NONE, |grants| grants.for_host(host))
     }
 
     #[inline]
-    fn of_prefixes(&self, host: IpAddr, name: &[u8]) -> Bits {
+    fn prefix_bits(&self, host: IpAddr, name: &[u8]) -> OperationBits {
         let lengths = self.prefix_lengths.iter().take_while(|length| **length <= name.len());
         let found = lengths.filter_map(|length| self.prefixes.get(&name[..*length]));
-        found.fold(Bits::NONE, |bits, grants| bits | grants.at(host))
+        found.fold(OperationBits::NONE, |bits, grants| bits | grants.for_host(host))
     }
 
     #[inline]
-    fn of_name(&self, host: IpAddr, name: &[u8]) -> Bits {
-        self.every.at(host) | self.of_literal(host, name) | self.of_prefixes(host, name)
+    fn name_bits(&self, host: IpAddr, name: &[u8]) -> OperationBits {
+        self.wildcard.for_host(host) | self.literal_bits(host, name) | self.prefix_bits(host, name)
     }
 }
 
 /// One principal's ACLs, by resource type.
 #[derive(Debug, Default)]
-struct Rules([Option<Box<OfKind>>; KINDS]);
+struct AclIndex([Option<Box<PatternIndex>>; RESOURCE_TYPE_COUNT]);
 
-impl Rules {
-    fn new(drafts: Drafts<'_>) -> Rules {
-        Rules(drafts.map(OfKind::new))
+impl AclIndex {
+    fn new(pending_by_type: PendingAclsByType<'_>) -> AclIndex {
+        AclIndex(pending_by_type.map(PatternIndex::new))
     }
 
-    fn of_acls(acls: &[&AclBinding]) -> Rules {
-        let mut drafts = Drafts::default();
+    fn from_acls(acls: &[&AclBinding]) -> AclIndex {
+        let mut pending_by_type = PendingAclsByType::default();
         for acl in acls {
-            let host = if acl.host == WILDCARD { None } else { address(&acl.host) };
+            let host = if acl.host == WILDCARD { None } else { parse_host(&acl.host) };
             if host.is_some() || acl.host == WILDCARD {
-                let hosts = drafts[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
-                *hosts.entry(host).or_default() |= Bits::of(acl);
+                let hosts = pending_by_type[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
+                *hosts.entry(host).or_default() |= OperationBits::of(acl);
             }
         }
-        Rules::new(drafts)
+        AclIndex::new(pending_by_type)
     }
 
     #[inline]
-    fn of_kind(&self, kind: ResourceType) -> Option<&OfKind> {
+    fn for_type(&self, kind: ResourceType) -> Option<&PatternIndex> {
         self.0[kind as usize].as_deref()
     }
 
     #[inline]
-    fn of(&self, host: IpAddr, resource: Resource<'_>) -> Bits {
-        self.of_kind(resource.kind).map_or(Bits::NONE, |rules| rules.of_name(host, resource.name.as_bytes()))
+    fn resource_bits(&self, host: IpAddr, resource: Resource<'_>) -> OperationBits {
+        self.for_type(resource.kind)
+            .map_or(OperationBits::NONE, |rules| rules.name_bits(host, resource.name.as_bytes()))
     }
 }
 
 #[derive(Debug)]
-struct Principal {
-    is_super: bool,
-    rules: Rules,
+struct PrincipalAcls {
+    is_super_user: bool,
+    rules: AclIndex,
 }
 
 /// An immutable index of all ACLs, rebuilt whenever they change.
 #[derive(Debug)]
 pub struct Authorizer {
-    principals: TextTable<Principal>,
-    everybody: Rules,
+    principals: StringTable<PrincipalAcls>,
+    any_principal: AclIndex,
     /// The resource patterns of all ACLs, for any principal. Present only with `allow.everyone.if.no.acl.found`.
-    patterns: Option<Rules>,
+    patterns: Option<AclIndex>,
 }
 
 impl Authorizer {
@@ -218,20 +219,20 @@ impl Authorizer {
     ) -> Authorizer {
         let mut acls: Vec<&AclBinding> = acls.collect();
         let patterns = everyone_if_no_acl_found.then(|| {
-            let mut patterns = Drafts::default();
+            let mut patterns = PendingAclsByType::default();
             for acl in &acls {
                 let hosts = patterns[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
-                hosts.insert(None, Bits { allowed: ALL_OPERATIONS, denied: 0 });
+                hosts.insert(None, OperationBits { allowed: ALL_OPERATIONS, denied: 0 });
             }
-            Rules::new(patterns)
+            AclIndex::new(patterns)
         });
-        // One principal at a time, because its drafts take several times the memory of its finished rules.
+        // One principal at a time, because its pending ACLs take several times the memory of its index.
         acls.sort_unstable_by_key(|acl| acl.principal.as_str());
-        let (mut principals, mut everybody) = (BTreeMap::<&str, Rules>::new(), Rules::default());
+        let (mut principals, mut any_principal) = (BTreeMap::<&str, AclIndex>::new(), AclIndex::default());
         for acls in acls.chunk_by(|a, b| a.principal == b.principal) {
             match acls[0].principal.as_str() {
-                EVERYBODY => everybody = Rules::of_acls(acls),
-                name => drop(principals.insert(name, Rules::of_acls(acls))),
+                WILDCARD_PRINCIPAL => any_principal = AclIndex::from_acls(acls),
+                name => drop(principals.insert(name, AclIndex::from_acls(acls))),
             }
         }
         for user in super_users {
@@ -239,13 +240,13 @@ impl Authorizer {
         }
         let principals = principals
             .into_iter()
-            .map(|(name, rules)| (name, Principal { is_super: super_users.contains(name), rules }));
-        Authorizer { principals: TextTable::new(principals.collect()), everybody, patterns }
+            .map(|(name, rules)| (name, PrincipalAcls { is_super_user: super_users.contains(name), rules }));
+        Authorizer { principals: StringTable::new(principals.collect()), any_principal, patterns }
     }
 
     /// Whether `principal` may perform `operation` on `resource` from `host`.
     #[inline]
-    pub fn may(&self, principal: &str, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
+    pub fn is_allowed(&self, principal: &str, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         self.operations(principal, host, resource) & operation.bit() != 0
     }
 
@@ -254,40 +255,53 @@ impl Authorizer {
     #[inline]
     pub fn operations(&self, principal: &str, host: IpAddr, resource: Resource<'_>) -> u16 {
         let own = self.principals.get(principal.as_bytes());
-        if own.is_some_and(|own| own.is_super) {
+        if own.is_some_and(|own| own.is_super_user) {
             return ALL_OPERATIONS;
         }
-        let bits = own.map_or(Bits::NONE, |own| own.rules.of(host, resource)) | self.everybody.of(host, resource);
-        let is_open = |patterns: &Rules| bits == Bits::NONE && patterns.of(host, resource) == Bits::NONE;
+        let bits = own.map_or(OperationBits::NONE, |own| own.rules.resource_bits(host, resource))
+            | self.any_principal.resource_bits(host, resource);
+        let is_open = |patterns: &AclIndex| {
+            bits == OperationBits::NONE && patterns.resource_bits(host, resource) == OperationBits::NONE
+        };
         if self.patterns.as_ref().is_some_and(is_open) { ALL_OPERATIONS } else { bits.allowed & !bits.denied }
     }
 
     /// Whether `principal` may perform `operation` on at least one possible resource of type `kind`.
-    pub fn may_with_any(&self, principal: &str, host: IpAddr, operation: Operation, kind: ResourceType) -> bool {
+    pub fn is_allowed_for_any_resource(
+        &self,
+        principal: &str,
+        host: IpAddr,
+        operation: Operation,
+        kind: ResourceType,
+    ) -> bool {
         let own = self.principals.get(principal.as_bytes());
-        if own.is_some_and(|own| own.is_super) {
+        if own.is_some_and(|own| own.is_super_user) {
             return true;
         }
         // Unless there is a wildcard ACL, some name is always covered by no ACL.
-        let is_open = |patterns: &Rules| patterns.of_kind(kind).is_none_or(|all| all.every.at(host) == Bits::NONE);
+        let is_open = |patterns: &AclIndex| {
+            patterns.for_type(kind).is_none_or(|all| all.wildcard.for_host(host) == OperationBits::NONE)
+        };
         if self.patterns.as_ref().is_some_and(is_open) {
             return true;
         }
-        let sets = [own.and_then(|own| own.rules.of_kind(kind)), self.everybody.of_kind(kind)];
+        let sets = [own.and_then(|own| own.rules.for_type(kind)), self.any_principal.for_type(kind)];
         let sets = || sets.iter().copied().flatten();
-        let joined = |of: &dyn Fn(&OfKind) -> Bits| sets().fold(Bits::NONE, |bits, rules| bits | of(rules));
-        let every = joined(&|rules| rules.every.at(host));
-        if (every.allowed | every.denied) & operation.bit() != 0 {
-            return every.denied & operation.bit() == 0;
+        let combined = |of: &dyn Fn(&PatternIndex) -> OperationBits| {
+            sets().fold(OperationBits::NONE, |bits, rules| bits | of(rules))
+        };
+        let wildcard = combined(&|rules| rules.wildcard.for_host(host));
+        if (wildcard.allowed | wildcard.denied) & operation.bit() != 0 {
+            return wildcard.denied & operation.bit() == 0;
         }
-        let is_allowed = |grants: &Grants| grants.at(host).allowed & operation.bit() != 0;
-        let is_denied = |bits: Bits| bits.denied & operation.bit() != 0;
-        let any_prefix = sets()
-            .flat_map(|rules| rules.prefixes.iter())
-            .any(|(prefix, grants)| is_allowed(grants) && !is_denied(joined(&|rules| rules.of_prefixes(host, prefix))));
+        let is_allowed = |grants: &HostPermissions| grants.for_host(host).allowed & operation.bit() != 0;
+        let is_denied = |bits: OperationBits| bits.denied & operation.bit() != 0;
+        let any_prefix = sets().flat_map(|rules| rules.prefixes.iter()).any(|(prefix, grants)| {
+            is_allowed(grants) && !is_denied(combined(&|rules| rules.prefix_bits(host, prefix)))
+        });
         any_prefix
             || sets()
                 .flat_map(|rules| rules.literals.iter())
-                .any(|(name, grants)| is_allowed(grants) && !is_denied(joined(&|rules| rules.of_name(host, name))))
+                .any(|(name, grants)| is_allowed(grants) && !is_denied(combined(&|rules| rules.name_bits(host, name))))
     }
 }

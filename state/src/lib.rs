@@ -11,5 +11,5 @@ pub mod group;
 pub mod liveness;
 pub mod machine;
 pub mod replica;
-mod text_table;
+mod string_table;
 pub mod transaction;

@@ -21,7 +21,7 @@ pub struct ReplyTo(pub u64);
 
 /// When a reply may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
+pub enum SendWhen {
     /// Once everything that the machine has logged so far is committed.
     Committed,
     /// Immediately. Used for heartbeats, so that slow replication cannot expire a whole group.
@@ -36,10 +36,10 @@ pub struct Reply<R> {
     /// The response.
     pub response: R,
     /// When it may be sent.
-    pub when: When,
+    pub when: SendWhen,
 }
 
-/// The output of one call. The caller appends and applies `records`, sends each reply according to its [`When`], and
+/// The output of one call. The caller appends and applies `records`, sends each reply according to its [`SendWhen`], and
 /// starts each effect once everything logged so far is committed.
 pub struct Output<M: Machine + ?Sized> {
     /// To be appended in this order, as one atomic batch.
@@ -73,7 +73,7 @@ pub trait Machine {
     type Effect;
 
     /// Handles one request.
-    fn handle(&mut self, now: Now, from: ReplyTo, request: Self::Request) -> Output<Self>;
+    fn handle(&mut self, now: Now, reply_to: ReplyTo, request: Self::Request) -> Output<Self>;
 
     /// Handles the deadlines that have passed.
     fn expire(&mut self, now: Now) -> Output<Self>;
@@ -92,8 +92,8 @@ pub trait Machine {
     /// Limits how much the next request may add to the state. Records from the log are always applied.
     fn set_headroom(&mut self, _headroom: Headroom) {}
 
-    /// Whether a request was refused for lack of headroom since the last call.
-    fn take_memory_refusal(&mut self) -> bool {
+    /// Whether a request was rejected for lack of headroom since the last call.
+    fn take_memory_rejection(&mut self) -> bool {
         false
     }
 }
@@ -112,7 +112,7 @@ pub struct Footprint {
 pub struct Headroom {
     /// For a new group, member or transactional id.
     pub new_bytes: usize,
-    /// For an existing one. This is larger, so that running applications continue when new ones are refused.
+    /// For an existing one. This is larger, so that running applications continue when new ones are rejected.
     pub existing_bytes: usize,
     /// The size that a single group may reach.
     pub group_max_bytes: usize,

@@ -17,8 +17,8 @@ use state::cluster::{
 const LETTERS: [&str; 3] = ["a", "b", "c"];
 const PRINCIPALS: [&str; 4] = ["User:a", "User:b", "Group:a", "User:*"];
 const HOSTS: [&str; 5] = ["*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::ffff:10.0.0.2", "localhost"];
-const CALLERS: [&str; 4] = ["User:a", "User:b", "User:c", "User:root"];
-const FROM: [&str; 4] = ["10.0.0.1", "10.0.0.2", "::1", "10.0.0.3"];
+const CALLER_PRINCIPALS: [&str; 4] = ["User:a", "User:b", "User:c", "User:root"];
+const CLIENT_HOSTS: [&str; 4] = ["10.0.0.1", "10.0.0.2", "::1", "10.0.0.3"];
 
 fn random_acl(random: &mut fastrand::Rng) -> AclBinding {
     let length = random.usize(1..4);
@@ -35,29 +35,29 @@ fn random_acl(random: &mut fastrand::Rng) -> AclBinding {
 }
 
 /// The reference implementation: Kafka's semantics as a linear scan of all ACLs.
-struct PlainLoop<'a> {
+struct ReferenceAuthorizer<'a> {
     acls: &'a BTreeSet<AclBinding>,
     everyone_if_no_acl_found: bool,
 }
 
-impl PlainLoop<'_> {
-    fn may(&self, caller: &str, from: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
+impl ReferenceAuthorizer<'_> {
+    fn is_allowed(&self, caller: &str, from: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         if caller == "User:root" {
             return true;
         }
-        let fits = |acl: &&AclBinding| {
+        let matches_resource = |acl: &&AclBinding| {
             acl.kind == resource.kind
                 && match acl.pattern {
                     PatternType::Literal => acl.name == "*" || acl.name == resource.name,
                     PatternType::Prefixed => resource.name.starts_with(&acl.name),
                 }
         };
-        let about: Vec<&AclBinding> = self.acls.iter().filter(fits).collect();
-        if about.is_empty() {
+        let matching: Vec<&AclBinding> = self.acls.iter().filter(matches_resource).collect();
+        if matching.is_empty() {
             return self.everyone_if_no_acl_found;
         }
         let (mut allowed, mut denied) = (false, false);
-        for acl in about {
+        for acl in matching {
             let host = acl.host == "*" || acl.host.parse().is_ok_and(|host: IpAddr| host.to_canonical() == from);
             if !host || (acl.principal != "User:*" && acl.principal != caller) {
                 continue;
@@ -72,9 +72,9 @@ impl PlainLoop<'_> {
     }
 }
 
-fn implies(allowed: Operation, asked: Operation) -> bool {
+fn implies(allowed: Operation, requested: Operation) -> bool {
     use Operation::*;
-    match asked {
+    match requested {
         Describe => [Read, Write, Delete, Alter].contains(&allowed),
         DescribeConfigs => allowed == AlterConfigs,
         _ => false,
@@ -98,7 +98,7 @@ fn names() -> Vec<String> {
 
 /// After any sequence of additions and deletions, the index agrees with a linear scan of the remaining ACLs.
 #[test]
-fn the_index_decides_as_a_loop_over_all_rules() {
+fn authorizer_agrees_with_a_linear_scan_of_acls() {
     let (names, super_users) = (names(), BTreeSet::from(["User:root".to_owned()]));
     for seed in 0..60 {
         let mut random = fastrand::Rng::with_seed(seed);
@@ -111,25 +111,25 @@ fn the_index_decides_as_a_loop_over_all_rules() {
             } else {
                 let filter = AclFilter { principal: Some(acl.principal), kind: Some(acl.kind), ..Default::default() };
                 let deleted = image.apply(&Command::DeleteAcls(vec![filter.clone()])).into_deleted_acls().unwrap();
-                assert!(deleted[0].iter().eq(acls.iter().filter(|acl| filter.fits(acl))), "seed {seed} step {step}");
-                acls.retain(|acl| !filter.fits(acl));
+                assert!(deleted[0].iter().eq(acls.iter().filter(|acl| filter.matches(acl))), "seed {seed} step {step}");
+                acls.retain(|acl| !filter.matches(acl));
             }
             assert!(image.acls().eq(&acls), "seed {seed} step {step}");
             let everyone_if_no_acl_found = random.bool();
             let index = Authorizer::new(image.acls(), &super_users, everyone_if_no_acl_found);
-            let plain = PlainLoop { acls: &acls, everyone_if_no_acl_found };
-            let from: IpAddr = FROM[random.usize(0..4)].parse().unwrap();
+            let reference = ReferenceAuthorizer { acls: &acls, everyone_if_no_acl_found };
+            let from: IpAddr = CLIENT_HOSTS[random.usize(0..4)].parse().unwrap();
             let (kind, operation) = (ResourceType::ALL[random.usize(0..2)], Operation::ALL[random.usize(1..10)]);
-            for caller in CALLERS {
+            for caller in CALLER_PRINCIPALS {
                 let at = format!("seed {seed} step {step}: {caller} {operation:?} {kind:?} from {from}");
                 let mut any = false;
                 for name in &names {
                     let resource = Resource { kind, name };
-                    let expected = plain.may(caller, from, operation, resource);
-                    assert_eq!(index.may(caller, from, operation, resource), expected, "{at}: {name}");
+                    let expected = reference.is_allowed(caller, from, operation, resource);
+                    assert_eq!(index.is_allowed(caller, from, operation, resource), expected, "{at}: {name}");
                     any |= expected;
                 }
-                assert_eq!(index.may_with_any(caller, from, operation, kind), any, "{at}: any");
+                assert_eq!(index.is_allowed_for_any_resource(caller, from, operation, kind), any, "{at}: any");
             }
         }
     }
@@ -148,7 +148,7 @@ fn acl(kind: ResourceType, name: &str, pattern: PatternType) -> AclBinding {
 }
 
 #[test]
-fn filters_find_what_they_say() {
+fn acl_filters_select_matching_acls() {
     use PatternType::{Literal, Prefixed};
     use ResourceType::{Group, Topic};
     let acls = vec![
@@ -164,7 +164,7 @@ fn filters_find_what_they_say() {
     assert_eq!(image.acl_count(), 5, "the same ones again are no others");
     let found = |kind, name: Option<&str>, pattern| {
         let filter = AclFilter { kind, name: name.map(str::to_owned), pattern, ..Default::default() };
-        image.acls_like(&filter).map(|acl| format!("{:?} {}", acl.kind, acl.name)).collect::<Vec<_>>()
+        image.matching_acls(&filter).map(|acl| format!("{:?} {}", acl.kind, acl.name)).collect::<Vec<_>>()
     };
     assert_eq!(found(None, None, PatternFilter::Any).len(), 5);
     assert_eq!(found(None, Some("orders"), PatternFilter::Any), ["Topic orders", "Group orders"]);
@@ -176,7 +176,7 @@ fn filters_find_what_they_say() {
 }
 
 #[test]
-fn rules_that_cannot_be_are_refused() {
+fn invalid_acls_are_rejected() {
     let good = acl(ResourceType::Topic, "t", PatternType::Literal);
     let create = |acl: AclBinding| Image::default().apply(&Command::CreateAcls(vec![acl])).into_items().remove(0);
     create(good.clone()).unwrap();
@@ -194,15 +194,15 @@ fn rules_that_cannot_be_are_refused() {
 
 /// A deletion above the limit removes nothing.
 #[test]
-fn a_deletion_has_a_bound() {
+fn acl_deletion_has_a_limit() {
     let mut image = Image::default();
     let acls = (0..=ACLS_PER_DELETION_MAX).map(|n| acl(ResourceType::Topic, &n.to_string(), PatternType::Literal));
     image.apply(&Command::CreateAcls(acls.collect()));
     let all = AclFilter::default();
     let one = AclFilter { kind: Some(ResourceType::Topic), name: Some("7".to_owned()), ..Default::default() };
     for filters in [vec![all.clone()], vec![one.clone(); ACL_FILTERS_MAX + 1]] {
-        let refused = image.apply(&Command::DeleteAcls(filters)).into_deleted_acls();
-        assert_eq!(refused.unwrap_err().error, ErrorCode::INVALID_REQUEST);
+        let rejected = image.apply(&Command::DeleteAcls(filters)).into_deleted_acls();
+        assert_eq!(rejected.unwrap_err().error, ErrorCode::INVALID_REQUEST);
         assert_eq!(image.acl_count(), ACLS_PER_DELETION_MAX + 1);
     }
     let deleted = image.apply(&Command::DeleteAcls(vec![one.clone(), one])).into_deleted_acls().unwrap();
@@ -221,7 +221,7 @@ fn credentials_are_set_and_removed_by_mechanism() {
     let mut alter = |user: &str, changes: &[(i8, Option<StoredScram>)]| {
         let alteration = ScramAlteration { user: user.to_owned(), changes: changes.iter().cloned().collect() };
         let outcome = image.apply(&Command::AlterScramCredentials(vec![alteration])).into_items().remove(0);
-        (outcome.map_err(|refusal| refusal.error).err(), image.scram_credentials("a=b,c%20").map(|all| all.len()))
+        (outcome.map_err(|error| error.error).err(), image.scram_credentials("a=b,c%20").map(|all| all.len()))
     };
     let user = "a=b,c%20";
     assert_eq!(alter(user, &[(1, credential(4096)), (2, credential(16384))]), (None, Some(2)));
@@ -249,10 +249,10 @@ fn token() -> DelegationToken {
 }
 
 #[test]
-fn a_token_is_renewed_up_to_its_last_day() {
+fn token_renewal_is_capped_at_its_max_lifetime() {
     let mut image = Image::default();
     let mut apply = |command: Command| {
-        let outcome = image.apply(&command).into_items().remove(0).map_err(|refusal| refusal.error);
+        let outcome = image.apply(&command).into_items().remove(0).map_err(|error| error.error);
         (outcome, image.token("id").map(|token| token.expiry_timestamp_ms))
     };
     let renew = |expiry_timestamp_ms| Command::RenewDelegationToken { id: "id".to_owned(), expiry_timestamp_ms };
@@ -266,13 +266,17 @@ fn a_token_is_renewed_up_to_its_last_day() {
     let remove = || Command::RemoveDelegationTokens(vec!["id".to_owned()]);
     assert_eq!(apply(remove()), (Ok(()), None));
     assert_eq!(apply(remove()), (Ok(()), None));
-    assert!(token().is_of("User:a") && token().is_of("User:c") && !token().is_of("User:b"));
+    assert!(
+        token().is_owner_or_renewer("User:a")
+            && token().is_owner_or_renewer("User:c")
+            && !token().is_owner_or_renewer("User:b")
+    );
     assert!(!token().is_expired(10) && token().is_expired(11));
 }
 
 /// Every later release must be able to read today's logs and snapshots.
 #[test]
-fn the_written_forms_do_not_change() {
+fn serialized_security_commands_and_records_are_stable() {
     let mut image = Image::default();
     let commands = [
         Command::CreateAcls(vec![acl(ResourceType::Topic, "t", PatternType::Prefixed)]),
@@ -324,13 +328,13 @@ fn the_written_forms_do_not_change() {
     ];
     assert_eq!(records, expected);
     let mut rebuilt = Image::default();
-    image.records().for_each(|record| rebuilt.add(record).unwrap());
+    image.records().for_each(|record| rebuilt.add_record(record).unwrap());
     assert_eq!(rebuilt, image);
 }
 
 /// Logging a command or an image must not reveal credentials.
 #[test]
-fn credentials_are_not_shown() {
+fn credentials_are_redacted_in_debug_output() {
     let text = format!("{:?}", credential(4096));
     assert_eq!(text, "Some(***)");
 }

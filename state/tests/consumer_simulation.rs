@@ -17,14 +17,14 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 use seeds::Simulation;
-use state::cluster::{Command, Image, MorePartitions, NewTopic, RegisterBroker};
+use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
 use state::group::{
     ConsumerGroupState, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupConfig, GroupCoordinator,
     GroupRecord, GroupRequest, GroupResponse, TopicMatcher, Topics,
 };
 use state::machine::{Machine, Now, Output, ReplyTo};
 
-const SIMULATION: Simulation = Simulation { variables: "CONSUMER_SIM", test: "consumer_simulation", runs: 2_000 };
+const SIMULATION: Simulation = Simulation { env_prefix: "CONSUMER_SIM", test: "consumer_simulation", runs: 2_000 };
 const TOPICS: [&str; 3] = ["a1", "a2", "b"];
 const STEPS: usize = 150;
 
@@ -32,7 +32,7 @@ const STEPS: usize = 150;
 struct Outcome {
     crashes: u64,
     records_lost: u64,
-    handed_over: u64,
+    revocations: u64,
     fenced: u64,
 }
 
@@ -40,10 +40,10 @@ struct Outcome {
 struct Client {
     member_id: String,
     epoch: i32,
-    reads: BTreeSet<(Uuid, i32)>,
+    owned_partitions: BTreeSet<(Uuid, i32)>,
     subscription: Subscription,
     /// Whether the next heartbeat must be a full request, because the owned partitions or the subscription changed.
-    says_everything: bool,
+    needs_full_request: bool,
 }
 
 #[derive(Clone, PartialEq)]
@@ -60,12 +60,12 @@ struct World {
     machine: GroupCoordinator,
     log: Vec<GroupRecord>,
     clients: Vec<Client>,
-    born: usize,
-    asked: u64,
+    clients_created: usize,
+    last_request_id: u64,
     outcome: Outcome,
 }
 
-fn prefix(pattern: &str) -> Result<TopicMatcher, String> {
+fn compile_prefix(pattern: &str) -> Result<TopicMatcher, String> {
     let pattern = pattern.to_owned();
     Ok(Box::new(move |name| name.starts_with(&pattern)))
 }
@@ -99,66 +99,67 @@ impl World {
         let (machine, log, clients) = (new_machine(), Vec::new(), Vec::new());
         let now = Now { monotonic_ms: 1, wall_ms: 1 };
         let outcome = Outcome::default();
-        World { random, now, image, topics, machine, log, clients, born: 0, asked: 0, outcome }
+        World { random, now, image, topics, machine, log, clients, clients_created: 0, last_request_id: 0, outcome }
     }
 
     fn run(mut self) -> Outcome {
         for _ in 0..STEPS {
             self.step();
-            self.check_that_nobody_reads_what_another_reads();
+            self.check_exclusive_ownership();
         }
-        self.settle();
-        self.check_shares();
-        self.check_that_nothing_is_left();
+        self.run_without_faults();
+        self.check_balanced();
+        self.check_no_state_remains();
         self.outcome
     }
 
     fn step(&mut self) {
-        let dice = self.random.usize(..100);
-        match dice {
-            0..10 if self.clients.len() < 5 => self.give_birth(),
-            10..13 => self.grow(),
+        let roll = self.random.usize(..100);
+        match roll {
+            0..10 if self.clients.len() < 5 => self.add_client(),
+            10..13 => self.add_partition(),
             13..17 => self.crash(0),
             17..22 => {
                 let pause_ms = self.random.u64(..20_000);
-                self.pass(self.now.monotonic_ms + pause_ms);
+                self.advance_to(self.now.monotonic_ms + pause_ms);
             }
             _ if self.clients.is_empty() => {}
             _ => {
                 let client = self.random.usize(..self.clients.len());
-                match dice {
+                match roll {
                     22..25 => drop(self.clients.remove(client)),
                     25..28 => self.leave(client),
                     28..34 => {
-                        self.clients[client].subscription = self.some_subscription();
-                        self.clients[client].says_everything = true;
+                        self.clients[client].subscription = self.random_subscription();
+                        self.clients[client].needs_full_request = true;
                     }
-                    _ => self.beat(client, true),
+                    _ => self.client_heartbeat(client, true),
                 }
             }
         }
     }
 
-    fn some_subscription(&mut self) -> Subscription {
+    fn random_subscription(&mut self) -> Subscription {
         if self.random.usize(..4) == 0 {
             return Subscription::Pattern(self.random.choice(["a", "b", "c"]).expect("there are some").to_owned());
         }
         Subscription::Names(TOPICS.iter().filter(|_| self.random.bool()).map(|name| (*name).to_owned()).collect())
     }
 
-    fn give_birth(&mut self) {
-        self.born += 1;
-        let subscription = self.some_subscription();
-        let member_id = format!("client-{}", self.born);
-        let client = Client { member_id, epoch: 0, reads: BTreeSet::new(), subscription, says_everything: true };
+    fn add_client(&mut self) {
+        self.clients_created += 1;
+        let subscription = self.random_subscription();
+        let member_id = format!("client-{}", self.clients_created);
+        let client =
+            Client { member_id, epoch: 0, owned_partitions: BTreeSet::new(), subscription, needs_full_request: true };
         self.clients.push(client);
     }
 
-    fn grow(&mut self) {
+    fn add_partition(&mut self) {
         let topic = self.random.usize(..TOPICS.len());
         let count = self.image.topic(TOPICS[topic]).expect("nobody deletes it").partition_count() + 1;
-        let more = MorePartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
-        self.image.apply(&Command::CreatePartitions(vec![more]));
+        let new_partitions = NewPartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
+        self.image.apply(&Command::CreatePartitions(vec![new_partitions]));
         self.topics = Topics::new(Arc::new(self.image.clone()));
     }
 
@@ -175,7 +176,7 @@ impl World {
     }
 
     /// Applies a call's output. Returns false if the coordinator crashed before sending the response.
-    fn take(&mut self, out: &Output<GroupCoordinator>, may_crash: bool) -> bool {
+    fn apply_output(&mut self, out: &Output<GroupCoordinator>, may_crash: bool) -> bool {
         for record in &out.records {
             self.machine.apply(record);
             self.log.push(record.clone());
@@ -188,11 +189,11 @@ impl World {
         true
     }
 
-    fn pass(&mut self, until_ms: u64) {
+    fn advance_to(&mut self, until_ms: u64) {
         while let Some(next_ms) = self.machine.next_deadline_ms().filter(|next_ms| *next_ms <= until_ms) {
             self.set_clock(next_ms);
             let out = self.machine.expire(self.now);
-            self.take(&out, false);
+            self.apply_output(&out, false);
         }
         self.set_clock(until_ms);
         // A client whose session has expired notices that itself.
@@ -210,57 +211,57 @@ impl World {
     }
 
     fn members(&mut self) -> BTreeSet<String> {
-        let described = self.ask(GroupRequest::ConsumerDescribe(vec!["g".into()])).1;
+        let described = self.call(GroupRequest::ConsumerDescribe(vec!["g".into()])).1;
         let Some(GroupResponse::ConsumerDescribe(groups)) = described else { panic!("not described") };
         groups.into_iter().flatten().flat_map(|group| group.members).map(|member| member.member_id).collect()
     }
 
-    fn ask(&mut self, request: GroupRequest) -> (Output<GroupCoordinator>, Option<GroupResponse>) {
-        self.asked += 1;
-        let mut out = self.machine.handle(self.now, ReplyTo(self.asked), request);
+    fn call(&mut self, request: GroupRequest) -> (Output<GroupCoordinator>, Option<GroupResponse>) {
+        self.last_request_id += 1;
+        let mut out = self.machine.handle(self.now, ReplyTo(self.last_request_id), request);
         let response = out.replies.pop().map(|reply| reply.response);
         (out, response)
     }
 
-    fn heartbeat(&mut self, request: ConsumerHeartbeatRequest, stormy: bool) -> Option<ConsumerHeartbeatResponse> {
-        if stormy && self.random.usize(..12) == 0 {
+    fn heartbeat(&mut self, request: ConsumerHeartbeatRequest, with_faults: bool) -> Option<ConsumerHeartbeatResponse> {
+        if with_faults && self.random.usize(..12) == 0 {
             return None;
         }
-        let (out, response) = self.ask(GroupRequest::ConsumerHeartbeat(Box::new(request)));
-        if !self.take(&out, stormy) || (stormy && self.random.usize(..12) == 0) {
+        let (out, response) = self.call(GroupRequest::ConsumerHeartbeat(Box::new(request)));
+        if !self.apply_output(&out, with_faults) || (with_faults && self.random.usize(..12) == 0) {
             return None;
         }
         let Some(GroupResponse::ConsumerHeartbeat(response)) = response else { panic!("{response:?}") };
         Some(response)
     }
 
-    fn beat(&mut self, index: usize, stormy: bool) {
+    fn client_heartbeat(&mut self, index: usize, with_faults: bool) {
         let request = self.clients[index].request(&self.topics);
         let joined = request.member_epoch == 0;
-        let answer = self.heartbeat(request, stormy);
+        let response = self.heartbeat(request, with_faults);
         let client = &mut self.clients[index];
-        let Some(answer) = answer else {
+        let Some(response) = response else {
             // The client does not know whether the request was applied, so it sends a full request next.
-            client.says_everything = true;
+            client.needs_full_request = true;
             return;
         };
-        match answer.error {
+        match response.error {
             ErrorCode::NONE => {}
             ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::GROUP_ID_NOT_FOUND => {
                 self.outcome.fenced += 1;
                 return client.rejoin();
             }
-            other => panic!("{other:?} {:?}", answer.error_message),
+            other => panic!("{other:?} {:?}", response.error_message),
         }
-        client.epoch = answer.member_epoch;
-        client.says_everything = false;
-        let Some(assignment) = answer.assignment else { return };
+        client.epoch = response.member_epoch;
+        client.needs_full_request = false;
+        let Some(assignment) = response.assignment else { return };
         let assigned: BTreeSet<(Uuid, i32)> =
             assignment.iter().flat_map(|(topic, partitions)| partitions.iter().map(|index| (*topic, *index))).collect();
         // The client reports revoked partitions in its next heartbeat.
-        client.says_everything = !client.reads.is_subset(&assigned);
-        self.outcome.handed_over += u64::from(!joined && client.says_everything);
-        client.reads = assigned;
+        client.needs_full_request = !client.owned_partitions.is_subset(&assigned);
+        self.outcome.revocations += u64::from(!joined && client.needs_full_request);
+        client.owned_partitions = assigned;
     }
 
     fn leave(&mut self, index: usize) {
@@ -271,10 +272,10 @@ impl World {
         }
     }
 
-    fn check_that_nobody_reads_what_another_reads(&self) {
+    fn check_exclusive_ownership(&self) {
         let mut read = BTreeMap::new();
         for client in &self.clients {
-            for partition in &client.reads {
+            for partition in &client.owned_partitions {
                 let other = read.insert(partition, &client.member_id);
                 assert_eq!(other, None, "{partition:?} is read by {} too", client.member_id);
             }
@@ -282,51 +283,51 @@ impl World {
     }
 
     /// Runs without faults, with every client heartbeating on time.
-    fn settle(&mut self) {
+    fn run_without_faults(&mut self) {
         for _ in 0..60 {
             for client in 0..self.clients.len() {
-                self.beat(client, false);
-                self.check_that_nobody_reads_what_another_reads();
+                self.client_heartbeat(client, false);
+                self.check_exclusive_ownership();
             }
-            self.pass(self.now.monotonic_ms + 1_000);
+            self.advance_to(self.now.monotonic_ms + 1_000);
         }
     }
 
-    fn check_shares(&mut self) {
+    fn check_balanced(&mut self) {
         if self.clients.is_empty() {
             return;
         }
-        let (_, described) = self.ask(GroupRequest::ConsumerDescribe(vec!["g".into()]));
+        let (_, described) = self.call(GroupRequest::ConsumerDescribe(vec!["g".into()]));
         let Some(GroupResponse::ConsumerDescribe(mut groups)) = described else { panic!("not described") };
         let group = groups.remove(0).expect("it has members");
         assert_eq!(group.state, ConsumerGroupState::Stable, "{group:?}");
         assert_eq!(group.members.len(), self.clients.len());
         let mut read = BTreeSet::new();
-        let mut wanted = BTreeSet::new();
+        let mut subscribed = BTreeSet::new();
         for client in &self.clients {
-            read.extend(client.reads.iter().copied());
+            read.extend(client.owned_partitions.iter().copied());
             let topics = client.topics();
             for &topic in &topics {
                 let partitions = self.image.topic(TOPICS[topic]).expect("nobody deletes it").partition_count();
-                wanted.extend((0..partitions).map(|partition| (id(topic), partition)));
+                subscribed.extend((0..partitions).map(|partition| (id(topic), partition)));
             }
             for other in self.clients.iter().filter(|other| other.topics() == topics) {
                 assert!(
-                    client.reads.len() <= other.reads.len() + 1,
+                    client.owned_partitions.len() <= other.owned_partitions.len() + 1,
                     "{} has more than {}",
                     client.member_id,
                     other.member_id
                 );
             }
         }
-        assert_eq!(read, wanted, "all that somebody wants is read");
+        assert_eq!(read, subscribed, "all that somebody wants is read");
     }
 
-    fn check_that_nothing_is_left(&mut self) {
+    fn check_no_state_remains(&mut self) {
         self.clients.clear();
-        self.pass(self.now.monotonic_ms + 700_000);
-        let (out, _) = self.ask(GroupRequest::DeleteGroups(vec!["g".into()]));
-        self.take(&out, false);
+        self.advance_to(self.now.monotonic_ms + 700_000);
+        let (out, _) = self.call(GroupRequest::DeleteGroups(vec!["g".into()]));
+        self.apply_output(&out, false);
         assert_eq!(self.machine.counts(), Default::default());
         self.crash(0);
         assert_eq!(self.machine.counts(), Default::default(), "the log has nothing either");
@@ -335,9 +336,9 @@ impl World {
 
 impl Client {
     fn rejoin(&mut self) {
-        self.reads.clear();
+        self.owned_partitions.clear();
         self.epoch = 0;
-        self.says_everything = true;
+        self.needs_full_request = true;
     }
 
     /// The indexes of the subscribed topics.
@@ -350,9 +351,9 @@ impl Client {
     }
 
     fn request(&self, topics: &Topics) -> ConsumerHeartbeatRequest {
-        let full = self.says_everything || self.epoch == 0;
+        let full = self.needs_full_request || self.epoch == 0;
         let mut owned = BTreeMap::<Uuid, Vec<i32>>::new();
-        for (topic, partition) in &self.reads {
+        for (topic, partition) in &self.owned_partitions {
             owned.entry(*topic).or_default().push(*partition);
         }
         let (names, pattern) = match &self.subscription {
@@ -381,7 +382,7 @@ impl Client {
 }
 
 fn new_machine() -> GroupCoordinator {
-    GroupCoordinator::new(GroupConfig::default()).with_patterns(prefix)
+    GroupCoordinator::new(GroupConfig::default()).with_patterns(compile_prefix)
 }
 
 fn run(seed: u64) -> Outcome {
@@ -389,19 +390,19 @@ fn run(seed: u64) -> Outcome {
 }
 
 #[test]
-fn random_schedules_keep_every_promise() {
+fn random_schedules_preserve_all_invariants() {
     let outcomes = SIMULATION.outcomes(run);
     let runs = outcomes.len() as u64;
     let total = outcomes.iter().fold(Outcome::default(), |a, b| Outcome {
         crashes: a.crashes + b.crashes,
         records_lost: a.records_lost + b.records_lost,
-        handed_over: a.handed_over + b.handed_over,
+        revocations: a.revocations + b.revocations,
         fenced: a.fenced + b.fenced,
     });
     println!("{runs} schedules: {total:?}");
     if runs >= SIMULATION.runs {
         // Verify that the scenarios under test occurred often enough.
-        assert!(total.crashes > 5 * runs && total.records_lost > runs && total.handed_over > 2 * runs, "{total:?}");
+        assert!(total.crashes > 5 * runs && total.records_lost > runs && total.revocations > 2 * runs, "{total:?}");
         assert!(total.fenced > runs / 20, "{total:?}");
     }
 }

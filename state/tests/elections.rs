@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{
-    AlterPartition, BrokerRun, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, ElectionKind,
-    Image, IsrChange, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment, RegisterBroker,
+    AlterPartition, BrokerIncarnation, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource,
+    ElectionKind, Image, IsrChange, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment, RegisterBroker,
 };
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
@@ -31,10 +31,10 @@ impl Cluster {
 
     fn apply(&mut self, command: &Command) -> ErrorCode {
         let outcome = self.image.apply(command).into_items().remove(0);
-        outcome.map_or_else(|refusal| refusal.error, |()| ErrorCode::NONE)
+        outcome.map_or_else(|error| error.error, |()| ErrorCode::NONE)
     }
 
-    fn register(&mut self, broker_id: i32, change: impl Fn(&mut RegisterBroker)) {
+    fn register(&mut self, broker_id: i32, isr_change: impl Fn(&mut RegisterBroker)) {
         self.incarnations += 1;
         let mut new = RegisterBroker {
             broker_id,
@@ -46,22 +46,22 @@ impl Cluster {
             replaces_epoch: self.image.broker(broker_id).map_or(-1, |known| known.epoch),
             lost_records: false,
         };
-        change(&mut new);
+        isr_change(&mut new);
         self.image.apply(&Command::RegisterBroker(new)).into_broker_epoch().unwrap();
     }
 
-    fn run(&self, broker_id: i32) -> BrokerRun {
-        BrokerRun { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
+    fn incarnation(&self, broker_id: i32) -> BrokerIncarnation {
+        BrokerIncarnation { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
     }
 
     fn fence(&mut self, broker_id: i32) {
-        let run = self.run(broker_id);
-        assert_eq!(self.apply(&Command::FenceBroker(run)), ErrorCode::NONE);
+        let incarnation = self.incarnation(broker_id);
+        assert_eq!(self.apply(&Command::FenceBroker(incarnation)), ErrorCode::NONE);
     }
 
     fn unfence(&mut self, broker_id: i32) {
-        let run = self.run(broker_id);
-        assert_eq!(self.apply(&Command::UnfenceBroker(run)), ErrorCode::NONE);
+        let incarnation = self.incarnation(broker_id);
+        assert_eq!(self.apply(&Command::UnfenceBroker(incarnation)), ErrorCode::NONE);
     }
 
     fn partition(&self) -> &PartitionState {
@@ -74,19 +74,19 @@ impl Cluster {
         (partition.leader, &partition.isr, &partition.elr)
     }
 
-    fn change(&self, isr: &[i32]) -> IsrChange {
+    fn isr_change(&self, isr: &[i32]) -> IsrChange {
         let PartitionState { leader_epoch, partition_epoch, .. } = *self.partition();
-        IsrChange { leader_epoch, partition_epoch, isr: isr.iter().map(|id| self.run(*id)).collect() }
+        IsrChange { leader_epoch, partition_epoch, isr: isr.iter().map(|id| self.incarnation(*id)).collect() }
     }
 
-    fn alter(&mut self, leader: BrokerRun, change: IsrChange) -> ErrorCode {
-        let partitions = vec![AlterPartition { partition: PARTITION, change }];
+    fn alter(&mut self, leader: BrokerIncarnation, isr_change: IsrChange) -> ErrorCode {
+        let partitions = vec![AlterPartition { partition: PARTITION, change: isr_change }];
         self.apply(&Command::AlterPartitions { leader, partitions })
     }
 
     /// Proposes an ISR change as the leader.
     fn alter_isr(&mut self, isr: &[i32]) -> ErrorCode {
-        self.alter(self.run(self.partition().leader), self.change(isr))
+        self.alter(self.incarnation(self.partition().leader), self.isr_change(isr))
     }
 
     fn reassign(&mut self, replicas: Option<&[i32]>) -> ErrorCode {
@@ -100,13 +100,16 @@ impl Cluster {
 
     fn configure(&mut self, resource: ConfigResource, key: &str, value: &str) {
         let operation = ConfigOperation::Set(value.to_owned());
-        let change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), operation)]));
-        assert_eq!(self.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change }])), ErrorCode::NONE);
+        let isr_change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), operation)]));
+        assert_eq!(
+            self.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change: isr_change }])),
+            ErrorCode::NONE
+        );
     }
 }
 
 #[test]
-fn who_is_fenced_leaves_the_isr_and_another_leads_at_once() {
+fn fencing_removes_a_broker_from_the_isr_and_elects_a_new_leader() {
     let mut cluster = Cluster::new(&[0, 1, 2], "2");
     cluster.fence(0);
     assert_eq!(cluster.state(), (1, &[1, 2][..], &[][..]));
@@ -130,20 +133,20 @@ fn who_is_fenced_leaves_the_isr_and_another_leads_at_once() {
 }
 
 #[test]
-fn who_stops_hands_over_and_does_not_come_back() {
+fn controlled_shutdown_moves_leadership_and_blocks_isr_rejoin() {
     let mut cluster = Cluster::new(&[0, 1, 2], "1");
-    let run = cluster.run(0);
-    assert_eq!(cluster.apply(&Command::StopBroker(run)), ErrorCode::NONE);
+    let incarnation = cluster.incarnation(0);
+    assert_eq!(cluster.apply(&Command::StopBroker(incarnation)), ErrorCode::NONE);
     assert_eq!(cluster.state(), (1, &[1, 2][..], &[][..]));
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::INELIGIBLE_REPLICA);
     cluster.register(0, |_| {});
-    assert_eq!(cluster.apply(&Command::StopBroker(run)), ErrorCode::STALE_BROKER_EPOCH, "that run is over");
+    assert_eq!(cluster.apply(&Command::StopBroker(incarnation)), ErrorCode::STALE_BROKER_EPOCH, "that run is over");
     cluster.unfence(0);
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
 }
 
 #[test]
-fn who_lost_records_leads_only_when_nobody_has_more() {
+fn replica_that_lost_records_leads_only_as_last_known_leader() {
     let mut cluster = Cluster::new(&[0, 1], "2");
     cluster.register(0, |new| new.lost_records = true);
     assert_eq!(cluster.state(), (1, &[1][..], &[][..]), "not even in the ELR");
@@ -160,7 +163,7 @@ fn who_lost_records_leads_only_when_nobody_has_more() {
 }
 
 #[test]
-fn a_new_disk_leads_only_on_an_operators_word() {
+fn replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     cluster.fence(1);
     cluster.register(0, |new| (new.directory_id, new.fenced) = (Uuid([50; 16]), false));
@@ -176,15 +179,15 @@ fn a_new_disk_leads_only_on_an_operators_word() {
 /// Most deployments have a single node. However it restarts, it must lead the partitions of which it is the only
 /// replica.
 #[test]
-fn the_only_replica_always_leads_again() {
+fn sole_replica_always_leads_after_a_restart() {
     let mut cluster = Cluster::new(&[0], "1");
-    type Start = fn(&mut RegisterBroker);
-    let starts: [(i32, Start); 3] = [
+    type Restart = fn(&mut RegisterBroker);
+    let restarts: [(i32, Restart); 3] = [
         (1, |new| new.fenced = false),
         (2, |new| (new.fenced, new.lost_records) = (false, true)),
         (3, |new| (new.fenced, new.directory_id) = (false, Uuid([50; 16]))),
     ];
-    for (leader_epoch, change) in starts {
+    for (leader_epoch, change) in restarts {
         cluster.register(0, change);
         assert_eq!(cluster.state(), (0, &[0][..], &[][..]));
         assert_eq!((cluster.partition().leader_epoch, cluster.partition().is_recovering), (leader_epoch, false));
@@ -208,12 +211,12 @@ fn two_brokers_do_not_share_a_directory() {
         replaces_epoch: -1,
         lost_records: false,
     };
-    let refused = cluster.image.apply(&Command::RegisterBroker(copied)).into_broker_epoch();
-    assert_eq!(refused.unwrap_err().error, ErrorCode::INVALID_REGISTRATION);
+    let rejected = cluster.image.apply(&Command::RegisterBroker(copied)).into_broker_epoch();
+    assert_eq!(rejected.unwrap_err().error, ErrorCode::INVALID_REGISTRATION);
 }
 
 #[test]
-fn unclean_elections_happen_by_themselves_only_where_that_is_configured() {
+fn automatic_unclean_election_requires_configuration() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     cluster.fence(1);
     cluster.fence(0);
@@ -225,7 +228,7 @@ fn unclean_elections_happen_by_themselves_only_where_that_is_configured() {
 }
 
 #[test]
-fn what_the_controllers_file_says_of_unclean_elections_holds_where_nothing_else_does() {
+fn topic_override_beats_the_static_unclean_election_setting() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     let elected = |unclean_leader_election| Command::ControllerElected {
         controller_id: 2,
@@ -245,7 +248,7 @@ fn what_the_controllers_file_says_of_unclean_elections_holds_where_nothing_else_
 }
 
 #[test]
-fn a_forgotten_broker_with_an_empty_disk_does_not_lead() {
+fn unregistered_broker_returning_with_an_empty_disk_does_not_lead() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     cluster.fence(1);
     cluster.fence(0);
@@ -267,43 +270,47 @@ fn the_elr_follows_min_insync_replicas() {
 }
 
 #[test]
-fn leaders_get_the_isr_they_ask_for_or_hear_what_to_do() {
+fn isr_changes_are_applied_or_rejected_with_specific_errors() {
     let mut cluster = Cluster::new(&[0, 1, 2], "1");
-    let (leader, asked) = (cluster.run(0), cluster.change(&[0, 1]));
-    assert_eq!(cluster.alter(leader, asked.clone()), ErrorCode::NONE);
+    let (leader, proposal) = (cluster.incarnation(0), cluster.isr_change(&[0, 1]));
+    assert_eq!(cluster.alter(leader, proposal.clone()), ErrorCode::NONE);
     assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]));
-    assert_eq!(cluster.alter(leader, asked), ErrorCode::INVALID_UPDATE_VERSION, "it came twice");
+    assert_eq!(cluster.alter(leader, proposal), ErrorCode::INVALID_UPDATE_VERSION, "it came twice");
     // Proposing the same ISR bumps the partition epoch, which fences earlier proposals.
-    let (before, same) = (cluster.change(&[0, 1, 2]), cluster.change(&[0, 1]));
+    let (before, same) = (cluster.isr_change(&[0, 1, 2]), cluster.isr_change(&[0, 1]));
     assert_eq!(cluster.alter(leader, same), ErrorCode::NONE);
     assert_eq!(cluster.alter(leader, before), ErrorCode::INVALID_UPDATE_VERSION);
 
-    let newer = IsrChange { leader_epoch: 1, ..cluster.change(&[0]) };
+    let newer = IsrChange { leader_epoch: 1, ..cluster.isr_change(&[0]) };
     assert_eq!(cluster.alter(leader, newer), ErrorCode::NOT_CONTROLLER);
-    assert_eq!(cluster.alter(cluster.run(1), cluster.change(&[1])), ErrorCode::INVALID_REQUEST, "not the leader");
+    assert_eq!(
+        cluster.alter(cluster.incarnation(1), cluster.isr_change(&[1])),
+        ErrorCode::INVALID_REQUEST,
+        "not the leader"
+    );
     for isr in [&[1, 2][..], &[0, 3], &[0, 0]] {
         assert_eq!(cluster.alter_isr(isr), ErrorCode::INVALID_REQUEST, "{isr:?}");
     }
-    let mut restarted = cluster.change(&[0, 1, 2]);
+    let mut restarted = cluster.isr_change(&[0, 1, 2]);
     restarted.isr[2].broker_epoch -= 1;
     assert_eq!(cluster.alter(leader, restarted), ErrorCode::INELIGIBLE_REPLICA, "another run of broker 2");
-    let other_run = BrokerRun { broker_epoch: 99, ..leader };
-    assert_eq!(cluster.alter(other_run, cluster.change(&[0])), ErrorCode::STALE_BROKER_EPOCH);
-    let late = cluster.change(&[0]);
+    let other_incarnation = BrokerIncarnation { broker_epoch: 99, ..leader };
+    assert_eq!(cluster.alter(other_incarnation, cluster.isr_change(&[0])), ErrorCode::STALE_BROKER_EPOCH);
+    let late = cluster.isr_change(&[0]);
     cluster.fence(0);
     assert_eq!(cluster.alter(leader, late), ErrorCode::FENCED_LEADER_EPOCH);
-    let nowhere = |partition| {
+    let alter_unknown = |partition| {
         let change = IsrChange { leader_epoch: 0, partition_epoch: 0, isr: Vec::new() };
         Command::AlterPartitions { leader, partitions: vec![AlterPartition { partition, change }] }
     };
-    let no_partition = nowhere(PartitionId { partition: 1, ..PARTITION });
+    let no_partition = alter_unknown(PartitionId { partition: 1, ..PARTITION });
     assert_eq!(cluster.apply(&no_partition), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    let no_topic = nowhere(PartitionId { topic_id: Uuid([9; 16]), partition: 0 });
+    let no_topic = alter_unknown(PartitionId { topic_id: Uuid([9; 16]), partition: 0 });
     assert_eq!(cluster.apply(&no_topic), ErrorCode::UNKNOWN_TOPIC_ID);
 }
 
 #[test]
-fn the_preferred_leader_is_elected_when_somebody_asks() {
+fn preferred_leader_is_elected_on_request() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     assert_eq!(cluster.elect(ElectionKind::Preferred), ErrorCode::ELECTION_NOT_NEEDED);
     cluster.fence(0);
@@ -316,17 +323,17 @@ fn the_preferred_leader_is_elected_when_somebody_asks() {
 }
 
 #[test]
-fn who_cannot_write_is_replaced_where_others_can() {
+fn give_up_partitions_succeeds_only_with_a_fallback_replica() {
     let mut cluster = Cluster::new(&[0, 1, 2], "2");
     let give_up = |cluster: &mut Cluster, id| {
-        let (replica, partitions) = (cluster.run(id), vec![PARTITION]);
+        let (replica, partitions) = (cluster.incarnation(id), vec![PARTITION]);
         cluster.apply(&Command::GiveUpPartitions { replica, partitions })
     };
-    assert_eq!(cluster.image.spared(0), [PARTITION]);
+    assert_eq!(cluster.image.partitions_with_fallback(0), [PARTITION]);
     assert_eq!(give_up(&mut cluster, 0), ErrorCode::NONE);
     assert_eq!(cluster.state(), (1, &[1, 2][..], &[][..]));
     assert_eq!(
-        (cluster.image.spared(0).len(), give_up(&mut cluster, 0)),
+        (cluster.image.partitions_with_fallback(0).len(), give_up(&mut cluster, 0)),
         (0, ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE)
     );
     cluster.fence(2);
@@ -338,23 +345,24 @@ fn who_cannot_write_is_replaced_where_others_can() {
 }
 
 #[test]
-fn leaders_are_misplaced_while_their_first_replica_could_lead() {
+fn leader_imbalance_is_reported_when_the_preferred_replica_can_lead() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");
-    let misplaced = |cluster: &Cluster, leader, percent| cluster.image.misplaced(leader, percent).len();
-    assert_eq!(misplaced(&cluster, 1, 0), 0);
+    let non_preferred_count =
+        |cluster: &Cluster, leader, percent| cluster.image.non_preferred_leaderships(leader, percent).len();
+    assert_eq!(non_preferred_count(&cluster, 1, 0), 0);
     cluster.fence(1);
-    assert_eq!(misplaced(&cluster, 2, 0), 0, "it is away");
+    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "it is away");
     cluster.unfence(1);
-    assert_eq!(misplaced(&cluster, 2, 0), 0, "it is not in sync");
+    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "it is not in sync");
     assert_eq!(cluster.alter_isr(&[1, 2, 3]), ErrorCode::NONE);
-    assert_eq!(cluster.image.misplaced(2, 99), [PARTITION]);
-    assert_eq!((misplaced(&cluster, 2, 100), misplaced(&cluster, 3, 0)), (0, 0));
+    assert_eq!(cluster.image.non_preferred_leaderships(2, 99), [PARTITION]);
+    assert_eq!((non_preferred_count(&cluster, 2, 100), non_preferred_count(&cluster, 3, 0)), (0, 0));
     assert_eq!(cluster.elect(ElectionKind::Preferred), ErrorCode::NONE);
-    assert_eq!((cluster.partition().leader, misplaced(&cluster, 2, 0)), (1, 0));
+    assert_eq!((cluster.partition().leader, non_preferred_count(&cluster, 2, 0)), (1, 0));
 }
 
 #[test]
-fn replicas_move_when_the_new_ones_are_in_sync() {
+fn reassignment_completes_when_new_replicas_are_in_sync() {
     let mut cluster = Cluster::new(&[0, 1], "2");
     assert_eq!(cluster.reassign(None), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
     for target in [&[][..], &[2, 2], &[2, 9]] {
@@ -373,7 +381,7 @@ fn replicas_move_when_the_new_ones_are_in_sync() {
 }
 
 #[test]
-fn a_reassignment_is_taken_back_or_turned_elsewhere() {
+fn reassignment_can_be_cancelled_or_retargeted() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     assert_eq!(cluster.reassign(Some(&[2, 0])), ErrorCode::NONE);
     assert_eq!(cluster.reassign(Some(&[3, 0])), ErrorCode::NONE);
@@ -392,7 +400,7 @@ fn a_reassignment_is_taken_back_or_turned_elsewhere() {
 }
 
 #[test]
-fn moving_never_leaves_fewer_copies_than_were_promised() {
+fn reassignment_never_drops_complete_replicas_below_min_isr() {
     let mut cluster = Cluster::new(&[0, 1, 2], "2");
     assert_eq!(cluster.reassign(Some(&[3, 1, 2])), ErrorCode::NONE);
     cluster.fence(1);
@@ -409,7 +417,7 @@ fn moving_never_leaves_fewer_copies_than_were_promised() {
 }
 
 #[test]
-fn one_replica_becomes_three_while_it_takes_writes() {
+fn adding_replicas_raises_min_isr_only_after_they_catch_up() {
     let mut cluster = Cluster::new(&[0], "2");
     let min_isr = |cluster: &Cluster| cluster.partition().min_isr(cluster.image.min_insync_replicas("t"));
     assert_eq!(min_isr(&cluster), 1);
@@ -420,7 +428,7 @@ fn one_replica_becomes_three_while_it_takes_writes() {
 }
 
 #[test]
-fn who_does_not_come_back_is_forgotten_and_nothing_waits_for_it() {
+fn unregistering_a_fenced_broker_removes_it_from_the_elr() {
     let mut cluster = Cluster::new(&[0, 1, 2], "3");
     let unregister = |cluster: &mut Cluster, id| cluster.apply(&Command::UnregisterBroker(id));
     assert_eq!(unregister(&mut cluster, 1), ErrorCode::INVALID_REQUEST, "it is alive");
@@ -441,7 +449,7 @@ fn who_does_not_come_back_is_forgotten_and_nothing_waits_for_it() {
 
 /// Metadata written by an existing cluster must keep its meaning.
 #[test]
-fn the_written_forms_of_replication_do_not_change() {
+fn serialized_replication_metadata_is_stable() {
     let mut cluster = Cluster::new(&[0, 1, 2], "3");
     cluster.fence(1);
     assert_eq!(cluster.reassign(Some(&[0, 3, 2])), ErrorCode::NONE);
@@ -451,8 +459,8 @@ fn the_written_forms_of_replication_do_not_change() {
         r#""elr":[1],"adding":[3],"removing":[1]}"#,
     );
     assert_eq!(written, expected);
-    let change = AlterPartition { partition: PARTITION, change: cluster.change(&[0]) };
-    let command = Command::AlterPartitions { leader: cluster.run(0), partitions: vec![change] };
+    let change = AlterPartition { partition: PARTITION, change: cluster.isr_change(&[0]) };
+    let command = Command::AlterPartitions { leader: cluster.incarnation(0), partitions: vec![change] };
     let expected = concat!(
         r#"{"AlterPartitions":{"leader":{"broker_id":0,"broker_epoch":0},"partitions":[{"partition":"#,
         r#"{"topic_id":"AQEBAQEBAQEBAQEBAQEBAQ","partition":0},"change":{"leader_epoch":0,"partition_epoch":2,"#,
@@ -462,17 +470,17 @@ fn the_written_forms_of_replication_do_not_change() {
     assert_eq!(serde_json::from_str::<Command>(expected).unwrap(), command);
     let kind = Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: Vec::new() };
     assert_eq!(serde_json::to_string(&kind).unwrap(), r#"{"ElectLeaders":{"kind":"Unclean","partitions":[]}}"#);
-    let run = cluster.run(2);
+    let incarnation = cluster.incarnation(2);
     for (command, name) in [
-        (Command::FenceBroker(run), "FenceBroker"),
-        (Command::UnfenceBroker(run), "UnfenceBroker"),
-        (Command::StopBroker(run), "StopBroker"),
+        (Command::FenceBroker(incarnation), "FenceBroker"),
+        (Command::UnfenceBroker(incarnation), "UnfenceBroker"),
+        (Command::StopBroker(incarnation), "StopBroker"),
     ] {
         let expected = format!(r#"{{"{name}":{{"broker_id":2,"broker_epoch":2}}}}"#);
         assert_eq!(serde_json::to_string(&command).unwrap(), expected);
     }
     assert_eq!(serde_json::to_string(&Command::UnregisterBroker(2)).unwrap(), r#"{"UnregisterBroker":2}"#);
-    let command = Command::GiveUpPartitions { replica: run, partitions: Vec::new() };
+    let command = Command::GiveUpPartitions { replica: incarnation, partitions: Vec::new() };
     let expected = r#"{"GiveUpPartitions":{"replica":{"broker_id":2,"broker_epoch":2},"partitions":[]}}"#;
     assert_eq!(serde_json::to_string(&command).unwrap(), expected);
 }

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{BrokerRun, Command, Image, NewTopic, PartitionId, RegisterBroker};
-use state::liveness::{Heartbeat, Lease, LivenessConfig, Sessions, Standing, Wish};
+use state::cluster::{BrokerIncarnation, Command, Image, NewTopic, PartitionId, RegisterBroker};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat, Lease, LivenessConfig, Sessions, TargetState};
 
 const CONFIG: LivenessConfig =
     LivenessConfig { heartbeat_interval_ms: 100, session_timeout_ms: 500, suspicion_timeout_ms: 150 };
@@ -43,39 +43,39 @@ impl Cluster {
         Cluster { image, index: 10, sessions, now_ms: 1_000 }
     }
 
-    fn run(&self, broker_id: i32) -> BrokerRun {
-        BrokerRun { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
+    fn incarnation(&self, broker_id: i32) -> BrokerIncarnation {
+        BrokerIncarnation { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
     }
 
     fn apply(&mut self, command: &Command) {
         self.index += 1;
         self.image.apply(command);
-        self.sessions.follow(self.now_ms, self.index, &self.image);
+        self.sessions.on_image(self.now_ms, self.index, &self.image);
     }
 
-    fn decide(&mut self) -> Vec<Command> {
-        let commands = self.sessions.decide(self.now_ms);
+    fn poll_commands(&mut self) -> Vec<Command> {
+        let commands = self.sessions.poll_commands(self.now_ms);
         commands.iter().for_each(|command| self.apply(command));
         commands
     }
 
-    fn heard(&mut self, broker_id: i32, wish: Wish) -> Standing {
-        let heartbeat = Heartbeat { run: self.run(broker_id), applied_index: self.index, wish };
-        self.sessions.heard(self.now_ms, &heartbeat).unwrap()
+    fn heartbeat(&mut self, broker_id: i32, target_state: TargetState) -> BrokerHeartbeatResponse {
+        let heartbeat = Heartbeat { incarnation: self.incarnation(broker_id), applied_index: self.index, target_state };
+        self.sessions.on_heartbeat(self.now_ms, &heartbeat).unwrap()
     }
 
-    /// Advances time while the `living` brokers heartbeat every 100 ms. Returns the proposed commands.
-    fn pass(&mut self, ms: u64, living: &[i32]) -> Vec<Command> {
+    /// Advances time while the `live_brokers` brokers heartbeat every 100 ms. Returns the proposed commands.
+    fn advance_ms(&mut self, ms: u64, live_brokers: &[i32]) -> Vec<Command> {
         let end_ms = self.now_ms + ms;
         let mut commands = Vec::new();
         while self.now_ms < end_ms {
             self.now_ms += 50;
             if self.now_ms.is_multiple_of(100) {
-                for id in living {
-                    self.heard(*id, Wish::Serve);
+                for id in live_brokers {
+                    self.heartbeat(*id, TargetState::Active);
                 }
             }
-            commands.extend(self.decide());
+            commands.extend(self.poll_commands());
         }
         commands
     }
@@ -86,75 +86,75 @@ impl Cluster {
 }
 
 #[test]
-fn the_silent_are_fenced_followers_too() {
+fn unresponsive_follower_is_fenced() {
     let mut cluster = Cluster::new();
-    assert_eq!(cluster.pass(2_000, &[0, 1, 2]), []);
+    assert_eq!(cluster.advance_ms(2_000, &[0, 1, 2]), []);
     // Broker 2 leads nothing, but its ISRs wait for it.
-    let fence = Command::FenceBroker(cluster.run(2));
-    assert_eq!(cluster.pass(450, &[0, 1]), []);
-    assert_eq!(cluster.pass(100, &[0, 1]), [fence]);
+    let fence = Command::FenceBroker(cluster.incarnation(2));
+    assert_eq!(cluster.advance_ms(450, &[0, 1]), []);
+    assert_eq!(cluster.advance_ms(100, &[0, 1]), [fence]);
     assert!(cluster.image.topic("t").unwrap().partitions.iter().all(|partition| !partition.isr.contains(&2)));
-    assert_eq!(cluster.pass(2_000, &[0, 1]), [], "once");
-    let silences = cluster.sessions.silences();
-    assert_eq!((silences[&0], silences[&2]), (50, 2_550));
+    assert_eq!(cluster.advance_ms(2_000, &[0, 1]), [], "once");
+    let heartbeat_ages = cluster.sessions.heartbeat_ages_ms();
+    assert_eq!((heartbeat_ages[&0], heartbeat_ages[&2]), (50, 2_550));
     let next = Sessions::new(0, CONFIG, cluster.index, &cluster.image, None);
-    assert!(!next.silences().contains_key(&2), "it was gone before");
+    assert!(!next.heartbeat_ages_ms().contains_key(&2), "it was gone before");
 }
 
 #[test]
-fn two_that_die_together_are_fenced_one_after_the_other() {
+fn brokers_that_fail_together_are_fenced_by_separate_commands() {
     let mut cluster = Cluster::new();
-    assert_eq!(cluster.pass(600, &[2]).len(), 2);
+    assert_eq!(cluster.advance_ms(600, &[2]).len(), 2);
     assert_eq!(cluster.leaders(), [2, 2]);
 }
 
 #[test]
-fn a_broken_connection_is_a_reason_to_look_and_a_closed_port_a_proof() {
+fn disconnect_shortens_the_timeout_and_connection_refused_fences_immediately() {
     let mut cluster = Cluster::new();
-    let (zero, one) = (cluster.run(0), cluster.run(1));
-    cluster.sessions.disconnected(cluster.now_ms, zero);
-    assert_eq!(cluster.pass(1_000, &[0, 1, 2]), [], "it is there");
-    cluster.sessions.disconnected(cluster.now_ms, zero);
-    assert_eq!(cluster.pass(200, &[1, 2]), [Command::FenceBroker(zero)]);
-    cluster.sessions.refused(cluster.now_ms, BrokerRun { broker_epoch: 99, ..one });
-    assert_eq!(cluster.decide(), [], "that was another run");
-    cluster.sessions.refused(cluster.now_ms, one);
-    assert_eq!(cluster.decide(), [Command::FenceBroker(one)]);
+    let (zero, one) = (cluster.incarnation(0), cluster.incarnation(1));
+    cluster.sessions.on_disconnected(cluster.now_ms, zero);
+    assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), [], "it is there");
+    cluster.sessions.on_disconnected(cluster.now_ms, zero);
+    assert_eq!(cluster.advance_ms(200, &[1, 2]), [Command::FenceBroker(zero)]);
+    cluster.sessions.on_connection_refused(cluster.now_ms, BrokerIncarnation { broker_epoch: 99, ..one });
+    assert_eq!(cluster.poll_commands(), [], "that was another run");
+    cluster.sessions.on_connection_refused(cluster.now_ms, one);
+    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(one)]);
 }
 
 #[test]
-fn a_controller_that_slept_has_heard_nobody_and_fences_nobody() {
+fn paused_controller_does_not_fence_live_brokers() {
     let mut cluster = Cluster::new();
-    cluster.pass(300, &[0, 1, 2]);
+    cluster.advance_ms(300, &[0, 1, 2]);
     cluster.now_ms += 60_000;
-    assert_eq!(cluster.decide(), []);
-    assert_eq!(cluster.pass(1_000, &[0, 1, 2]), []);
+    assert_eq!(cluster.poll_commands(), []);
+    assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), []);
     // A broker that died during the pause is still detected.
     cluster.now_ms += 60_000;
-    assert_eq!(cluster.pass(600, &[0, 1]).len(), 1);
+    assert_eq!(cluster.advance_ms(600, &[0, 1]).len(), 1);
 }
 
 #[test]
-fn a_new_controller_gives_everybody_a_session_and_the_old_one_a_short_one() {
+fn new_controller_grants_full_sessions_except_to_its_predecessor() {
     let mut cluster = Cluster::new();
     cluster.now_ms = 90_000;
     cluster.sessions = Sessions::new(cluster.now_ms, CONFIG, cluster.index, &cluster.image, Some(0));
-    let fences = [0, 1].map(|id| Command::FenceBroker(cluster.run(id)));
-    assert_eq!(cluster.pass(200, &[2]), fences[..1]);
-    assert_eq!(cluster.pass(200, &[2]), []);
-    assert_eq!(cluster.pass(200, &[2]), fences[1..], "who was dead before is fenced too");
+    let fences = [0, 1].map(|id| Command::FenceBroker(cluster.incarnation(id)));
+    assert_eq!(cluster.advance_ms(200, &[2]), fences[..1]);
+    assert_eq!(cluster.advance_ms(200, &[2]), []);
+    assert_eq!(cluster.advance_ms(200, &[2]), fences[1..], "who was dead before is fenced too");
 }
 
 #[test]
-fn a_broker_serves_when_it_knows_of_its_own_registration() {
+fn broker_is_unfenced_after_applying_its_own_registration() {
     let mut cluster = Cluster::new();
-    let old = cluster.run(0);
+    let old = cluster.incarnation(0);
     cluster.apply(&register(0, 2, true, old.broker_epoch));
     let registered_index = cluster.index;
-    let heartbeat = Heartbeat { run: old, applied_index: 99, wish: Wish::Serve };
-    assert_eq!(cluster.sessions.heard(cluster.now_ms, &heartbeat), Err(ErrorCode::STALE_BROKER_EPOCH));
-    let unknown = Heartbeat { run: BrokerRun { broker_id: 7, broker_epoch: 0 }, ..heartbeat };
-    assert_eq!(cluster.sessions.heard(cluster.now_ms, &unknown), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
+    let heartbeat = Heartbeat { incarnation: old, applied_index: 99, target_state: TargetState::Active };
+    assert_eq!(cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat), Err(ErrorCode::STALE_BROKER_EPOCH));
+    let unknown = Heartbeat { incarnation: BrokerIncarnation { broker_id: 7, broker_epoch: 0 }, ..heartbeat };
+    assert_eq!(cluster.sessions.on_heartbeat(cluster.now_ms, &unknown), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
     for (applied_index, is_caught_up) in [(registered_index - 1, false), (registered_index, true)] {
         // The log keeps advancing.
         cluster.apply(&Command::ControllerElected {
@@ -162,23 +162,24 @@ fn a_broker_serves_when_it_knows_of_its_own_registration() {
             min_insync_replicas: None,
             unclean_leader_election: false,
         });
-        let heartbeat = Heartbeat { run: cluster.run(0), applied_index, wish: Wish::Serve };
-        let standing = cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap();
-        assert_eq!(standing, Standing { is_caught_up, is_fenced: true, may_stop: false });
-        assert_eq!(cluster.decide().len(), usize::from(is_caught_up));
+        let heartbeat =
+            Heartbeat { incarnation: cluster.incarnation(0), applied_index, target_state: TargetState::Active };
+        let response = cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap();
+        assert_eq!(response, BrokerHeartbeatResponse { is_caught_up, is_fenced: true, should_shut_down: false });
+        assert_eq!(cluster.poll_commands().len(), usize::from(is_caught_up));
     }
-    assert!(!cluster.heard(0, Wish::Serve).is_fenced);
-    cluster.heard(0, Wish::Wait);
-    assert_eq!(cluster.decide(), [Command::FenceBroker(cluster.run(0))], "its disk failed, perhaps");
+    assert!(!cluster.heartbeat(0, TargetState::Active).is_fenced);
+    cluster.heartbeat(0, TargetState::Fenced);
+    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(cluster.incarnation(0))], "its disk failed, perhaps");
 }
 
 #[test]
-fn who_stops_waits_until_all_know_who_leads_now() {
+fn controlled_shutdown_waits_until_all_brokers_apply_the_new_leaders() {
     let mut cluster = Cluster::new();
-    assert!(!cluster.heard(0, Wish::Stop).may_stop);
-    assert_eq!(cluster.decide(), [Command::StopBroker(cluster.run(0))]);
+    assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down);
+    assert_eq!(cluster.poll_commands(), [Command::StopBroker(cluster.incarnation(0))]);
     assert_eq!(cluster.leaders(), [1, 1]);
-    assert!(!cluster.heard(0, Wish::Stop).may_stop, "the others have not heard of it");
+    assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down, "the others have not heard of it");
     let stopped_index = cluster.index;
     // The other brokers need not have applied later entries.
     cluster.apply(&Command::ControllerElected {
@@ -186,55 +187,60 @@ fn who_stops_waits_until_all_know_who_leads_now() {
         min_insync_replicas: None,
         unclean_leader_election: false,
     });
-    for (id, may_stop) in [(1, false), (2, true)] {
-        let heartbeat = Heartbeat { run: cluster.run(id), applied_index: stopped_index, wish: Wish::Serve };
-        cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap();
-        assert_eq!(cluster.heard(0, Wish::Stop).may_stop, may_stop);
+    for (id, should_shut_down) in [(1, false), (2, true)] {
+        let heartbeat = Heartbeat {
+            incarnation: cluster.incarnation(id),
+            applied_index: stopped_index,
+            target_state: TargetState::Active,
+        };
+        cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap();
+        assert_eq!(cluster.heartbeat(0, TargetState::Shutdown).should_shut_down, should_shut_down);
     }
-    assert_eq!(cluster.decide(), []);
-    let run = cluster.run(0);
-    cluster.sessions.refused(cluster.now_ms, run);
-    assert_eq!(cluster.decide(), [Command::FenceBroker(run)]);
+    assert_eq!(cluster.poll_commands(), []);
+    let incarnation = cluster.incarnation(0);
+    cluster.sessions.on_connection_refused(cluster.now_ms, incarnation);
+    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(incarnation)]);
 }
 
 #[test]
-fn a_broker_that_wakes_up_does_not_know_whether_it_still_leads() {
+fn lease_expires_a_session_timeout_after_the_latest_heartbeat() {
     let mut lease = Lease::default();
-    assert!(!lease.holds(0));
+    assert!(!lease.is_valid(0));
     lease.renew(1_000, &CONFIG);
     lease.renew(900, &CONFIG);
-    assert!(lease.holds(1_499) && !lease.holds(1_500));
+    assert!(lease.is_valid(1_499) && !lease.is_valid(1_500));
 }
 
 #[test]
-fn a_change_is_in_force_when_all_who_answer_serve_by_it() {
+fn min_applied_index_covers_only_responsive_brokers() {
     let mut cluster = Cluster::new();
-    let follows = |cluster: &mut Cluster, id: i32, applied_index: u64| {
-        let heartbeat = Heartbeat { run: cluster.run(id), applied_index, wish: Wish::Serve };
-        cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap();
-        cluster.sessions.served_index()
+    let report_applied = |cluster: &mut Cluster, id: i32, applied_index: u64| {
+        let heartbeat =
+            Heartbeat { incarnation: cluster.incarnation(id), applied_index, target_state: TargetState::Active };
+        cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap();
+        cluster.sessions.min_applied_index()
     };
-    assert_eq!(follows(&mut cluster, 0, 12), 0, "the others have said nothing yet");
-    assert_eq!(follows(&mut cluster, 1, 11), 0);
-    assert_eq!(follows(&mut cluster, 2, 12), 11);
-    assert_eq!(follows(&mut cluster, 1, 13), 12);
+    assert_eq!(report_applied(&mut cluster, 0, 12), 0, "the others have said nothing yet");
+    assert_eq!(report_applied(&mut cluster, 1, 11), 0);
+    assert_eq!(report_applied(&mut cluster, 2, 12), 11);
+    assert_eq!(report_applied(&mut cluster, 1, 13), 12);
     // A stalled broker is waited for only until its heartbeat is overdue, not until it is fenced.
     cluster.index = 20;
-    cluster.pass(100, &[0, 1]);
-    assert_eq!(cluster.sessions.served_index(), 12);
-    cluster.pass(100, &[0, 1]);
-    assert_eq!(cluster.sessions.served_index(), 20);
+    cluster.advance_ms(100, &[0, 1]);
+    assert_eq!(cluster.sessions.min_applied_index(), 12);
+    cluster.advance_ms(100, &[0, 1]);
+    assert_eq!(cluster.sessions.min_applied_index(), 20);
     assert!(cluster.image.is_active(2));
 }
 
 #[test]
-fn who_was_unregistered_hears_so() {
+fn heartbeat_of_an_unregistered_broker_is_rejected() {
     let mut cluster = Cluster::new();
-    let run = cluster.run(2);
-    cluster.apply(&Command::FenceBroker(run));
+    let incarnation = cluster.incarnation(2);
+    cluster.apply(&Command::FenceBroker(incarnation));
     cluster.apply(&Command::UnregisterBroker(2));
-    let heartbeat = Heartbeat { run, applied_index: cluster.index, wish: Wish::Serve };
-    assert_eq!(cluster.sessions.heard(cluster.now_ms, &heartbeat), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
+    let heartbeat = Heartbeat { incarnation, applied_index: cluster.index, target_state: TargetState::Active };
+    assert_eq!(cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
 }
 
 #[test]
@@ -242,27 +248,31 @@ fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
     let mut cluster = Cluster::new();
     let stale_index = cluster.index;
     let stale = |cluster: &mut Cluster, id: i32| {
-        let heartbeat = Heartbeat { run: cluster.run(id), applied_index: stale_index, wish: Wish::Serve };
-        cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap()
+        let heartbeat = Heartbeat {
+            incarnation: cluster.incarnation(id),
+            applied_index: stale_index,
+            target_state: TargetState::Active,
+        };
+        cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap()
     };
     assert!(stale(&mut cluster, 0).renews_lease());
     let partitions = vec![PartitionId { topic_id: Uuid([1; 16]), partition: 0 }];
-    cluster.apply(&Command::GiveUpPartitions { replica: cluster.run(0), partitions });
+    cluster.apply(&Command::GiveUpPartitions { replica: cluster.incarnation(0), partitions });
     assert_eq!(cluster.leaders(), [1, 1]);
     assert!(!stale(&mut cluster, 0).renews_lease(), "its image says that it still leads");
     assert!(stale(&mut cluster, 2).renews_lease(), "broker 2 has lost nothing");
-    assert!(cluster.heard(0, Wish::Serve).renews_lease());
+    assert!(cluster.heartbeat(0, TargetState::Active).renews_lease());
 }
 
 #[test]
 fn a_fenced_leader_is_unfenced_only_after_it_has_applied_the_fencing() {
     let mut cluster = Cluster::new();
-    let (run, stale_index) = (cluster.run(0), cluster.index);
-    cluster.heard(0, Wish::Wait);
-    assert_eq!(cluster.decide(), [Command::FenceBroker(run)]);
-    let heartbeat = Heartbeat { run, applied_index: stale_index, wish: Wish::Serve };
-    cluster.sessions.heard(cluster.now_ms, &heartbeat).unwrap();
-    assert_eq!(cluster.decide(), []);
-    cluster.heard(0, Wish::Serve);
-    assert_eq!(cluster.decide(), [Command::UnfenceBroker(run)]);
+    let (incarnation, stale_index) = (cluster.incarnation(0), cluster.index);
+    cluster.heartbeat(0, TargetState::Fenced);
+    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(incarnation)]);
+    let heartbeat = Heartbeat { incarnation, applied_index: stale_index, target_state: TargetState::Active };
+    cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap();
+    assert_eq!(cluster.poll_commands(), []);
+    cluster.heartbeat(0, TargetState::Active);
+    assert_eq!(cluster.poll_commands(), [Command::UnfenceBroker(incarnation)]);
 }

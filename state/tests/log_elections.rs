@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 
 use protocol::Uuid;
 use state::cluster::{
-    AlterPartition, BrokerRun, Command, ElectionKind, EpochStart, Finding, Image, IsrChange, LogReport, LogSummary,
-    Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker, ReplicaReport, Undecided,
+    AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Finding, Image, IsrChange, LeaderlessReason,
+    LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker,
+    ReplicaReport,
 };
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
@@ -52,7 +53,7 @@ impl Cluster {
         assert_eq!(self.image.apply(command).into_items(), [Ok(())], "{command:?}");
         let mut restored = Image::default();
         for record in self.image.records() {
-            restored.add(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap()).unwrap();
+            restored.add_record(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap()).unwrap();
         }
         assert_eq!(restored, self.image, "a snapshot keeps the election's state");
     }
@@ -71,19 +72,19 @@ impl Cluster {
         };
         change(&mut new);
         self.apply(&Command::RegisterBroker(new));
-        self.apply(&Command::UnfenceBroker(self.run(broker_id)));
+        self.apply(&Command::UnfenceBroker(self.incarnation(broker_id)));
     }
 
     fn restart(&mut self, broker_id: i32) {
         self.restart_as(broker_id, |_| {});
     }
 
-    fn run(&self, broker_id: i32) -> BrokerRun {
-        BrokerRun { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
+    fn incarnation(&self, broker_id: i32) -> BrokerIncarnation {
+        BrokerIncarnation { broker_id, broker_epoch: self.image.broker(broker_id).unwrap().epoch }
     }
 
     fn fence(&mut self, broker_id: i32) {
-        self.apply(&Command::FenceBroker(self.run(broker_id)));
+        self.apply(&Command::FenceBroker(self.incarnation(broker_id)));
     }
 
     fn partition(&self) -> &PartitionState {
@@ -92,7 +93,7 @@ impl Cluster {
 
     fn send(&mut self, broker_id: i32, finding: Finding) {
         let reports = vec![ReplicaReport { partition: PARTITION, finding }];
-        self.apply(&Command::ReportReplicas { replica: self.run(broker_id), reports });
+        self.apply(&Command::ReportReplicas { replica: self.incarnation(broker_id), reports });
     }
 
     fn send_report(&mut self, report: LogReport) {
@@ -109,9 +110,10 @@ impl Cluster {
 
     fn alter_isr(&mut self, isr: &[i32]) {
         let PartitionState { leader, leader_epoch, partition_epoch, .. } = *self.partition();
-        let change = IsrChange { leader_epoch, partition_epoch, isr: isr.iter().map(|id| self.run(*id)).collect() };
+        let change =
+            IsrChange { leader_epoch, partition_epoch, isr: isr.iter().map(|id| self.incarnation(*id)).collect() };
         let partitions = vec![AlterPartition { partition: PARTITION, change }];
-        self.apply(&Command::AlterPartitions { leader: self.run(leader), partitions });
+        self.apply(&Command::AlterPartitions { leader: self.incarnation(leader), partitions });
     }
 
     /// The leader, and whether an unclean election is recorded.
@@ -119,9 +121,9 @@ impl Cluster {
         (self.partition().leader, self.partition().unclean_epoch.is_some())
     }
 
-    fn undecided(&self) -> Option<Undecided> {
+    fn leaderless_reason(&self) -> Option<LeaderlessReason> {
         assert_eq!(self.partition().leader, NO_LEADER);
-        self.image.why_leaderless(self.partition())
+        self.image.leaderless_reason(self.partition())
     }
 }
 
@@ -131,7 +133,11 @@ fn a_restarted_leader_that_was_rolled_back_loses_the_comparison() {
     (1..=3).for_each(|id| cluster.restart(id));
     cluster.report(1, records(40));
     cluster.report(3, records(60));
-    assert_eq!(cluster.undecided(), Some(Undecided::Collecting), "broker 2 is in service and has not reported");
+    assert_eq!(
+        cluster.leaderless_reason(),
+        Some(LeaderlessReason::Collecting),
+        "broker 2 is in service and has not reported"
+    );
     cluster.report(2, records(100));
     assert_eq!(cluster.outcome(), (2, false));
     cluster.alter_isr(&[1, 2, 3]);
@@ -143,7 +149,7 @@ fn replicas_that_start_together_are_waited_for() {
     let mut cluster = Cluster::stopped();
     cluster.restart(1);
     cluster.send_report(LogReport { broker_id: 1, log: records(100), is_damaged: false, has_waited: false });
-    assert_eq!(cluster.undecided(), Some(Undecided::Collecting));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::Collecting));
     cluster.report(1, records(100));
     assert_eq!(cluster.outcome(), (1, false));
 }
@@ -169,7 +175,7 @@ fn restarted_replicas_do_not_lead_once_the_leader_has_committed_without_them() {
     cluster.alter_isr(&[3]);
     cluster.fence(3);
     (1..=2).for_each(|id| cluster.report(id, records(100)));
-    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![3])));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::ReplicasDown(vec![3])));
 }
 
 #[test]
@@ -179,7 +185,7 @@ fn unflushed_records_need_a_majority_that_lost_power() {
     cluster.send(1, Finding::Loss(Loss::Unflushed));
     cluster.report(1, records(90));
     cluster.report(3, records(50));
-    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![2])));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::ReplicasDown(vec![2])));
     cluster.fence(3);
     cluster.restart(2);
     cluster.send(2, Finding::Loss(Loss::Unflushed));
@@ -194,7 +200,7 @@ fn restored_copies_elect_the_most_complete_log_once_all_have_reported() {
         cluster.restart_as(id, |new| new.lost_records = true);
         cluster.report(id, log);
     }
-    assert_eq!(cluster.undecided(), Some(Undecided::ReplicasDown(vec![3])));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::ReplicasDown(vec![3])));
     cluster.restart_as(3, |new| new.lost_records = true);
     cluster.report(3, records(10));
     assert_eq!(cluster.outcome(), (2, true));
@@ -230,7 +236,7 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     assert_eq!(cluster.outcome(), (1, false));
     cluster.restart_as(1, |new| new.directory_id = Uuid([7; 16]));
     cluster.report(1, records(0));
-    assert_eq!(cluster.undecided(), Some(Undecided::AllDataLost));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::AllDataLost));
     cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
     assert_eq!(cluster.outcome(), (1, true));
 }
@@ -245,7 +251,7 @@ fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
 }
 
 /// Broker 1 was rolled back to 40 records and leads, because broker 2 returns late with 100. Returns the leader epoch.
-fn with_late_witness(isr: &[i32]) -> (Cluster, i32) {
+fn disputed_by_late_replica(isr: &[i32]) -> (Cluster, i32) {
     let mut cluster = Cluster::stopped();
     [1, 3].into_iter().for_each(|id| cluster.restart(id));
     [1, 3].into_iter().for_each(|id| cluster.report(id, records(40)));
@@ -258,14 +264,14 @@ fn with_late_witness(isr: &[i32]) -> (Cluster, i32) {
 }
 
 #[test]
-fn a_late_witness_replaces_a_leader_that_has_committed_nothing() {
-    let (mut cluster, _) = with_late_witness(&[1, 3]);
+fn late_replica_with_more_records_replaces_a_leader_that_committed_nothing() {
+    let (mut cluster, _) = disputed_by_late_replica(&[1, 3]);
     for (id, end) in [(1, 40), (2, 100), (3, 40)] {
         cluster.report(id, records(end));
     }
     assert_eq!(cluster.outcome(), (2, false));
 
-    let (mut cluster, epoch) = with_late_witness(&[1]);
+    let (mut cluster, epoch) = disputed_by_late_replica(&[1]);
     cluster.report(1, log(&[(0, 0), (epoch, 40)], 40, 500));
     cluster.report(2, records(100));
     cluster.report(3, records(40));
@@ -274,7 +280,7 @@ fn a_late_witness_replaces_a_leader_that_has_committed_nothing() {
 
 #[test]
 fn a_leader_that_has_committed_other_records_stays_and_the_election_becomes_unclean() {
-    let (mut cluster, epoch) = with_late_witness(&[1, 3]);
+    let (mut cluster, epoch) = disputed_by_late_replica(&[1, 3]);
     [1, 3].into_iter().for_each(|id| cluster.report(id, log(&[(0, 0), (epoch, 40)], 45, 45)));
     cluster.report(2, log(&[(0, 0)], 100, 100));
     assert_eq!(cluster.outcome(), (1, false));

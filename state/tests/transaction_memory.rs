@@ -16,39 +16,39 @@ const IDS: i64 = 100_000;
 const MAX_BYTES: usize = 30_000_000;
 /// The system allocator's header size and rounding granularity.
 const HEADER_BYTES: usize = 8;
-const GRAIN_BYTES: usize = 16;
+const ALIGNMENT_BYTES: usize = 16;
 
-struct Counting;
+struct CountingAllocator;
 
-static HELD: AtomicUsize = AtomicUsize::new(0);
+static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
 
 fn cost(bytes: usize) -> usize {
-    (bytes + HEADER_BYTES).next_multiple_of(GRAIN_BYTES)
+    (bytes + HEADER_BYTES).next_multiple_of(ALIGNMENT_BYTES)
 }
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        HELD.fetch_add(cost(layout.size()), Ordering::Relaxed);
+        ALLOCATED.fetch_add(cost(layout.size()), Ordering::Relaxed);
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        HELD.fetch_add(cost(size), Ordering::Relaxed);
-        HELD.fetch_sub(cost(layout.size()), Ordering::Relaxed);
+        ALLOCATED.fetch_add(cost(size), Ordering::Relaxed);
+        ALLOCATED.fetch_sub(cost(layout.size()), Ordering::Relaxed);
         unsafe { System.realloc(pointer, layout, size) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        HELD.fetch_sub(cost(layout.size()), Ordering::Relaxed);
+        ALLOCATED.fetch_sub(cost(layout.size()), Ordering::Relaxed);
         unsafe { System.dealloc(pointer, layout) }
     }
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn take(machine: &mut TransactionCoordinator, out: &Output<TransactionCoordinator>) {
+fn apply_output(machine: &mut TransactionCoordinator, out: &Output<TransactionCoordinator>) {
     out.records.iter().for_each(|record| machine.apply(record));
 }
 
@@ -65,20 +65,20 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
         producer_id: -1,
         producer_epoch: -1,
         fresh_producer_id: Some(number),
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     };
     let out = machine.handle(now, ReplyTo(0), TransactionRequest::InitProducerId(init));
-    take(machine, &out);
+    apply_output(machine, &out);
     let add = AddPartitionsRequest {
         transactional_id: name(number),
         producer_id: number,
         producer_epoch: 0,
         partitions: Partitions::from([("counts".to_owned(), BTreeSet::from([1, 2, 3]))]),
         client_transaction_version: TransactionVersion::V2,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     };
     let out = machine.handle(now, ReplyTo(0), TransactionRequest::AddPartitions(add));
-    take(machine, &out);
+    apply_output(machine, &out);
     let end = EndTxnRequest {
         transactional_id: name(number),
         producer_id: number,
@@ -86,31 +86,31 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
         committed: true,
         client_transaction_version: TransactionVersion::V2,
         fresh_producer_id: None,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     };
     let out = machine.handle(now, ReplyTo(0), TransactionRequest::EndTxn(end));
-    take(machine, &out);
-    let [TransactionEffect::WriteMarkers(order)] = &out.effects[..] else { panic!("{:?}", out.effects) };
-    let written = MarkerResult::Answered(ErrorCode::NONE);
-    let answer = MarkersWritten {
+    apply_output(machine, &out);
+    let [TransactionEffect::WriteMarkers(markers)] = &out.effects[..] else { panic!("{:?}", out.effects) };
+    let written = MarkerResult::Response(ErrorCode::NONE);
+    let results = MarkersWritten {
         transactional_id: name(number),
-        attempt: order.attempt,
+        attempt: markers.attempt,
         results: (1..=3).map(|partition| ("counts".to_owned(), partition, written)).collect(),
     };
-    let out = machine.handle(now, ReplyTo(0), TransactionRequest::MarkersWritten(answer));
-    take(machine, &out);
+    let out = machine.handle(now, ReplyTo(0), TransactionRequest::MarkersWritten(results));
+    apply_output(machine, &out);
 }
 
 #[test]
-fn a_hundred_thousand_known_ids_take_thirty_megabytes_at_most() {
+fn idle_transactional_ids_take_at_most_300_bytes_each() {
     let now = Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000 };
-    let before = HELD.load(Ordering::Relaxed);
+    let before = ALLOCATED.load(Ordering::Relaxed);
     let mut machine = TransactionCoordinator::new(TransactionConfig::default(), 0, 1);
     machine.on_loaded(now);
     (0..IDS).for_each(|number| transact(&mut machine, now, number));
-    let held = HELD.load(Ordering::Relaxed) - before;
+    let allocated = ALLOCATED.load(Ordering::Relaxed) - before;
     let idle = TransactionCounts { transactional_ids: IDS as usize, ongoing: 0, prepared: 0 };
     assert_eq!(machine.counts(), idle, "the last transaction of each is over");
-    println!("{IDS} ids take {held} bytes, {} each", held / IDS as usize);
-    assert!(held <= MAX_BYTES, "{held} bytes");
+    println!("{IDS} ids take {allocated} bytes, {} each", allocated / IDS as usize);
+    assert!(allocated <= MAX_BYTES, "{allocated} bytes");
 }

@@ -65,8 +65,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
     ("kafka_controller_kafkacontroller_metadataerrorcount", "broker: metadata_that_makes_no_sense_is_counted"),
     ("ottla_connections_throttled_total", "quotas: an_address_opens_connections_at_a_rate"),
-    ("ottla_transaction_marker_retries_total", "state: it_is_over_when_every_partition_knows"),
-    ("ottla_transactional_ids_expired_total", "state: an_id_that_nobody_uses_is_forgotten"),
+    ("ottla_transaction_marker_retries_total", "state: transaction_completes_when_all_markers_are_written"),
+    ("ottla_transactional_ids_expired_total", "state: idle_transactional_id_expires"),
     ("ottla_metrics_groups_unanswered_total", "broker: a_coordinator_that_does_not_answer_is_counted"),
     ("ottla_metrics_transactions_unanswered_total", "broker: what_a_coordinator_does_not_say_is_left_out_and_counted"),
 ];

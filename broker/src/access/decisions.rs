@@ -140,14 +140,15 @@ impl<'a> Decision<'a> {
             return decision;
         }
         let permission = if is_allowed { Permission::Allow } else { Permission::Deny };
-        let decided =
-            |acl: &&AclBinding| acl.permission == permission && acl.concerns(principal) && decision.is_about(acl);
+        let decided = |acl: &&AclBinding| {
+            acl.permission == permission && acl.matches_principal(principal) && decision.is_about(acl)
+        };
         let rule = rules.image.acls().find(decided).map_or(Rule::Default, Rule::MatchingAcl);
         Decision { rule, ..decision }
     }
 
     fn is_about(&self, acl: &AclBinding) -> bool {
-        acl.decides(self.caller.host, self.operation, self.resource)
+        acl.matches_action(self.caller.host, self.operation, self.resource)
     }
 
     pub(super) fn verdict(&self, rules: &Rules) -> Verdict {

@@ -73,7 +73,7 @@ impl Access {
             return;
         };
         let old = self.rules.load();
-        if old.as_ref().is_some_and(|old| old.config == *config && old.image.has_acls_of(image)) {
+        if old.as_ref().is_some_and(|old| old.config == *config && old.image.has_same_acls(image)) {
             return;
         }
         let authorizer = Authorizer::new(image.acls(), &config.super_users, config.everyone_if_no_acl_found);
@@ -115,7 +115,7 @@ impl Access {
         let rules = self.rules.load();
         let Some(rules) = &*rules else { return true };
         let principal = caller.principal.as_str();
-        let is_allowed = rules.authorizer.may_with_any(principal, caller.host, operation, kind);
+        let is_allowed = rules.authorizer.is_allowed_for_any_resource(principal, caller.host, operation, kind);
         self.decisions.tell(is_allowed, rules, caller, operation, Resource { kind, name: WILDCARD });
         is_allowed
     }

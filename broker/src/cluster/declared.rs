@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use declared::{Change, Declared, Existing, Found, Plan};
 use protocol::ErrorCode;
-use state::cluster::{ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Refusal};
+use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
 use tracing::{error, info};
 
 use super::Cluster;
@@ -101,7 +101,7 @@ fn existing(cluster: &Arc<Cluster>, name: &str) -> Option<Existing> {
     })
 }
 
-async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), Refusal> {
+async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
     let operation = |to: &Option<String>| to.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
     let settings = changes.iter().filter(|change| change.what != declared::PARTITIONS);
     let operations: std::collections::BTreeMap<_, _> =
@@ -116,7 +116,7 @@ async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Resul
     }
     let count = changes.iter().find(|change| change.what == declared::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
-        let not_a_number = || Refusal::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
+        let not_a_number = || ApiError::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
         cluster.grow(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;
     }
     match alteration {
@@ -125,6 +125,6 @@ async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Resul
     }
 }
 
-fn text(refusal: Refusal) -> String {
+fn text(refusal: ApiError) -> String {
     format!("{} ({})", refusal.message, refusal.error)
 }

@@ -155,7 +155,7 @@ fn set_min_isr(resource: ConfigResource, min_isr: usize) -> Command {
 #[cfg(test)]
 mod tests {
     use protocol::Uuid;
-    use state::cluster::{BrokerRun, NewTopic, RegisterBroker};
+    use state::cluster::{BrokerIncarnation, NewTopic, RegisterBroker};
 
     use super::*;
 
@@ -190,7 +190,10 @@ mod tests {
         assert_eq!(planned(&image(&["a", "a", "b", "c"], &[&[1]]), 3), [[1, 3, 4]]);
         assert!(planned(&image(&["a"; 3], &[&[1, 2, 3]]), 1).is_empty());
         let mut short = image(&["a"; 3], &[&[1], &[3]]);
-        short.apply(&Command::FenceBroker(BrokerRun { broker_id: 3, broker_epoch: short.broker(3).unwrap().epoch }));
+        short.apply(&Command::FenceBroker(BrokerIncarnation {
+            broker_id: 3,
+            broker_epoch: short.broker(3).unwrap().epoch,
+        }));
         assert_eq!(planned(&short, 3), [[1, 2]], "the other partition has no leader to copy from");
     }
 

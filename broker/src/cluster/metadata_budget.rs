@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 
 use protocol::ErrorCode;
-use state::cluster::{Applied, Command, Image, Refusal, SCHEMAS_TOPIC, is_internal};
+use state::cluster::{ApiError, Command, CommandResult, Image, SCHEMAS_TOPIC, is_internal};
 
 use crate::memory::{StateAccount, StateBudget, StateKind};
 use crate::mutex::lock;
@@ -41,7 +41,7 @@ impl MetadataBudget {
     ///
     /// # Errors
     /// The command's outcome if it does not fit: every item that was valid gets `POLICY_VIOLATION`.
-    pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, Applied> {
+    pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, CommandResult> {
         let reserved = self.budget.account(StateKind::Metadata);
         let available_bytes = match command {
             // Always allowed: groups, transactions and schemas depend on these topics.
@@ -71,7 +71,7 @@ impl MetadataBudget {
              for metadata. Delete unused topics, ACLs or users, or raise ottla.memory.limit.",
             self.node_id
         );
-        let refusal = Refusal::new(ErrorCode::POLICY_VIOLATION, message);
-        Err(Applied::Items(outcome.into_items().into_iter().map(|item| item.and(Err(refusal.clone()))).collect()))
+        let refusal = ApiError::new(ErrorCode::POLICY_VIOLATION, message);
+        Err(CommandResult::Items(outcome.into_items().into_iter().map(|item| item.and(Err(refusal.clone()))).collect()))
     }
 }

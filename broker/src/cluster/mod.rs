@@ -25,7 +25,7 @@ use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::EnvelopeResponse;
 use raft::Quorum;
-use state::cluster::{AclBinding, Applied, BrokerRun, Command, Image};
+use state::cluster::{AclBinding, BrokerIncarnation, Command, CommandResult, Image};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -63,7 +63,7 @@ pub(crate) static METADATA_ERRORS: Counter = Counter::new();
 /// The metadata quorum and the components that track its image.
 pub(crate) struct Cluster {
     /// This broker's id and epoch.
-    run: BrokerRun,
+    run: BrokerIncarnation,
     source: ConfigSource,
     quorum: Quorum,
     partitions: Arc<Partitions>,
@@ -92,7 +92,7 @@ impl Cluster {
         let (image, config) = (partitions.image(), Arc::clone(&partitions.config()));
         let memory = Memory::new(budget_sizes(&config.limits), partitions.log_dir().path());
         Arc::new(Cluster {
-            run: BrokerRun { broker_id: config.node_id, broker_epoch },
+            run: BrokerIncarnation { broker_id: config.node_id, broker_epoch },
             source,
             quorum,
             partitions,
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     /// The id and epoch with which this broker is registered.
-    pub(crate) fn run(&self) -> BrokerRun {
+    pub(crate) fn run(&self) -> BrokerIncarnation {
         self.run
     }
 
@@ -181,7 +181,7 @@ impl Cluster {
     ///
     /// # Errors
     /// A Kafka error code if the quorum cannot accept the command now.
-    pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<Applied, ErrorCode> {
+    pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<CommandResult, ErrorCode> {
         let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
             Ok(reserved) => reserved,
             Err(refused) => return Ok(refused),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
-use state::cluster::{Refusal, SCHEMAS_TOPIC};
+use state::cluster::{ApiError, SCHEMAS_TOPIC};
 
 use crate::config::BrokerConfig;
 
@@ -14,7 +14,7 @@ const COMPACT: &str = "compact";
 ///
 /// # Errors
 /// As [`check_schemas_kept`].
-pub(crate) fn keep_schemas(topic: &str, configs: &mut BTreeMap<String, String>) -> Result<(), Refusal> {
+pub(crate) fn keep_schemas(topic: &str, configs: &mut BTreeMap<String, String>) -> Result<(), ApiError> {
     if topic == SCHEMAS_TOPIC {
         configs.entry(POLICY.to_owned()).or_insert_with(|| COMPACT.to_owned());
     }
@@ -25,21 +25,21 @@ pub(crate) fn keep_schemas(topic: &str, configs: &mut BTreeMap<String, String>) 
 ///
 /// # Errors
 /// `INVALID_CONFIG`, with the remedy in the message.
-pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
+pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let policy = configs.get(POLICY).map_or("unset", String::as_str);
     if topic != SCHEMAS_TOPIC || policy == COMPACT {
         return Ok(());
     }
     let message =
         format!("{SCHEMAS_TOPIC} must retain schemas indefinitely: its {POLICY} must be {COMPACT}, not {policy}");
-    Err(Refusal::new(ErrorCode::INVALID_CONFIG, message))
+    Err(ApiError::new(ErrorCode::INVALID_CONFIG, message))
 }
 
 /// Rejects deletion of the schemas topic while the Schema Registry is enabled.
 ///
 /// # Errors
 /// `POLICY_VIOLATION`, with the remedy in the message.
-pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), Refusal> {
+pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), ApiError> {
     if topic != SCHEMAS_TOPIC || config.registry.is_none() {
         return Ok(());
     }
@@ -47,7 +47,7 @@ pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), R
         "{SCHEMAS_TOPIC} stores the Schema Registry's schemas, which consumers need to decode records; to delete it \
          anyway, start the broker with ottla.registry.listener=none"
     );
-    Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message))
+    Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use protocol::ErrorCode;
 use state::cluster::Image;
-use state::liveness::{Heartbeat, Standing, Wish};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat, TargetState};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
@@ -21,9 +21,9 @@ const LEAVING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A handle to the heartbeat task.
 pub(crate) struct Session {
-    wish: watch::Sender<Wish>,
+    wish: watch::Sender<TargetState>,
     /// The last heartbeat response and its arrival time.
-    standing: watch::Receiver<Option<(Standing, Instant)>>,
+    standing: watch::Receiver<Option<(BrokerHeartbeatResponse, Instant)>>,
     /// The reason why the broker must exit, once there is one.
     ended: watch::Receiver<Option<String>>,
 }
@@ -31,7 +31,7 @@ pub(crate) struct Session {
 impl Session {
     /// Starts sending heartbeats. The broker stays fenced until [`Session::serve`].
     pub(crate) fn start(cluster: &Arc<Cluster>, stop: watch::Receiver<bool>) -> Session {
-        let (wish, wishes) = watch::channel(Wish::Wait);
+        let (wish, wishes) = watch::channel(TargetState::Fenced);
         let (told, standing) = watch::channel(None);
         let (end, ended) = watch::channel(None);
         tokio::spawn(keep(Arc::clone(cluster), wishes, told, end, stop));
@@ -40,7 +40,7 @@ impl Session {
 
     /// Asks to be unfenced and waits until the image used for requests shows it.
     pub(crate) async fn serve(&self, cluster: &Cluster) {
-        self.wish.send_replace(Wish::Serve);
+        self.wish.send_replace(TargetState::Active);
         let mut images = cluster.followed();
         // Cannot fail: `cluster` owns the sender and outlives this call.
         let _ = images.wait_for(|image| is_serving(image, cluster)).await;
@@ -49,13 +49,15 @@ impl Session {
     /// Performs a controlled shutdown. The broker keeps serving its partitions while their leadership moves.
     pub(crate) async fn leave(&self, cluster: &Cluster) {
         let (begun, mut standing) = (Instant::now(), self.standing.clone());
-        self.wish.send_replace(Wish::Stop);
+        self.wish.send_replace(TargetState::Shutdown);
         let session = Duration::from_millis(cluster.config().session_timeout_ms);
         let leaving = async {
             loop {
                 // No response for a whole session means that no node can take over: the entire cluster is stopping.
                 match timeout(session, standing.changed()).await {
-                    Ok(Ok(())) if standing.borrow().is_some_and(|(standing, _)| standing.may_stop) => return true,
+                    Ok(Ok(())) if standing.borrow().is_some_and(|(standing, _)| standing.should_shut_down) => {
+                        return true;
+                    }
                     Ok(Ok(())) => {}
                     Ok(Err(_)) | Err(_) => return false,
                 }
@@ -93,8 +95,8 @@ fn is_serving(image: &Image, cluster: &Cluster) -> bool {
 /// Sends heartbeats until `stop` changes.
 async fn keep(
     cluster: Arc<Cluster>,
-    mut wishes: watch::Receiver<Wish>,
-    told: watch::Sender<Option<(Standing, Instant)>>,
+    mut wishes: watch::Receiver<TargetState>,
+    told: watch::Sender<Option<(BrokerHeartbeatResponse, Instant)>>,
     end: watch::Sender<Option<String>>,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -111,13 +113,13 @@ async fn keep(
             cluster.partitions().revoke_lease();
         }
         let wish = match *wishes.borrow_and_update() {
-            Wish::Serve if is_stalled => Wish::Wait,
+            TargetState::Active if is_stalled => TargetState::Fenced,
             wish => wish,
         };
         // The lease starts at send time. The controller's session timer starts later, on receipt.
         let sent_ms = cluster.partitions().clock().monotonic_ms();
         let applied_index = images.borrow_and_update().applied_index();
-        let heartbeat = Heartbeat { run: cluster.run(), applied_index, wish };
+        let heartbeat = Heartbeat { incarnation: cluster.run(), applied_index, target_state: wish };
         let mut pause = interval;
         match cluster.quorum().heartbeat(heartbeat).await {
             Ok(standing) => {
@@ -128,7 +130,7 @@ async fn keep(
                 } else if standing.renews_lease() && !is_stalled {
                     cluster.partitions().renew_lease(sent_ms + session_ms);
                 }
-                if (wish == Wish::Serve && standing.is_fenced) || wish == Wish::Stop {
+                if (wish == TargetState::Active && standing.is_fenced) || wish == TargetState::Shutdown {
                     pause = IMPATIENCE;
                 }
                 told.send_replace(Some((standing, Instant::now())));

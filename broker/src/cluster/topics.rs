@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 use state::cluster::{
-    Command, ConfigAlteration, ConfigResource, Image, MorePartitions, NewTopic, OFFSETS_TOPIC, PartitionCounts,
-    Refusal, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicShape, is_internal, place_more_partitions, place_topic,
+    ApiError, Command, ConfigAlteration, ConfigResource, Image, NewPartitions, NewTopic, OFFSETS_TOPIC,
+    PartitionCounts, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicLayout, is_internal, place_new_partitions,
+    place_topic,
 };
 use tracing::{info, warn};
 
@@ -20,7 +21,7 @@ use crate::telemetry::Subscription;
 /// The replication factor that other schema registries use for this topic.
 pub(super) const SCHEMAS_REPLICAS: i16 = 3;
 /// Selects the broker's default partition count and replication factor (KIP-464).
-const BROKERS_DEFAULT: TopicShape<'static> = TopicShape { partitions: -1, replication_factor: -1, assignments: &[] };
+const BROKERS_DEFAULT: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
 
 impl Cluster {
     /// Auto-creates the missing topics in `names`. Returns an error code for each topic that could not be created.
@@ -85,12 +86,12 @@ impl Cluster {
     pub(super) async fn create(
         self: &Arc<Self>,
         name: &str,
-        shape: &TopicShape<'_>,
+        shape: &TopicLayout<'_>,
         mut configs: BTreeMap<String, String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         keep_schemas(name, &mut configs)?;
         let assignments = self.place(&self.image(), shape, 0)?;
-        let id = new_id().map_err(|code| Refusal::new(code, "failed to generate a random topic id"))?;
+        let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
         let topic = NewTopic { name: name.into(), id, assignments, configs };
         validate_topic_configs(&self.config(), &topic.configs)?;
         let partitions = topic.assignments.len();
@@ -109,7 +110,12 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if `shape` is invalid.
-    pub(crate) fn place(&self, image: &Image, shape: &TopicShape<'_>, ahead: usize) -> Result<Vec<Vec<i32>>, Refusal> {
+    pub(crate) fn place(
+        &self,
+        image: &Image,
+        shape: &TopicLayout<'_>,
+        ahead: usize,
+    ) -> Result<Vec<Vec<i32>>, ApiError> {
         let config = self.config();
         let is_default = shape.replication_factor == -1 && shape.assignments.is_empty();
         let replicas = config.default_replication_factor;
@@ -150,16 +156,16 @@ impl Cluster {
         count: i32,
         chosen: Option<&[Vec<i32>]>,
         validate_only: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let image = self.image();
         let topic = image.topic(name).ok_or_else(|| {
-            Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
+            ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
         })?;
-        let assignments = place_more_partitions(&image, topic, count, chosen, placement_seed(&image))?;
+        let assignments = place_new_partitions(&image, topic, count, chosen, placement_seed(&image))?;
         if validate_only {
             return Ok(());
         }
-        let more = MorePartitions { topic_id: topic.id, count, assignments };
+        let more = NewPartitions { topic_id: topic.id, count, assignments };
         self.submit(Command::CreatePartitions(vec![more])).await
     }
 
@@ -171,7 +177,7 @@ impl Cluster {
         self: &Arc<Self>,
         mut alteration: ConfigAlteration,
         validate_only: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let image = self.image();
         self.config().leave_known_passwords_out(&mut alteration);
         let result = image.altered_configs(&alteration)?;
@@ -201,17 +207,17 @@ impl Cluster {
     }
 
     /// Proposes a single-item command and returns that item's result.
-    async fn submit(self: &Arc<Self>, command: Command) -> Result<(), Refusal> {
-        let not_taken = |code| Refusal::new(code, "the change could not be committed to the metadata log");
+    async fn submit(self: &Arc<Self>, command: Command) -> Result<(), ApiError> {
+        let not_taken = |code| ApiError::new(code, "the change could not be committed to the metadata log");
         let applied = self.propose(command).await.map_err(not_taken)?;
-        let no_answer = || Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
+        let no_answer = || ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
         applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_answer()))
     }
 }
 
 /// A topic shape with automatic replica assignment.
-pub(super) fn shape(partitions: i32, replication_factor: i16) -> TopicShape<'static> {
-    TopicShape { partitions, replication_factor, assignments: &[] }
+pub(super) fn shape(partitions: i32, replication_factor: i16) -> TopicLayout<'static> {
+    TopicLayout { partitions, replication_factor, assignments: &[] }
 }
 
 /// Returns the shape and configs of an internal topic.
@@ -219,7 +225,7 @@ fn internal(
     name: &str,
     config: &BrokerConfig,
     possible_replicas: impl Fn(i16, Option<&str>) -> i16,
-) -> Option<(TopicShape<'static>, BTreeMap<String, String>)> {
+) -> Option<(TopicLayout<'static>, BTreeMap<String, String>)> {
     let (shape, configs) = match name {
         OFFSETS_TOPIC => (
             shape(

@@ -118,7 +118,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use protocol::ErrorCode;
-    use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigResource, Image, Refusal};
+    use state::cluster::{ApiError, Command, ConfigAlteration, ConfigChange, ConfigResource, Image};
 
     use super::*;
     use crate::config::validate::BrokerChange;
@@ -129,7 +129,7 @@ mod tests {
     }
 
     /// Sets `after` on a broker whose dynamic config is `before`.
-    fn set(resource: &ConfigResource, before: (&str, &str), after: (&str, &str)) -> Result<(), Refusal> {
+    fn set(resource: &ConfigResource, before: (&str, &str), after: (&str, &str)) -> Result<(), ApiError> {
         let set = vec!["log.retention.ms=1000".to_owned()];
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
         let mut image = Image::default();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 
 use super::describe::{self, DescribedConfig};
 use super::key::{ConfigKey, Kind, Value};
@@ -47,18 +47,18 @@ pub(crate) struct ClientMetricsConfig {
 /// # Errors
 /// `INVALID_REQUEST` for an unknown key or an interval out of range, and `INVALID_CONFIG` for a value of the wrong
 /// type.
-pub(crate) fn validate_client_metrics(configs: &BTreeMap<String, String>) -> Result<ClientMetricsConfig, Refusal> {
+pub(crate) fn validate_client_metrics(configs: &BTreeMap<String, String>) -> Result<ClientMetricsConfig, ApiError> {
     let mut config = ClientMetricsConfig { metrics: Vec::new(), interval_ms: 300_000, matches: Vec::new() };
     for (name, text) in configs {
         let Some(key) = KEYS.iter().find(|key| key.name == name) else {
             let message = format!("Unknown client metrics configuration: {name}");
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         };
         if text.len() > VALUE_BYTES_MAX {
             let message = format!("The value of {name} is longer than {VALUE_BYTES_MAX} bytes.");
-            return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
+            return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
         }
-        match parse(key, text).map_err(|message| Refusal::new(ErrorCode::INVALID_CONFIG, message))? {
+        match parse(key, text).map_err(|message| ApiError::new(ErrorCode::INVALID_CONFIG, message))? {
             Value::Integer(interval_ms) => config.interval_ms = checked_interval(interval_ms)?,
             Value::List(list) if name == METRICS => config.metrics = list,
             Value::List(list) => config.matches = list,
@@ -82,11 +82,11 @@ fn parse(key: &ConfigKey, text: &str) -> Result<Value, String> {
     Ok(Value::List(list))
 }
 
-fn checked_interval(interval_ms: i64) -> Result<u32, Refusal> {
+fn checked_interval(interval_ms: i64) -> Result<u32, ApiError> {
     let known = u32::try_from(interval_ms).ok().filter(|_| INTERVALS_MS.contains(&interval_ms));
     known.ok_or_else(|| {
         let range = "interval must be between 100 and 3600000 (1 hour)";
-        Refusal::new(ErrorCode::INVALID_REQUEST, format!("Invalid value {interval_ms} for {INTERVAL_MS}, {range}"))
+        ApiError::new(ErrorCode::INVALID_REQUEST, format!("Invalid value {interval_ms} for {INTERVAL_MS}, {range}"))
     })
 }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
-use state::cluster::{ConfigResource, Image, Refusal};
+use state::cluster::{ApiError, ConfigResource, Image};
 
 use super::broker_config::BrokerConfig;
 use super::describe::{self, ConfigSynonym, DescribedConfig};
@@ -95,8 +95,11 @@ pub(crate) fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
 ///
 /// # Errors
 /// `INVALID_CONFIG` with Kafka's message.
-pub(crate) fn validate_group_configs(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
-    let invalid = |message: String| Refusal::new(ErrorCode::INVALID_CONFIG, message);
+pub(crate) fn validate_group_configs(
+    broker: &BrokerConfig,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::INVALID_CONFIG, message);
     for (name, text) in configs {
         let key = key(name).ok_or_else(|| invalid(format!("Unknown group config name: {name}")))?;
         key.parse(text).map_err(invalid)?;

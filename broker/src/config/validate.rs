@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
 use security::{ServerTls, TlsSettings};
-use state::cluster::{ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, Refusal};
+use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image};
 
 use super::broker_config::BrokerConfig;
 use super::key::{ConfigKey, Kind, Update, Value};
@@ -21,7 +21,7 @@ use super::{changes, group_keys, table, unread};
 pub(crate) fn validate_topic_configs(
     broker: &BrokerConfig,
     overrides: &BTreeMap<String, String>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let mut values = broker.topic_values.clone();
     for (name, text) in overrides {
         let key = table::topic_key(name).ok_or_else(|| no_topic_key(name))?;
@@ -70,7 +70,7 @@ impl BrokerChange<'_> {
     ///
     /// # Errors
     /// `INVALID_REQUEST` with Kafka's message, or `INVALID_CONFIG` for an unknown `ottla.` key.
-    pub(crate) fn validate(&self) -> Result<(), Refusal> {
+    pub(crate) fn validate(&self) -> Result<(), ApiError> {
         self.configs.iter().try_for_each(|(name, text)| self.check(name, text))?;
         let (source, node_id) = (self.config.layers.source(), self.config.node_id);
         let before = Layers::new(source, self.image, node_id);
@@ -101,7 +101,7 @@ impl BrokerChange<'_> {
             .collect()
     }
 
-    fn check(&self, name: &str, text: &str) -> Result<(), Refusal> {
+    fn check(&self, name: &str, text: &str) -> Result<(), ApiError> {
         if is_secret(name) {
             return Err(refused(format!("Cannot update these configs dynamically: {name}; {NO_SECRETS}")));
         }
@@ -179,7 +179,7 @@ fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(),
 }
 
 /// Validates a name that is not in the key table. Only names that are stored as unknown keys are accepted.
-fn no_key(name: &str, text: &str) -> Result<(), Refusal> {
+fn no_key(name: &str, text: &str) -> Result<(), ApiError> {
     if unread::is_unread(name) {
         return Ok(());
     }
@@ -226,22 +226,22 @@ pub(crate) fn default_of_list(config: &BrokerConfig, name: &str) -> String {
     config.topic_values.get(name).map_or_else(of_brokers, ToString::to_string)
 }
 
-fn refused(message: String) -> Refusal {
-    Refusal::new(ErrorCode::INVALID_REQUEST, message)
+fn refused(message: String) -> ApiError {
+    ApiError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn invalid(message: String) -> Refusal {
-    Refusal::new(ErrorCode::INVALID_CONFIG, message)
+fn invalid(message: String) -> ApiError {
+    ApiError::new(ErrorCode::INVALID_CONFIG, message)
 }
 
-fn no_topic_key(name: &str) -> Refusal {
+fn no_topic_key(name: &str) -> ApiError {
     match unenforced::refused_topic_key(name) {
         Some(cure) => invalid(format!("Unknown topic config name: {name}; {cure}")),
         None => unknown("topic", name, &mut table::topic_keys()),
     }
 }
 
-fn unknown(kind: &str, name: &str, keys: &mut dyn Iterator<Item = &'static ConfigKey>) -> Refusal {
+fn unknown(kind: &str, name: &str, keys: &mut dyn Iterator<Item = &'static ConfigKey>) -> ApiError {
     let nearest = table::nearest(name, keys.map(|key| key.name)).map(|known| format!("; did you mean {known}?"));
     invalid(format!("Unknown {kind} config name: {name}{}", nearest.unwrap_or_default()))
 }
@@ -274,7 +274,7 @@ mod tests {
         BrokerConfig::build(Layers::fixed(&source)).unwrap()
     }
 
-    fn change(config: &BrokerConfig, resource: &ConfigResource, pairs: &[(&str, &str)]) -> Result<(), Refusal> {
+    fn change(config: &BrokerConfig, resource: &ConfigResource, pairs: &[(&str, &str)]) -> Result<(), ApiError> {
         let (image, configs) = (Image::default(), overrides(pairs));
         BrokerChange { config, image: &image, resource, configs: &configs }.validate()
     }

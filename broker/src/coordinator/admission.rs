@@ -99,7 +99,7 @@ impl Transactions {
             producer_epoch: writer.producer_epoch,
             partitions,
             client_transaction_version: if adds { TransactionVersion::V2 } else { TransactionVersion::V0 },
-            knows_producer_fenced: true,
+            supports_producer_fenced: true,
         };
         match self.coordinator_elsewhere(&request.transactional_id) {
             Some(broker_id) => elsewhere::add_or_verify(&self.cluster, broker_id, request, !adds).await,

@@ -76,7 +76,7 @@ impl World {
                 producer_id: -1,
                 producer_epoch: -1,
                 fresh_producer_id,
-                knows_producer_fenced: true,
+                supports_producer_fenced: true,
             })
         };
         let deadline = Instant::now() + LONG;
@@ -101,7 +101,7 @@ impl World {
                 committed: true,
                 client_transaction_version: version,
                 fresh_producer_id,
-                knows_producer_fenced: true,
+                supports_producer_fenced: true,
             })
         };
         let ended = self.ask(end).await;
@@ -117,7 +117,7 @@ impl World {
             producer_epoch: producer.producer_epoch,
             partitions: Partitions::from([(TOPIC.to_owned(), indexes.iter().copied().collect())]),
             client_transaction_version: TransactionVersion::V0,
-            knows_producer_fenced: true,
+            supports_producer_fenced: true,
         };
         let codes = self.broker().transactions().add_or_verify(request, false).await;
         assert!(codes.values().all(|code| *code == ErrorCode::NONE), "{codes:?}");

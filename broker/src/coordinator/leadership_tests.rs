@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::cluster::{BrokerRun, Command, Image, OFFSETS_TOPIC};
+use state::cluster::{BrokerIncarnation, Command, Image, OFFSETS_TOPIC};
 use state::group::{CommitPartition, CommitTopic, Committer, GroupRequest, OffsetCommitRequest};
 use tokio::time::timeout;
 
@@ -27,7 +27,7 @@ fn commit(topic: &state::cluster::Topic) -> GroupRequest {
         group_id: GROUP.into(),
         committer: Committer { generation_id: -1, member_id: String::new(), group_instance_id: None },
         retention_time_ms: None,
-        knows_group_id_not_found: true,
+        supports_group_id_not_found: true,
         topics: vec![CommitTopic { name: topic.name.to_string(), topic_id: topic.id, partitions: vec![partition] }],
     })
 }
@@ -36,7 +36,7 @@ fn commit(topic: &state::cluster::Topic) -> GroupRequest {
 fn without(broker: &Arc<Broker>) -> Image {
     let mut image = Image::clone(&broker.image());
     let broker_id = broker.node_id();
-    let run = BrokerRun { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch };
+    let run = BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch };
     image.apply(&Command::FenceBroker(run)).into_items().remove(0).unwrap();
     image
 }

@@ -49,14 +49,14 @@ impl Transactions {
             let result = match code {
                 // This came from the current local metadata, so the partition is really gone.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
-                code => MarkerResult::Answered(code),
+                code => MarkerResult::Response(code),
             };
             (topic, index, result)
         }));
         for answer in elsewhere {
             // The panic hook has already reported any panic.
             let written = answer.await.unwrap_or_default();
-            told.extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Answered(code))));
+            told.extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));
         }
         told
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
-use state::machine::{Machine, Output, Reply, ReplyTo, When};
+use state::machine::{Machine, Output, Reply, ReplyTo, SendWhen};
 use storage::{AppendError, TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
@@ -364,7 +364,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             self.machine.set_headroom(account.headroom());
         }
         let output = self.machine.handle(self.time.at(self.clock.now()), from, request);
-        if let Some(account) = self.account.filter(|_| self.machine.take_memory_refusal()) {
+        if let Some(account) = self.account.filter(|_| self.machine.take_memory_rejection()) {
             account.log_refusal();
         }
         self.take(output);
@@ -396,8 +396,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         for reply in std::mem::take(&mut self.replies) {
             let Some(sender) = self.waiting.remove(&reply.to) else { continue };
             match reply.when {
-                When::Now => drop(sender.send(reply.response)),
-                When::Committed => parked.push((sender, reply.response)),
+                SendWhen::Now => drop(sender.send(reply.response)),
+                SendWhen::Committed => parked.push((sender, reply.response)),
             }
         }
         if !self.records.is_empty() {

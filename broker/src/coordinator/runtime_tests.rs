@@ -20,7 +20,7 @@ impl Machine for Sum {
     type Effect = u64;
 
     fn handle(&mut self, _now: Now, to: ReplyTo, request: u64) -> Output<Self> {
-        let when = if request == 0 { When::Now } else { When::Committed };
+        let when = if request == 0 { SendWhen::Now } else { SendWhen::Committed };
         let records = match request {
             0 => Vec::new(),
             MANY => vec![1; MANY as usize],
@@ -215,7 +215,7 @@ impl Machine for Session {
         if joins {
             self.until_ms = Some(now.monotonic_ms + SESSION_MS);
         }
-        let when = if joins { When::Committed } else { When::Now };
+        let when = if joins { SendWhen::Committed } else { SendWhen::Now };
         let records = joins.then_some(1).into_iter().collect();
         Output { records, replies: vec![Reply { to, response: self.until_ms.is_some(), when }], effects: Vec::new() }
     }

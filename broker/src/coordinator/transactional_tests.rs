@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
-use state::machine::{Machine, Now, Output, Reply, ReplyTo, When};
+use state::machine::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use storage::{TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
@@ -56,7 +56,7 @@ impl Machine for Account {
             Ask { number, producer: None } => vec![Entry::Add(number)],
         };
         let response = Ok((self.sum, self.pending.values().sum()));
-        Output { records, replies: vec![Reply { to, response, when: When::Committed }], effects: Vec::new() }
+        Output { records, replies: vec![Reply { to, response, when: SendWhen::Committed }], effects: Vec::new() }
     }
 
     fn expire(&mut self, _now: Now) -> Output<Self> {

@@ -10,7 +10,7 @@ use protocol::messages::{
     DescribeAclsResponse,
 };
 use state::acl::{Operation, PatternType, Permission, ResourceType};
-use state::cluster::{AclBinding, AclFilter, Command, PatternFilter, Refusal};
+use state::cluster::{AclBinding, AclFilter, ApiError, Command, PatternFilter};
 use tracing::{info, warn};
 
 use crate::context::Context;
@@ -35,12 +35,12 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
     });
     let filter = match filter {
         Ok(filter) => filter,
-        Err(Refusal { error, message }) => {
+        Err(ApiError { error, message }) => {
             return DescribeAclsResponse { error_code: error, error_message: Some(message), ..Default::default() };
         }
     };
     let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    for acl in context.broker.image().acls_like(&filter) {
+    for acl in context.broker.image().matching_acls(&filter) {
         let (resource_type, pattern_type) = (acl.kind.id(), acl.pattern.id());
         let described = AclDescription {
             principal: acl.principal.clone(),
@@ -69,19 +69,19 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
 pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let permitted = may(&context, Operation::Alter);
     let wanted = request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| binding(creation)));
-    let wanted: Vec<Result<AclBinding, Refusal>> = wanted.collect();
+    let wanted: Vec<Result<AclBinding, ApiError>> = wanted.collect();
     let acls: Vec<AclBinding> = wanted.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
-    let no_answer = || Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
+    let no_answer = || Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
     let result =
-        |wanted: Result<AclBinding, Refusal>| match wanted.and_then(|_| created.next().unwrap_or_else(no_answer)) {
+        |wanted: Result<AclBinding, ApiError>| match wanted.and_then(|_| created.next().unwrap_or_else(no_answer)) {
             Ok(()) => AclCreationResult { error_message: no_words(), ..Default::default() },
-            Err(Refusal { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
+            Err(ApiError { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
         };
     CreateAclsResponse { results: wanted.into_iter().map(result).collect(), ..Default::default() }
 }
 
-async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(), Refusal>> {
+async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(), ApiError>> {
     if acls.is_empty() {
         return Vec::new();
     }
@@ -111,7 +111,7 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
 pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let permitted = may(&context, Operation::Alter);
     let wanted = request.filters.into_iter().map(|wanted| permitted.clone().and_then(|()| filter(wanted)));
-    let wanted: Vec<Result<AclFilter, Refusal>> = wanted.collect();
+    let wanted: Vec<Result<AclFilter, ApiError>> = wanted.collect();
     let filters: Vec<AclFilter> = wanted.iter().flatten().cloned().collect();
     let deleted = match filters.is_empty() {
         true => Ok(Vec::new()),
@@ -123,7 +123,7 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
     let by = context.connection.principal();
     deleted.iter().flatten().flatten().for_each(|acl| info!(%acl, %by, "ACL deleted"));
     let mut deleted = deleted.map(Vec::into_iter);
-    let result = |wanted: Result<AclFilter, Refusal>| {
+    let result = |wanted: Result<AclFilter, ApiError>| {
         let of_filter = match &mut deleted {
             Ok(deleted) => wanted.map(|_| deleted.next().unwrap_or_default()),
             Err(refusal) => wanted.and(Err(refusal.clone())),
@@ -133,7 +133,7 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
                 let matching_acls = acls.into_iter().map(deleted_acl).collect();
                 DeleteAclsFilterResult { matching_acls, ..Default::default() }
             }
-            Err(Refusal { error, message }) => {
+            Err(ApiError { error, message }) => {
                 DeleteAclsFilterResult { error_code: error, error_message: Some(message), ..Default::default() }
             }
         }
@@ -146,23 +146,23 @@ fn no_words() -> Option<String> {
     Some(String::new())
 }
 
-fn may(context: &Context, operation: Operation) -> Result<(), Refusal> {
+fn may(context: &Context, operation: Operation) -> Result<(), ApiError> {
     if context.broker.access().is_open() {
         // Kafka's wording, which users search for.
-        return Err(Refusal::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
+        return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
     }
     context.check_cluster(operation)
 }
 
-fn not_taken(code: ErrorCode) -> Refusal {
-    Refusal::new(code, "the change could not be committed to the metadata log")
+fn not_taken(code: ErrorCode) -> ApiError {
+    ApiError::new(code, "the change could not be committed to the metadata log")
 }
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::INVALID_REQUEST, message)
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn binding(creation: AclCreation) -> Result<AclBinding, Refusal> {
+fn binding(creation: AclCreation) -> Result<AclBinding, ApiError> {
     let unknown = |what: &str, id: i8| invalid(format!("Invalid {what} {}", if id == ANY { "ANY" } else { "UNKNOWN" }));
     let AclCreation { resource_type, resource_pattern_type, operation, permission_type, .. } = creation;
     Ok(AclBinding {
@@ -177,7 +177,7 @@ fn binding(creation: AclCreation) -> Result<AclBinding, Refusal> {
     })
 }
 
-fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, Refusal> {
+fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, ApiError> {
     let (pattern, entry) = (|| invalid("Unknown patternFilter."), || invalid("Unknown entryFilter."));
     Ok(AclFilter {
         kind: known(wanted.resource_type_filter, ResourceType::from_id).ok_or_else(pattern)?,

@@ -36,7 +36,7 @@ async fn add(context: &Context, request: AddOffsetsToTxnRequest) -> Result<Error
         producer_epoch: request.producer_epoch,
         partitions: Partitions::from([(OFFSETS_TOPIC.to_owned(), BTreeSet::from([index]))]),
         client_transaction_version: TransactionVersion::V0,
-        knows_producer_fenced: context.version >= FIRST_FENCED_VERSION,
+        supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
     });
     let answer = broker.transactions().ask(&request.transactional_id, add).await;
     expected!(answer, TransactionResponse::AddPartitions)

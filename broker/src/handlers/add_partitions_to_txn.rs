@@ -107,7 +107,7 @@ async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction, par
         producer_epoch: transaction.producer_epoch,
         partitions,
         client_transaction_version: if from_client { TransactionVersion::V0 } else { TransactionVersion::V2 },
-        knows_producer_fenced: context.version >= FIRST_FENCED_VERSION,
+        supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
     };
     context.broker.transactions().add_or_verify(request, transaction.verify_only).await
 }

@@ -6,12 +6,12 @@ use protocol::ErrorCode;
 use protocol::messages::AlterClientQuotasRequest;
 use protocol::messages::alter_client_quotas::*;
 use state::acl::Operation;
-use state::cluster::{Command, QuotaAlteration, QuotaEntity, QuotaValue, Refusal};
+use state::cluster::{ApiError, Command, QuotaAlteration, QuotaEntity, QuotaValue};
 use tracing::info;
 
 use crate::context::Context;
 
-type Outcomes = BTreeMap<QuotaEntity, Result<(), Refusal>>;
+type Outcomes = BTreeMap<QuotaEntity, Result<(), ApiError>>;
 
 /// Alters or validates the quotas of each entity.
 ///
@@ -45,7 +45,7 @@ fn describe(changes: &BTreeMap<String, Option<QuotaValue>>) -> String {
     described.collect::<Vec<_>>().join(",")
 }
 
-fn alteration(context: &Context, entity: &QuotaEntity, ops: Vec<OpData>) -> Result<QuotaAlteration, Refusal> {
+fn alteration(context: &Context, entity: &QuotaEntity, ops: Vec<OpData>) -> Result<QuotaAlteration, ApiError> {
     let mut changes = BTreeMap::new();
     for OpData { key, value, remove } in ops {
         let message = format!("Duplicate quota key {key} not updating quota for this entity {entity}");
@@ -58,15 +58,15 @@ fn alteration(context: &Context, entity: &QuotaEntity, ops: Vec<OpData>) -> Resu
     Ok(alteration)
 }
 
-fn invalid<T>(message: String) -> Result<T, Refusal> {
-    Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+fn invalid<T>(message: String) -> Result<T, ApiError> {
+    Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
 }
 
 async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &mut Outcomes) {
     let results = match context.broker.cluster().propose(Command::AlterClientQuotas(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = Refusal::new(code, "the change could not be committed to the metadata log");
+            let refusal = ApiError::new(code, "the change could not be committed to the metadata log");
             vec![Err(refusal); alterations.len()]
         }
     };
@@ -83,7 +83,7 @@ async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &
     }
 }
 
-fn entry(entity: QuotaEntity, outcome: Result<(), Refusal>) -> EntryData {
+fn entry(entity: QuotaEntity, outcome: Result<(), ApiError>) -> EntryData {
     let part = |(entity_type, entity_name)| EntityData { entity_type, entity_name };
     let entity = entity.0.into_iter().map(part).collect();
     match outcome {

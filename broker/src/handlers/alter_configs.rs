@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::ErrorCode;
 use protocol::messages::AlterConfigsRequest;
 use protocol::messages::alter_configs::*;
-use state::cluster::{ConfigAlteration, ConfigChange, Refusal};
+use state::cluster::{ApiError, ConfigAlteration, ConfigChange};
 
 use super::config_resources::{Altered, alter_each, check_names, resource};
 use crate::context::Context;
@@ -23,14 +23,14 @@ pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> Al
     AlterConfigsResponse { responses: altered.into_iter().map(response).collect(), ..Default::default() }
 }
 
-fn alteration(context: &Context, wanted: AlterConfigsResource, _: bool) -> Result<Option<ConfigAlteration>, Refusal> {
+fn alteration(context: &Context, wanted: AlterConfigsResource, _: bool) -> Result<Option<ConfigAlteration>, ApiError> {
     let resource = resource(context, wanted.resource_type, &wanted.resource_name)?;
     check_names(wanted.configs.iter().map(|config| config.name.as_str()))?;
     let mut values = BTreeMap::new();
     for config in wanted.configs {
         let Some(value) = config.value else {
             let message = format!("Null value not supported for : {}", config.name);
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         };
         values.insert(config.name, value);
     }

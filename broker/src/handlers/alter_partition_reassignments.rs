@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use protocol::messages::AlterPartitionReassignmentsRequest;
 use protocol::messages::alter_partition_reassignments::*;
 use state::acl::Operation;
-use state::cluster::{Command, Image, PartitionId, Reassignment, Refusal, check_replicas};
+use state::cluster::{ApiError, Command, Image, PartitionId, Reassignment, check_replicas};
 use tracing::info;
 
 use crate::context::Context;
@@ -48,7 +48,7 @@ pub(crate) async fn handle(
     AlterPartitionReassignmentsResponse { allow_replication_factor_change: may_resize, responses, ..Default::default() }
 }
 
-fn refuse_all(request: AlterPartitionReassignmentsRequest, refusal: &Refusal) -> AlterPartitionReassignmentsResponse {
+fn refuse_all(request: AlterPartitionReassignmentsRequest, refusal: &ApiError) -> AlterPartitionReassignmentsResponse {
     let partition = |asked: ReassignablePartition| answer(asked.partition_index, Some(refusal.clone()));
     let topic = |asked: ReassignableTopic| ReassignableTopicResponse {
         name: asked.name,
@@ -62,7 +62,7 @@ fn refuse_all(request: AlterPartitionReassignmentsRequest, refusal: &Refusal) ->
     }
 }
 
-fn answer(partition_index: i32, refused: Option<Refusal>) -> ReassignablePartitionResponse {
+fn answer(partition_index: i32, refused: Option<ApiError>) -> ReassignablePartitionResponse {
     let (error_code, error_message) = match refused {
         None => (ErrorCode::NONE, None),
         Some(refusal) => (refusal.error, Some(refusal.message)),
@@ -76,16 +76,16 @@ fn check(
     name: &str,
     asked: ReassignablePartition,
     may_resize: bool,
-) -> Result<Option<Reassignment>, Refusal> {
+) -> Result<Option<Reassignment>, ApiError> {
     let index = asked.partition_index;
-    let unknown = |message| Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
+    let unknown = |message| ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
     let topic = image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
     let partition =
         topic.partition(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
     match &asked.replicas {
         None if !partition.is_reassigning() => {
             let code = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
-            return Err(Refusal::new(code, code.default_message()));
+            return Err(ApiError::new(code, code.default_message()));
         }
         None => {}
         Some(replicas) => {
@@ -93,7 +93,7 @@ fn check(
             let (before, after) = (partition.replication_factor(), replicas.len());
             if !may_resize && before != after {
                 let message = format!("The reassignment would change the replication factor from {before} to {after}.");
-                return Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
+                return Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
             }
             if !partition.is_reassigning() && *replicas == partition.replicas {
                 return Ok(None);
@@ -108,7 +108,7 @@ fn check(
 type Place = (usize, usize);
 
 /// Proposes the reassignments and returns the rejected ones.
-async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(Place, Refusal)> {
+async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(Place, ApiError)> {
     if moves.is_empty() {
         return Vec::new();
     }
@@ -119,7 +119,7 @@ async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(
             outcomes.filter_map(|(place, outcome)| Some((place, outcome.err()?))).collect()
         }
         Err(code) => {
-            let refusal = Refusal::new(code, "the change could not be committed to the metadata log");
+            let refusal = ApiError::new(code, "the change could not be committed to the metadata log");
             places.into_iter().map(|place| (place, refusal.clone())).collect()
         }
     }

@@ -8,13 +8,13 @@ use protocol::messages::alter_user_scram_credentials::*;
 use protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use security::{Mechanism, ScramCredential};
 use state::acl::Operation;
-use state::cluster::{Command, Refusal, ScramAlteration, StoredScram};
+use state::cluster::{ApiError, Command, ScramAlteration, StoredScram};
 use tracing::info;
 
 use crate::context::Context;
 
 type Changes = BTreeMap<i8, Option<StoredScram>>;
-type Users = BTreeMap<String, Result<Changes, Refusal>>;
+type Users = BTreeMap<String, Result<Changes, ApiError>>;
 
 /// Applies each user's changes atomically. Unlike Kafka, this accepts changes to several mechanisms of one user in a
 /// single request, which Kafka's own tool sends.
@@ -36,7 +36,7 @@ pub(crate) async fn handle(
     }
     let results = alter(&context, users).await.into_iter().map(|(user, outcome)| match outcome {
         Ok(()) => AlterUserScramCredentialsResult { user, ..Default::default() },
-        Err(Refusal { error: error_code, message }) => {
+        Err(ApiError { error: error_code, message }) => {
             AlterUserScramCredentialsResult { user, error_code, error_message: Some(message) }
         }
     });
@@ -50,12 +50,12 @@ fn refuse_those_of_settings(context: &Context, users: &mut Users) {
     for (user, outcome) in users.iter_mut().filter(|(user, _)| config.users.contains_key(*user)) {
         if outcome.as_ref().is_ok_and(|changes| changes.values().any(Option::is_some)) {
             let message = format!("The password of {user} is defined in the broker configuration; change it there");
-            *outcome = Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
+            *outcome = Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
         }
     }
 }
 
-fn add(users: &mut Users, user: String, mechanism: i8, change: Result<Option<StoredScram>, Refusal>) {
+fn add(users: &mut Users, user: String, mechanism: i8, change: Result<Option<StoredScram>, ApiError>) {
     let outcome = users.entry(user).or_insert_with(|| Ok(Changes::new()));
     let Ok(changes) = outcome else { return };
     match change {
@@ -63,13 +63,13 @@ fn add(users: &mut Users, user: String, mechanism: i8, change: Result<Option<Sto
         Ok(change) if !changes.contains_key(&mechanism) => drop(changes.insert(mechanism, change)),
         Ok(_) => {
             let message = "A user credential cannot be altered twice in the same request";
-            *outcome = Err(Refusal::new(ErrorCode::DUPLICATE_RESOURCE, message));
+            *outcome = Err(ApiError::new(ErrorCode::DUPLICATE_RESOURCE, message));
         }
     }
 }
 
 /// Derives the stored credential. The salted password is equivalent to the password, so it is not stored.
-fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, Refusal> {
+fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, ApiError> {
     let iterations = u32::try_from(upsertion.iterations).unwrap_or(0);
     let (mechanism, length) = match upsertion.mechanism {
         1 => (Mechanism::ScramSha256, 32),
@@ -80,14 +80,14 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, Refus
     let salted = &upsertion.salted_password;
     if salted.len() != length {
         let message = format!("A {mechanism} salted password must be {length} bytes long, not {}", salted.len());
-        return Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
+        return Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     }
     let made = ScramCredential::of_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
     let ScramCredential { salt, stored_key, server_key, iterations } = made;
     Ok(StoredScram { salt, stored_key, server_key, iterations })
 }
 
-async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), Refusal>> {
+async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), ApiError>> {
     let (mut outcomes, mut alterations) = (BTreeMap::new(), Vec::new());
     for (user, changes) in users {
         match changes {
@@ -101,7 +101,7 @@ async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), R
     let results = match context.broker.cluster().propose(Command::AlterScramCredentials(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            vec![Err(Refusal::new(code, "the change could not be committed to the metadata log")); alterations.len()]
+            vec![Err(ApiError::new(code, "the change could not be committed to the metadata log")); alterations.len()]
         }
     };
     let by = context.connection.principal();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource, ResourceType};
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 use state::group::Topics;
 
 use crate::context::Context;
@@ -42,7 +42,7 @@ impl Context {
     ///
     /// # Errors
     /// `CLUSTER_AUTHORIZATION_FAILED`, with Kafka's message.
-    pub(super) fn check_cluster(&self, operation: Operation) -> Result<(), Refusal> {
+    pub(super) fn check_cluster(&self, operation: Operation) -> Result<(), ApiError> {
         self.check(operation, Resource::CLUSTER).map_err(refusal)
     }
 
@@ -64,7 +64,7 @@ impl Context {
             return topics;
         }
         let member = self.clone();
-        topics.seen_by(Arc::new(move |name: &str| member.may_see(Operation::Describe, Resource::topic(name))))
+        topics.with_visibility(Arc::new(move |name: &str| member.may_see(Operation::Describe, Resource::topic(name))))
     }
 
     /// Whether the client has `ClusterAction`. Not logged as a denial.
@@ -74,8 +74,8 @@ impl Context {
 }
 
 /// A refusal with Kafka's default message for `code`.
-pub(super) fn refusal(code: ErrorCode) -> Refusal {
-    Refusal::new(code, code.default_message())
+pub(super) fn refusal(code: ErrorCode) -> ApiError {
+    ApiError::new(code, code.default_message())
 }
 
 fn code_of(kind: ResourceType) -> ErrorCode {

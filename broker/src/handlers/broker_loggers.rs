@@ -4,7 +4,7 @@
 use protocol::ErrorCode;
 use protocol::messages::describe_configs::DescribeConfigsResourceResult;
 use protocol::messages::incremental_alter_configs::AlterConfigsResource;
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 use tracing::info;
 
 use super::config_resources::{APPEND, DELETE, SET};
@@ -22,9 +22,9 @@ pub(crate) fn describe(
     context: &Context,
     broker: &str,
     wanted: Option<&[String]>,
-) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+) -> Result<Vec<DescribeConfigsResourceResult>, ApiError> {
     if broker.is_empty() {
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Broker id must not be empty"));
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Broker id must not be empty"));
     }
     check_node(context, broker, "Broker id", "Unexpected broker id, expected", " ")?;
     let is_wanted = |name: &str| wanted.is_none_or(|names| names.iter().any(|wanted| wanted == name));
@@ -41,13 +41,13 @@ pub(crate) fn describe(
 ///
 /// # Errors
 /// `INVALID_REQUEST` or `INVALID_CONFIG`. Nothing is changed.
-pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_only: bool) -> Result<(), Refusal> {
+pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_only: bool) -> Result<(), ApiError> {
     check_node(context, &wanted.resource_name, "Node id", "Unexpected node id. Expected", ", ")?;
     let mut changes = Vec::with_capacity(wanted.configs.len());
     for config in wanted.configs {
         let exists = || {
             let message = format!("Logger {} does not exist!", config.name);
-            logging::find(&config.name).ok_or_else(|| Refusal::new(ErrorCode::INVALID_CONFIG, message))
+            logging::find(&config.name).ok_or_else(|| ApiError::new(ErrorCode::INVALID_CONFIG, message))
         };
         match config.config_operation {
             SET => {
@@ -58,21 +58,21 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
                          levels are {}",
                         logging::level_names()
                     );
-                    return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
+                    return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
                 }
                 changes.push((name, Some(level)));
             }
             DELETE => match exists()? {
                 logging::ROOT => {
                     let message = format!("Removing the log level of the {} logger is not allowed", logging::ROOT);
-                    return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+                    return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
                 }
                 name => changes.push((name, None)),
             },
             other => {
                 let operation = if other == APPEND { "APPEND" } else { "SUBTRACT" };
                 let message = format!("{operation} operation is not allowed for the BROKER_LOGGER resource");
-                return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+                return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
             }
         }
     }
@@ -85,12 +85,12 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
 }
 
 /// A broker manages only its own loggers.
-fn check_node(context: &Context, name: &str, kind: &str, unexpected: &str, but: &str) -> Result<(), Refusal> {
+fn check_node(context: &Context, name: &str, kind: &str, unexpected: &str, but: &str) -> Result<(), ApiError> {
     let node_id = context.broker.node_id();
     let message = match name.parse::<i32>() {
         Ok(id) if id == node_id => return Ok(()),
         Ok(id) => format!("{unexpected} {node_id}{but}but received {id}"),
         Err(_) => format!("{kind} must be an integer, but it is: {name}"),
     };
-    Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+    Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
 use state::acl::{Operation, Resource};
-use state::cluster::{ConfigAlteration, ConfigResource, Refusal, check_topic_name};
+use state::cluster::{ApiError, ConfigAlteration, ConfigResource, check_topic_name};
 use tracing::info;
 
 use super::authorization::refusal;
@@ -38,7 +38,7 @@ pub(crate) async fn alter_each<R>(
     resources: Vec<R>,
     validate_only: bool,
     name_of: fn(&R) -> (i8, String),
-    alteration: fn(&Context, R, bool) -> Result<Option<ConfigAlteration>, Refusal>,
+    alteration: fn(&Context, R, bool) -> Result<Option<ConfigAlteration>, ApiError>,
 ) -> Vec<Altered> {
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<_> = resources.iter().map(name_of).filter(|name| !seen.insert(name.clone())).collect();
@@ -46,7 +46,7 @@ pub(crate) async fn alter_each<R>(
     for wanted in resources {
         let name = name_of(&wanted);
         let asked = if twice.contains(&name) {
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
             // Authorize first, so that validation errors reveal nothing to an unauthorized client.
             check_configs(context, Operation::AlterConfigs, name.0, &name.1)
@@ -76,7 +76,7 @@ pub(super) fn check_configs(
     operation: Operation,
     resource_type: i8,
     name: &str,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let resource = match resource_type {
         TOPIC => Resource::topic(name),
         GROUP => Resource::group(name),
@@ -89,10 +89,10 @@ pub(super) fn check_configs(
 ///
 /// # Errors
 /// Fails if the resource does not exist or its type is unsupported.
-pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Result<ConfigResource, Refusal> {
+pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Result<ConfigResource, ApiError> {
     match resource_type {
         TOPIC if name.is_empty() => {
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Default topic resources are not allowed."))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Default topic resources are not allowed."))
         }
         TOPIC => {
             check_topic_name(name)?;
@@ -100,7 +100,7 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
                 Some(_) => Ok(ConfigResource::Topic(name.to_string())),
                 None => {
                     let message = format!("The topic '{name}' does not exist.");
-                    Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message))
+                    Err(ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message))
                 }
             }
         }
@@ -109,38 +109,38 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
             Ok(id) if context.broker.image().broker(id).is_some() => Ok(ConfigResource::Broker(id)),
             _ => {
                 let message = format!("Broker '{name}' does not exist.");
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+                Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
             }
         },
         CLIENT_METRICS if name.is_empty() => {
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Subscription name can't be empty"))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Subscription name can't be empty"))
         }
         CLIENT_METRICS => Ok(ConfigResource::ClientMetrics(name.to_owned())),
         GROUP if name.is_empty() => {
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Default group resources are not allowed."))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Default group resources are not allowed."))
         }
         GROUP => Ok(ConfigResource::Group(name.to_owned())),
         other => {
             let message = format!("resource type {other} is not supported");
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
         }
     }
 }
 
 /// Rejects duplicate config keys with `INVALID_REQUEST`.
-pub(crate) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), Refusal> {
+pub(crate) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
     let mut seen = BTreeSet::new();
     for name in names {
         if !seen.insert(name) {
             let message = format!("The configuration '{name}' appears twice.");
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         }
     }
     Ok(())
 }
 
 /// Validates the resulting configuration and applies it. Nothing changes on error.
-async fn apply(context: &Context, alteration: ConfigAlteration, validate_only: bool) -> Result<(), Refusal> {
+async fn apply(context: &Context, alteration: ConfigAlteration, validate_only: bool) -> Result<(), ApiError> {
     let resource = alteration.resource.to_string();
     context.broker.cluster().alter_configs(alteration, validate_only).await?;
     if !validate_only {

@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 use protocol::messages::CreatePartitionsRequest;
 use protocol::messages::create_partitions::*;
 use state::acl::{Operation, Resource};
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 use tracing::info;
 
 use super::authorization::refusal;
@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -
             if !answered.insert(name.clone()) {
                 continue;
             }
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
+            Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
         } else {
             create(&context, topic, request.validate_only, &mut mutations).await
         };
@@ -49,7 +49,7 @@ async fn create(
     wanted: CreatePartitionsTopic,
     validate_only: bool,
     mutations: &mut Mutations,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     context.check(Operation::Alter, Resource::topic(&wanted.name)).map_err(refusal)?;
     let chosen: Option<Vec<Vec<i32>>> =
         wanted.assignments.map(|assignments| assignments.into_iter().map(|a| a.broker_ids).collect());

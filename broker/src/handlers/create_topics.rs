@@ -10,7 +10,7 @@ use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::*;
 use state::acl::{Operation, Resource};
 use state::cluster::{
-    Command, MAX_PARTITIONS_PER_COMMAND, NewTopic, Refusal, TopicShape, check_topic_name, too_many_partitions,
+    ApiError, Command, MAX_PARTITIONS_PER_COMMAND, NewTopic, TopicLayout, check_topic_name, too_many_partitions,
 };
 use tracing::info;
 
@@ -34,11 +34,11 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
         let name = topic.name.clone();
         if twice.contains(&name) {
             if answered.insert(name.clone()) {
-                results.push(refused(name, Refusal::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name.")));
+                results.push(refused(name, ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name.")));
             }
             continue;
         }
-        let permitted = context.check_creation(&name).map_err(|code| Refusal::new(code, "Authorization failed."));
+        let permitted = context.check_creation(&name).map_err(|code| ApiError::new(code, "Authorization failed."));
         let validated = permitted.and_then(|()| validate(&context, topic, partitions)).and_then(|new| {
             mutations.record(new.assignments.len())?;
             // Checked here as well as when the command is applied, so that the assignments are not all kept until then.
@@ -63,7 +63,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
     CreateTopicsResponse { throttle_time_ms: mutations.throttle_ms(), topics: results }
 }
 
-fn refused(name: String, refusal: Refusal) -> CreatableTopicResult {
+fn refused(name: String, refusal: ApiError) -> CreatableTopicResult {
     CreatableTopicResult {
         name,
         error_code: refusal.error,
@@ -75,7 +75,7 @@ fn refused(name: String, refusal: Refusal) -> CreatableTopicResult {
     }
 }
 
-fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<NewTopic, Refusal> {
+fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<NewTopic, ApiError> {
     let image = context.broker.image();
     // Check the name first, because it is the most common mistake.
     check_topic_name(&topic.name)?;
@@ -83,22 +83,22 @@ fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<Ne
     for entry in topic.configs {
         let Some(value) = entry.value else {
             let message = format!("Null value not supported for topic configs: {}", entry.name);
-            return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
+            return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
         };
         configs.insert(entry.name, value);
     }
     let kept = keep_schemas(&topic.name, &mut configs);
     let assignments: Vec<_> = topic.assignments.into_iter().map(|a| (a.partition_index, a.broker_ids)).collect();
-    let shape = TopicShape {
+    let shape = TopicLayout {
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
         assignments: &assignments,
     };
     let assignments = context.broker.cluster().place(&image, &shape, ahead);
-    let id = new_id().map_err(|code| Refusal::new(code, "failed to generate a random topic id"))?;
+    let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
     // TOPIC_ALREADY_EXISTS takes precedence over an invalid shape or configuration.
     if image.topic(&topic.name).is_some() {
-        return Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
+        return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
     }
     kept?;
     let new = NewTopic { name: topic.name, id, assignments: assignments?, configs };
@@ -114,7 +114,7 @@ async fn create(context: &Context, valid: Vec<NewTopic>) -> Vec<CreatableTopicRe
     let results = match context.broker.cluster().propose(Command::CreateTopics(valid.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = Refusal::new(code, "the topic could not be committed to the metadata log");
+            let refusal = ApiError::new(code, "the topic could not be committed to the metadata log");
             return valid.into_iter().map(|new| refused(new.name, refusal.clone())).collect();
         }
     };

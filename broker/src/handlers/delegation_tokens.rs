@@ -134,9 +134,9 @@ pub(crate) async fn describe(
     let name = |owner: DescribeDelegationTokenOwner| format!("{}:{}", owner.principal_type, owner.principal_name);
     let owners: Option<Vec<String>> = request.owners.map(|owners| owners.into_iter().map(name).collect());
     let is_wanted =
-        |token: &DelegationToken| owners.as_ref().is_none_or(|all| all.iter().any(|one| token.is_seen_by(one)));
+        |token: &DelegationToken| owners.as_ref().is_none_or(|all| all.iter().any(|one| token.is_visible_to(one)));
     let may_see = |token: &DelegationToken| {
-        token.is_seen_by(context.connection.principal().as_str())
+        token.is_visible_to(context.connection.principal().as_str())
             || context.may_see(Operation::Describe, Resource::token(&token.id))
             || context.may_see(Operation::DescribeTokens, Resource::user(&token.owner))
     };
@@ -201,7 +201,7 @@ async fn find(context: &Context, config: &TokenConfig, hmac: Bytes) -> Result<Ar
 }
 
 fn may_end(context: &Context, token: &DelegationToken) -> Result<(), ErrorCode> {
-    let is_his = token.is_of(context.connection.principal().as_str());
+    let is_his = token.is_owner_or_renewer(context.connection.principal().as_str());
     if is_his { Ok(()) } else { Err(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH) }
 }
 

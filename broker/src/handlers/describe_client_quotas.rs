@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use protocol::messages::DescribeClientQuotasRequest;
 use protocol::messages::describe_client_quotas::*;
 use state::acl::Operation;
-use state::cluster::{CLIENT_ID, IP, QuotaEntity, Quotas, Refusal, USER};
+use state::cluster::{ApiError, CLIENT_ID, IP, QuotaEntity, Quotas, USER};
 
 use crate::context::Context;
 
@@ -26,7 +26,7 @@ enum Match {
 pub(crate) async fn handle(context: Context, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
     let filter = match context.check_cluster(Operation::DescribeConfigs).and_then(|()| filter(request.components)) {
         Ok(filter) => filter,
-        Err(Refusal { error, message }) => {
+        Err(ApiError { error, message }) => {
             let (error_message, entries) = (Some(message), None);
             return DescribeClientQuotasResponse { error_code: error, error_message, entries, ..Default::default() };
         }
@@ -44,8 +44,8 @@ pub(crate) async fn handle(context: Context, request: DescribeClientQuotasReques
     DescribeClientQuotasResponse { entries: Some(entries.collect()), ..Default::default() }
 }
 
-fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, Refusal> {
-    let invalid = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, ApiError> {
+    let invalid = |message: String| Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     let mut filter = BTreeMap::new();
     for ComponentData { entity_type, match_type, r#match } in components {
         if entity_type.is_empty() {
@@ -56,7 +56,7 @@ fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, Ref
         }
         if ![USER, CLIENT_ID, IP].contains(&entity_type.as_str()) {
             let message = format!("Unsupported entity type {entity_type}");
-            return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, message));
+            return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
         }
         let wanted = match (match_type, r#match) {
             (EXACT, Some(name)) => Match::Name(Some(name)),

@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
 use state::acl::Operation;
-use state::cluster::{ConfigResource, Refusal, check_topic_name};
+use state::cluster::{ApiError, ConfigResource, check_topic_name};
 
 use super::broker_loggers;
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, check_configs};
@@ -55,7 +55,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
     DescribeConfigsResponse { results: results.collect(), ..Default::default() }
 }
 
-fn refused(resource: &DescribeConfigsResource, refusal: Refusal) -> DescribeConfigsResult {
+fn refused(resource: &DescribeConfigsResource, refusal: ApiError) -> DescribeConfigsResult {
     DescribeConfigsResult {
         error_code: refusal.error,
         error_message: Some(refusal.message),

@@ -9,7 +9,7 @@ use protocol::messages::describe_quorum::*;
 use protocol::{ErrorCode, Uuid};
 use raft::{MemberDescription, QuorumDescription};
 use state::acl::Operation;
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 
 use crate::clock;
 use crate::cluster::Answers;
@@ -25,7 +25,7 @@ const UNKNOWN: i64 = -1;
 pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     // A forwarding broker has already authorized its client.
     if !context.is_from_broker()
-        && let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Describe)
+        && let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Describe)
     {
         return DescribeQuorumResponse { error_code, error_message: Some(message), ..Default::default() };
     }

@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use protocol::messages::DescribeUserScramCredentialsRequest;
 use protocol::messages::describe_user_scram_credentials::*;
 use state::acl::Operation;
-use state::cluster::{Image, Refusal};
+use state::cluster::{ApiError, Image};
 
 use crate::context::Context;
 
@@ -16,7 +16,7 @@ pub(crate) async fn handle(
     context: Context,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    if let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Describe) {
+    if let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Describe) {
         let error_message = Some(message);
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };
     }

@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 use protocol::messages::ElectLeadersRequest;
 use protocol::messages::elect_leaders::*;
 use state::acl::Operation;
-use state::cluster::{Command, ElectionKind, Image, NO_LEADER, PartitionId, PartitionState, Refusal};
+use state::cluster::{ApiError, Command, ElectionKind, Image, NO_LEADER, PartitionId, PartitionState};
 use tracing::info;
 
 use crate::context::Context;
@@ -33,7 +33,7 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> El
         // An empty request succeeds regardless of its election type.
         _ if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) => return ElectLeadersResponse::default(),
         unknown => {
-            let refusal = Refusal::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {unknown}"));
+            let refusal = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {unknown}"));
             return refuse_all(request.topic_partitions, &refusal);
         }
     };
@@ -57,7 +57,7 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> El
     ElectLeadersResponse { replica_election_results: results.collect(), ..Default::default() }
 }
 
-fn refuse_all(asked: Option<Vec<TopicPartitions>>, refusal: &Refusal) -> ElectLeadersResponse {
+fn refuse_all(asked: Option<Vec<TopicPartitions>>, refusal: &ApiError) -> ElectLeadersResponse {
     let refused = || Err((refusal.error, refusal.message.clone()));
     let topic = |asked: TopicPartitions| ReplicaElectionResult {
         topic: asked.topic,

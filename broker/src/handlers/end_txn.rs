@@ -31,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> Later<En
                 committed: request.committed,
                 client_transaction_version: if bumps { TransactionVersion::V2 } else { TransactionVersion::V0 },
                 fresh_producer_id,
-                knows_producer_fenced: context.version >= FIRST_FENCED_VERSION,
+                supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
             })
         };
         let transactions = context.broker.transactions();

@@ -18,7 +18,7 @@ use protocol::messages::fetch::*;
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
-use state::cluster::BrokerRun;
+use state::cluster::BrokerIncarnation;
 use tokio::time::{Instant, timeout_at};
 
 use crate::context::{Context, Later};
@@ -85,7 +85,7 @@ fn refusal(error_code: ErrorCode) -> FetchResponse {
 
 /// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
 /// broker epoch, so the registered one is assumed.
-fn follower_of(context: &Context, request: &FetchRequest) -> Option<BrokerRun> {
+fn follower_of(context: &Context, request: &FetchRequest) -> Option<BrokerIncarnation> {
     let state = &request.replica_state;
     let (broker_id, broker_epoch) = if context.version < FIRST_STATE_VERSION {
         (request.replica_id, -1)
@@ -96,7 +96,7 @@ fn follower_of(context: &Context, request: &FetchRequest) -> Option<BrokerRun> {
         return None;
     }
     let known = || context.broker.image().broker(broker_id).map_or(-1, |broker| broker.epoch);
-    Some(BrokerRun { broker_id, broker_epoch: if broker_epoch < 0 { known() } else { broker_epoch } })
+    Some(BrokerIncarnation { broker_id, broker_epoch: if broker_epoch < 0 { known() } else { broker_epoch } })
 }
 
 /// Starts a consumer fetch. `Err` carries a response that is ready immediately, successful or not.

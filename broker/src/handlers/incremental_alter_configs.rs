@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use protocol::ErrorCode;
 use protocol::messages::IncrementalAlterConfigsRequest;
 use protocol::messages::incremental_alter_configs::*;
-use state::cluster::{ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Refusal};
+use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
 
 use super::broker_loggers;
 use super::config_resources::{
@@ -35,7 +35,7 @@ fn alteration(
     context: &Context,
     wanted: AlterConfigsResource,
     validate_only: bool,
-) -> Result<Option<ConfigAlteration>, Refusal> {
+) -> Result<Option<ConfigAlteration>, ApiError> {
     if wanted.resource_type == BROKER_LOGGER {
         // Log levels are local to this process and are not stored in the metadata log.
         return broker_loggers::alter(context, wanted, validate_only).map(|()| None);
@@ -53,13 +53,13 @@ fn operation(
     context: &Context,
     resource: &ConfigResource,
     config: AlterableConfig,
-) -> Result<ConfigOperation, Refusal> {
+) -> Result<ConfigOperation, ApiError> {
     if config.config_operation == DELETE {
         return Ok(ConfigOperation::Delete);
     }
     let Some(value) = config.value else {
         let message = format!("Null value not supported for : {}", config.name);
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     };
     let items = || value.split(',').map(|item| item.trim().to_string()).filter(|item| !item.is_empty()).collect();
     match config.config_operation {
@@ -69,7 +69,7 @@ fn operation(
             if of_clients || !config::is_list(&config.name) {
                 let why = if of_clients { "can only be set as a whole" } else { "is not a list" };
                 let message = format!("Can't append or subtract: {} {why}", config.name);
-                return Err(Refusal::new(ErrorCode::INVALID_CONFIG, message));
+                return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
             }
             let default = config::default_of_list(&context.broker.config(), &config.name);
             Ok(match config.config_operation {
@@ -77,6 +77,6 @@ fn operation(
                 _ => ConfigOperation::Subtract { items: items(), default },
             })
         }
-        other => Err(Refusal::new(ErrorCode::INVALID_REQUEST, format!("unknown config operation {other}"))),
+        other => Err(ApiError::new(ErrorCode::INVALID_REQUEST, format!("unknown config operation {other}"))),
     }
 }

@@ -40,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
                 producer_id: request.producer_id,
                 producer_epoch: request.producer_epoch,
                 fresh_producer_id,
-                knows_producer_fenced: context.version >= FIRST_FENCED_VERSION,
+                supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
             })
         };
         let transactions = context.broker.transactions();

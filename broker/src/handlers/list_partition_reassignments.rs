@@ -5,7 +5,7 @@ use std::sync::Arc;
 use protocol::messages::ListPartitionReassignmentsRequest;
 use protocol::messages::list_partition_reassignments::*;
 use state::acl::Operation;
-use state::cluster::{PartitionState, Refusal, Topic};
+use state::cluster::{ApiError, PartitionState, Topic};
 
 use crate::context::Context;
 
@@ -14,7 +14,7 @@ pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    if let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Describe) {
+    if let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Describe) {
         return ListPartitionReassignmentsResponse { error_code, error_message: Some(message), ..Default::default() };
     }
     let image = context.broker.image();

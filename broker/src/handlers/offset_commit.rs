@@ -43,7 +43,7 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> La
             group_instance_id: request.group_instance_id,
         },
         retention_time_ms: Some(request.retention_time_ms),
-        knows_group_id_not_found: context.version >= FIRST_GROUP_ID_NOT_FOUND_VERSION,
+        supports_group_id_not_found: context.version >= FIRST_GROUP_ID_NOT_FOUND_VERSION,
         topics,
     };
     match context.broker.groups().submit(&group_id, GroupRequest::OffsetCommit(commit)).await {

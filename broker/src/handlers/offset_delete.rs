@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 use protocol::messages::OffsetDeleteRequest;
 use protocol::messages::offset_delete::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse, PartitionsOfTopic};
+use state::group::{GroupRequest, GroupResponse, TopicPartitionIndexes};
 
 use crate::context::{Context, Later};
 use crate::coordinator::expected;
@@ -34,7 +34,7 @@ pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> La
             refused.push((topic.name.clone(), missing.collect()));
         }
         if let Some(found) = found {
-            known.push(PartitionsOfTopic { name: topic.name, topic_id: found.id, partition_indexes: there });
+            known.push(TopicPartitionIndexes { name: topic.name, topic_id: found.id, partition_indexes: there });
         }
     }
     let group_id = request.group_id.clone();

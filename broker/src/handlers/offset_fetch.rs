@@ -8,7 +8,7 @@ use protocol::messages::offset_fetch::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::group::{
-    FetchedGroup, FetchedTopic, GroupRequest, GroupResponse, OffsetFetchGroup, PartitionsOfTopic, Topics,
+    FetchedGroup, FetchedTopic, GroupRequest, GroupResponse, OffsetFetchGroup, TopicPartitionIndexes, Topics,
 };
 
 use super::offset_commit::topic_id;
@@ -21,7 +21,7 @@ const FIRST_ID_VERSION: i16 = 10;
 const FIRST_TOP_LEVEL_ERROR_VERSION: i16 = 2;
 
 /// Topics rejected before reaching the coordinator, with their errors.
-type Refused = Vec<(PartitionsOfTopic, ErrorCode)>;
+type Refused = Vec<(TopicPartitionIndexes, ErrorCode)>;
 
 /// One group's pending result, with the requested topics that are unknown or unauthorized.
 struct Asked {
@@ -29,7 +29,7 @@ struct Asked {
     receiver: Result<Awaited<GroupResponse>, ErrorCode>,
     refused: Refused,
     /// The explicitly requested topics, kept so that an error can be reported per partition.
-    topics: Option<Vec<PartitionsOfTopic>>,
+    topics: Option<Vec<TopicPartitionIndexes>>,
 }
 
 /// Fetches for each group, in the order of the request.
@@ -64,7 +64,7 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Lat
 
 fn groups(version: i16, request: OffsetFetchRequest) -> Vec<OffsetFetchGroup> {
     if version < FIRST_BATCHED_VERSION {
-        let topic = |topic: OffsetFetchRequestTopic| PartitionsOfTopic {
+        let topic = |topic: OffsetFetchRequestTopic| TopicPartitionIndexes {
             name: topic.name,
             topic_id: Uuid::ZERO,
             partition_indexes: topic.partition_indexes,
@@ -72,7 +72,7 @@ fn groups(version: i16, request: OffsetFetchRequest) -> Vec<OffsetFetchGroup> {
         let topics = request.topics.map(|topics| topics.into_iter().map(topic).collect());
         return vec![OffsetFetchGroup { group_id: request.group_id, member_id: None, member_epoch: -1, topics }];
     }
-    let topic = |topic: OffsetFetchRequestTopics| PartitionsOfTopic {
+    let topic = |topic: OffsetFetchRequestTopics| TopicPartitionIndexes {
         name: topic.name,
         topic_id: topic.topic_id,
         partition_indexes: topic.partition_indexes,
@@ -87,7 +87,7 @@ fn groups(version: i16, request: OffsetFetchRequest) -> Vec<OffsetFetchGroup> {
 }
 
 /// Removes unknown and unauthorized topics, and resolves topic ids to names.
-fn split_off_refused(context: &Context, topics: &mut Vec<PartitionsOfTopic>) -> Refused {
+fn split_off_refused(context: &Context, topics: &mut Vec<TopicPartitionIndexes>) -> Refused {
     let image = context.broker.image();
     let mut refused = Refused::new();
     for mut topic in std::mem::take(topics) {
@@ -134,12 +134,12 @@ async fn fetched(context: &Context, asked: Asked) -> FetchedGroup {
     group
 }
 
-fn failed(group_id: String, topics: Vec<PartitionsOfTopic>, error: ErrorCode) -> FetchedGroup {
+fn failed(group_id: String, topics: Vec<TopicPartitionIndexes>, error: ErrorCode) -> FetchedGroup {
     let topics = topics.into_iter().map(|topic| without_offsets(topic, error)).collect();
     FetchedGroup { group_id, error, topics }
 }
 
-fn without_offsets(topic: PartitionsOfTopic, error: ErrorCode) -> FetchedTopic {
+fn without_offsets(topic: TopicPartitionIndexes, error: ErrorCode) -> FetchedTopic {
     let partitions =
         topic.partition_indexes.into_iter().map(|index| state::group::FetchedPartition::missing(index, error));
     FetchedTopic { name: topic.name, topic_id: topic.topic_id, partitions: partitions.collect() }

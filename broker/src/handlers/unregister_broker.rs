@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 use protocol::messages::UnregisterBrokerRequest;
 use protocol::messages::unregister_broker::*;
 use state::acl::Operation;
-use state::cluster::{Command, Refusal};
+use state::cluster::{ApiError, Command};
 use tracing::{info, warn};
 
 use crate::context::Context;
@@ -17,18 +17,18 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
             info!(broker_id, client_id, "broker unregistered");
             UnregisterBrokerResponse::default()
         }
-        Err(Refusal { error: error_code, message }) => {
+        Err(ApiError { error: error_code, message }) => {
             warn!(broker_id, client_id, reason = message, "failed to unregister broker");
             UnregisterBrokerResponse { error_code, error_message: Some(message), ..Default::default() }
         }
     }
 }
 
-async fn unregister(context: &Context, broker_id: i32) -> Result<(), Refusal> {
+async fn unregister(context: &Context, broker_id: i32) -> Result<(), ApiError> {
     context.check_cluster(Operation::Alter)?;
     context.broker.image().check_unregistration(broker_id)?;
-    let not_taken = |code| Refusal::new(code, "the change could not be committed to the metadata log");
+    let not_taken = |code| ApiError::new(code, "the change could not be committed to the metadata log");
     let applied = context.broker.cluster().propose(Command::UnregisterBroker(broker_id)).await.map_err(not_taken)?;
-    let no_answer = Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
+    let no_answer = Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
     applied.into_items().into_iter().next().unwrap_or(no_answer)
 }

@@ -9,7 +9,7 @@ use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
 use protocol::messages::update_features::*;
 use state::acl::Operation;
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 use tracing::info;
 
 use crate::context::Context;
@@ -20,7 +20,7 @@ const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = 1..=3;
 
 /// Accepts all updates or none.
 pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
-    if let Err(Refusal { error: error_code, message }) = context.check_cluster(Operation::Alter) {
+    if let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Alter) {
         return UpdateFeaturesResponse { error_code, error_message: Some(message), ..Default::default() };
     }
     let refused =

@@ -113,7 +113,7 @@ impl Observer {
 
 #[cfg(test)]
 mod tests {
-    use state::cluster::{BrokerRun, Command, NewTopic, RegisterBroker};
+    use state::cluster::{BrokerIncarnation, Command, NewTopic, RegisterBroker};
 
     use super::*;
 
@@ -145,8 +145,8 @@ mod tests {
         applied(&Arc::default(), &[register(1), register(2), Command::CreateTopics(vec![topic])])
     }
 
-    fn run(image: &Image, broker_id: i32) -> BrokerRun {
-        BrokerRun { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch }
+    fn run(image: &Image, broker_id: i32) -> BrokerIncarnation {
+        BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch }
     }
 
     #[test]

@@ -42,7 +42,7 @@ async fn in_time<T>(patience: Duration, counting: impl Future<Output = Option<T>
 async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
     let mut view = TransactionView::default();
     for receiver in broker.transactions().submit_to_all(|| TransactionRequest::Count).await {
-        let Ok(TransactionResponse::Counted(counts, totals)) = receiver.await else { return None };
+        let Ok(TransactionResponse::Count(counts, totals)) = receiver.await else { return None };
         view.counts.add(&counts);
         view.totals.add(&totals);
     }
@@ -78,7 +78,7 @@ fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut E
         ("ottla_transactions_committed_total", "Transactions committed.", totals.commits),
         ("ottla_transactions_aborted_total", "Transactions aborted for any reason.", totals.aborts),
         ("ottla_transactions_timed_out_total", "Transactions aborted because they timed out.", totals.timeouts),
-        ("ottla_transaction_marker_orders_total", "Attempts to write a transaction's markers.", totals.marker_orders),
+        ("ottla_transaction_marker_orders_total", "Attempts to write a transaction's markers.", totals.marker_attempts),
         (
             "ottla_transaction_marker_retries_total",
             "Marker writes retried because a partition did not accept its marker.",

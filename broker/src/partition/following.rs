@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
-use state::cluster::{BrokerRun, LogSummary, is_internal};
-use state::replica::{FollowerFetch, FollowerStep, LeaderAnswer, PartitionFollower};
+use state::cluster::{BrokerIncarnation, LogSummary, is_internal};
+use state::replica::{FollowerFetch, FollowerStep, LeaderResponse, PartitionFollower};
 use storage::{AppendError, StorageError};
 use tracing::{error, info, warn};
 
@@ -31,7 +31,7 @@ pub(crate) struct Asked {
 pub(crate) struct Received {
     pub(crate) partition: Arc<Partition>,
     pub(crate) asked: Asked,
-    pub(crate) answer: LeaderAnswer,
+    pub(crate) answer: LeaderResponse,
     /// Whole batches, in order.
     pub(crate) batches: Bytes,
     /// `None` until the response has been applied.
@@ -41,7 +41,7 @@ pub(crate) struct Received {
 /// Applies the responses in order, inline if that is quick and otherwise on a blocking thread.
 pub(crate) async fn take_answers(mut all: Vec<Received>) -> Vec<Received> {
     let is_quick = |received: &Received| {
-        let is_append = matches!(received.answer, LeaderAnswer::Records { .. });
+        let is_append = matches!(received.answer, LeaderResponse::Records { .. });
         is_append
             && (received.batches.is_empty()
                 || received.partition.log.can_append_without_blocking(received.batches.len()))
@@ -87,7 +87,7 @@ impl Received {
 
 impl Partition {
     /// The next fetch to send to `leader`, or `None` if this replica does not follow it.
-    pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerRun) -> Option<Asked> {
+    pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerIncarnation) -> Option<Asked> {
         let role = lock(&self.role);
         let Role::Follower { leader: followed, follower } = &*role else { return None };
         // The contents of a failed disk are unknown.
@@ -109,15 +109,15 @@ impl Partition {
     }
 
     /// Blocks on the disk.
-    fn take_answer(self: &Arc<Self>, asked: &Asked, answer: LeaderAnswer, batches: Bytes) -> Result<(), AppendError> {
+    fn take_answer(self: &Arc<Self>, asked: &Asked, answer: LeaderResponse, batches: Bytes) -> Result<(), AppendError> {
         // Hold the lock throughout, so that becoming leader waits until this response is fully applied.
         let mut role = lock(&self.role);
         let Role::Follower { follower, .. } = &mut *role else { return Ok(()) };
-        if let LeaderAnswer::Records { high_watermark, .. } = answer {
+        if let LeaderResponse::Records { high_watermark, .. } = answer {
             self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
         }
         let (log, size_bytes) = (self.log_range(self.log.last_epoch()), batches.len());
-        match follower.answered(&asked.fetch, answer, log, |epoch| self.end_of_epoch(epoch)) {
+        match follower.on_response(&asked.fetch, answer, log, |epoch| self.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
             // As with producers, the disk reserve is kept for the cluster's internal writes.
@@ -126,7 +126,7 @@ impl Partition {
                 let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
                 return Err(StorageError::Io { operation: "write", path, source }.into());
             }
-            FollowerStep::Append { epoch_max } => {
+            FollowerStep::Append { max_epoch: epoch_max } => {
                 self.log.append_as_follower(batches, epoch_max, wall_ms())?;
                 self.disk.total.spend(size_bytes);
                 if !self.fsync.load(Ordering::Acquire) {
@@ -143,7 +143,7 @@ impl Partition {
                 self.keep_committed_tail(offset);
                 self.log.truncate_to(offset)?;
             }
-            FollowerStep::BeginAt(offset) if offset < log.start => {
+            FollowerStep::ResetTo(offset) if offset < log.start => {
                 self.keep_committed_tail(offset);
                 self.log.reset_to(offset)?;
             }
@@ -154,7 +154,7 @@ impl Partition {
                 );
                 self.log.truncate_to(offset)?;
             }
-            FollowerStep::BeginAt(offset) => {
+            FollowerStep::ResetTo(offset) => {
                 info!(
                     partition = %self, offset, end = log.end,
                     "log truncated fully: it ends before the leader's log start offset"

@@ -78,7 +78,7 @@ impl Office {
     /// Applies a metadata change to the partition or its brokers.
     pub(super) fn follow(&mut self, now_ms: u64, assignment: Assignment) {
         self.is_isr_whole = is_whole(&assignment);
-        self.leader.follow(now_ms, assignment);
+        self.leader.update_assignment(now_ms, assignment);
         self.starts_moved.notify_waiters();
     }
 
@@ -86,7 +86,7 @@ impl Office {
     pub(super) fn look_at(&mut self, now_ms: u64, log: LogRange) {
         if log != self.log {
             self.log = log;
-            self.leader.grown(now_ms, log);
+            self.leader.on_log_changed(now_ms, log);
         }
     }
 
@@ -122,7 +122,7 @@ impl Office {
     pub(super) fn settled(&mut self, flushed_offset: i64) -> Vec<Settled> {
         let leader = &self.leader;
         let outcome = |waiting: &Waiting| {
-            let outcome = leader.outcome(waiting.leader_epoch, waiting.end_offset);
+            let outcome = leader.acks_all_result(waiting.leader_epoch, waiting.end_offset);
             outcome.filter(|outcome| outcome.is_err() || !waiting.on_disk || flushed_offset >= waiting.end_offset)
         };
         let settled = self.waiting.extract_if(.., |waiting| outcome(waiting).is_some());
@@ -157,7 +157,7 @@ impl Office {
     /// The in-sync followers whose log contains `offset` or ends at it, with their log end offsets.
     pub(super) fn holders(&self, offset: i64) -> Vec<(i32, i64)> {
         let begins_before = |(id, _): &(i32, i64)| self.starts.get(id).is_some_and(|start| *start <= offset);
-        self.leader.holders(offset).filter(begins_before).collect()
+        self.leader.followers_reaching(offset).filter(begins_before).collect()
     }
 
     /// The lowest log start offset among the leader and `followers`.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protocol::records::{BatchBuilder, batches};
 use state::cluster::{
-    BrokerRun, Command, ElectionKind, Image, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment,
+    BrokerIncarnation, Command, ElectionKind, Image, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment,
     RegisterBroker,
 };
-use state::replica::{FetchVerdict, LeaderAnswer};
+use state::replica::{FetchDecision, LeaderResponse};
 use storage::{LogDir, OsDisk, SharedLimits};
 use tempfile::TempDir;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -23,7 +23,7 @@ pub(super) const TOPIC: &str = "orders";
 const BROKERS: i32 = 3;
 
 pub(super) struct Node {
-    pub(super) run: BrokerRun,
+    pub(super) run: BrokerIncarnation,
     pub(super) partitions: Partitions,
     flusher: Flusher,
     _dir: TempDir,
@@ -65,8 +65,10 @@ impl Brokers {
             let partitions = Partitions::new(broker_id, Arc::new(log_dir), known, Arc::clone(&config), flusher.clone());
             partitions.registered(broker_epoch);
             partitions.open_existing().unwrap();
-            nodes
-                .insert(broker_id, Node { run: BrokerRun { broker_id, broker_epoch }, partitions, flusher, _dir: dir });
+            nodes.insert(
+                broker_id,
+                Node { run: BrokerIncarnation { broker_id, broker_epoch }, partitions, flusher, _dir: dir },
+            );
         }
         let mut brokers = Brokers { image, topic_id, nodes, config };
         let configs = configs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -136,17 +138,17 @@ impl Brokers {
         let asked = partition.next_fetch(leader, run).expect("it follows the leader of the image");
         let source = self.partition(leader);
         let (answer, batches) = match source.fetched(&asked.fetch, asked.log_start) {
-            FetchVerdict::Read => {
+            FetchDecision::Read => {
                 let slice = read(&source, asked.fetch.offset, true);
                 let (log_start, high_watermark) = (slice.log_start_offset, slice.high_watermark);
-                (LeaderAnswer::Records { log_start, high_watermark }, slice.records.into_bytes())
+                (LeaderResponse::Records { log_start, high_watermark }, slice.records.into_bytes())
             }
-            FetchVerdict::Diverging(end) => (LeaderAnswer::Diverging(end), Bytes::new()),
-            FetchVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+            FetchDecision::Diverging(end) => (LeaderResponse::Diverging(end), Bytes::new()),
+            FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) => {
                 let (log_start, log_end) = (source.log_start_offset(), source.log_end_offset());
-                (LeaderAnswer::OutOfRange { log_start, log_end }, Bytes::new())
+                (LeaderResponse::OutOfRange { log_start, log_end }, Bytes::new())
             }
-            FetchVerdict::Refused(error) => panic!("{error}"),
+            FetchDecision::Rejected(error) => panic!("{error}"),
         };
         let received = Received { partition, asked, answer, batches, result: None };
         let taken = take_answers(vec![received]).await.remove(0);

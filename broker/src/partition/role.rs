@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use protocol::ErrorCode;
 use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
 use state::replica::{
-    Assignment, EpochEnd, FetchVerdict, FollowerFetch, LeaderConfig, LogRange, PartitionFollower, PartitionLeader,
+    Assignment, EpochEnd, FetchDecision, FollowerFetch, LeaderConfig, LogRange, PartitionFollower, PartitionLeader,
     TruncationGuard, check_leader_epoch,
 };
 use storage::StorageError;
@@ -94,7 +94,7 @@ impl Partition {
         self.stop_fetching();
         self.log.become_leader(leader_epoch)?;
         let replicas = &self.disk.replicas;
-        let config = LeaderConfig { broker_id: replicas.node_id, lag_max_ms: replicas.lag_max_ms() };
+        let config = LeaderConfig { broker_id: replicas.node_id, max_lag_ms: replicas.lag_max_ms() };
         self.change_role(leader_epoch, |high_watermark| {
             let (now_ms, log) = (replicas.clock.monotonic_ms(), self.log_range(leader_epoch));
             let leader = PartitionLeader::new(now_ms, config, assignment.clone(), log, high_watermark);
@@ -217,7 +217,7 @@ impl Partition {
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
         let kept = if self.fsync.load(Ordering::Acquire) { self.log.flushed_offset().min(end) } else { end };
-        LogRange { start, end, kept, last_epoch }
+        LogRange { start, end, acked_end: kept, last_epoch }
     }
 
     /// Checks whether an acks=all write is possible now.
@@ -248,14 +248,14 @@ impl Partition {
     }
 
     /// Validates a follower's fetch on arrival and records the follower's position.
-    pub(crate) fn fetched(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchVerdict {
+    pub(crate) fn fetched(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
         let judged = self.tell_leader(|office, now_ms| {
-            if office.leader.is_repeated(fetch) {
+            if office.leader.is_repeated_fetch(fetch) {
                 // The follower may have rejected the batch as corrupt.
                 self.suspect(fetch.offset);
             }
-            let verdict = office.leader.fetched(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
-            if verdict == FetchVerdict::Read {
+            let verdict = office.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
+            if verdict == FetchDecision::Read {
                 office.note_start(fetch.replica.broker_id, log_start);
             }
             verdict
@@ -266,10 +266,10 @@ impl Partition {
             Ok(()) if self.is_led() => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Ok(()) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
-        match judged.unwrap_or_else(|| FetchVerdict::Refused(refused())) {
+        match judged.unwrap_or_else(|| FetchDecision::Rejected(refused())) {
             // A fetcher that sends no epoch cannot handle UNKNOWN_LEADER_EPOCH.
-            FetchVerdict::Refused(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
-                FetchVerdict::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
+                FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
             verdict => verdict,
         }
@@ -295,7 +295,7 @@ impl Partition {
 
     /// Applies the controller's response to an ISR proposal.
     pub(crate) fn isr_answered(self: &Arc<Self>, change: &IsrChange, outcome: Result<(), ErrorCode>) {
-        self.tell_leader(|office, now_ms| office.leader.isr_answered(now_ms, change.partition_epoch, outcome));
+        self.tell_leader(|office, now_ms| office.leader.on_isr_response(now_ms, change.partition_epoch, outcome));
     }
 
     /// Checks for lagging ISR members and overdue ISR proposals.

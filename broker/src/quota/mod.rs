@@ -99,7 +99,7 @@ impl Quotas {
     /// Applies the quotas of `image`.
     pub(crate) fn follow(&self, image: &Image) {
         let mut followed = lock(&self.followed);
-        if followed.has_quotas_of(image) {
+        if followed.has_same_quotas(image) {
             return;
         }
         let limits = Limits::of(image);

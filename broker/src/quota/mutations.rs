@@ -1,7 +1,7 @@
 //! The controller mutation quota (KIP-599): charges the partitions that a request creates or deletes.
 
 use protocol::ErrorCode;
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 
 use super::Account;
 
@@ -23,7 +23,7 @@ impl Mutations {
     ///
     /// # Errors
     /// `THROTTLING_QUOTA_EXCEEDED` in strict mode if the bucket is already overdrawn. Nothing is charged.
-    pub(crate) fn record(&mut self, partitions: usize) -> Result<(), Refusal> {
+    pub(crate) fn record(&mut self, partitions: usize) -> Result<(), ApiError> {
         let Some(account) = &self.account else { return Ok(()) };
         let (now_ms, is_strict) = (account.now_ms(), self.is_strict);
         let count = partitions as f64;
@@ -41,7 +41,7 @@ impl Mutations {
         if is_counted {
             return Ok(());
         }
-        Err(Refusal::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "The throttling quota has been exceeded."))
+        Err(ApiError::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "The throttling quota has been exceeded."))
     }
 
     /// The throttle time for the response.

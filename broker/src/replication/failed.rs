@@ -56,7 +56,7 @@ fn failed(cluster: &Cluster) -> Vec<PartitionId> {
     if !is_offline && partitions.offline_count() == 0 {
         return Vec::new();
     }
-    let mut spared = cluster.image().spared(cluster.node_id());
+    let mut spared = cluster.image().partitions_with_fallback(cluster.node_id());
     spared.retain(|id| is_offline || partitions.is_damaged(id.topic_id, id.partition));
     spared
 }

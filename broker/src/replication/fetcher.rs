@@ -14,8 +14,8 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, Part
 use protocol::messages::{FetchRequest, FetchResponse};
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{BrokerRun, PartitionId};
-use state::replica::{EpochEnd, LeaderAnswer};
+use state::cluster::{BrokerIncarnation, PartitionId};
+use state::replica::{EpochEnd, LeaderResponse};
 use storage::AppendError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -147,8 +147,8 @@ impl Fetcher {
         (FIRST_REST * 2u32.saturating_pow(failures.saturating_sub(1).min(16))).min(longest)
     }
 
-    fn run_of_this(&self) -> BrokerRun {
-        BrokerRun { broker_id: self.cluster.node_id(), broker_epoch: self.cluster.partitions().broker_epoch() }
+    fn run_of_this(&self) -> BrokerIncarnation {
+        BrokerIncarnation { broker_id: self.cluster.node_id(), broker_epoch: self.cluster.partitions().broker_epoch() }
     }
 
     /// Adds partitions that have started following this source and drops those that have stopped.
@@ -401,9 +401,9 @@ impl Fetcher {
     }
 
     /// Schedules the partition for the next request if its position has changed.
-    fn go_on(&mut self, partition: &Partition, asked: Asked, answer: LeaderAnswer) {
+    fn go_on(&mut self, partition: &Partition, asked: Asked, answer: LeaderResponse) {
         let is_same = partition.next_fetch(self.source, self.run_of_this()) == Some(asked);
-        let is_known = matches!(answer, LeaderAnswer::Records { .. });
+        let is_known = matches!(answer, LeaderResponse::Records { .. });
         let key = partition.key();
         let Some(followed) = self.followed.get_mut(&key) else { return };
         if partition.is_awaited() {
@@ -455,9 +455,9 @@ impl Fetcher {
 fn received_of(partition: Arc<Partition>, asked: Asked, data: PartitionData, total_bytes: usize) -> Received {
     let batches = data.records.map(Records::into_bytes).unwrap_or_default();
     let answer = if data.diverging_epoch.epoch >= 0 {
-        LeaderAnswer::Diverging(EpochEnd { epoch: data.diverging_epoch.epoch, end: data.diverging_epoch.end_offset })
+        LeaderResponse::Diverging(EpochEnd { epoch: data.diverging_epoch.epoch, end: data.diverging_epoch.end_offset })
     } else {
-        LeaderAnswer::Records { log_start: data.log_start_offset, high_watermark: data.high_watermark }
+        LeaderResponse::Records { log_start: data.log_start_offset, high_watermark: data.high_watermark }
     };
     // The log caches these bytes for a while. Copy them unless they make up most of the response buffer.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };

@@ -52,7 +52,7 @@ pub(super) async fn step_down(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
 /// reserve.
 fn led(cluster: &Cluster) -> Vec<PartitionId> {
     let image = cluster.image();
-    let mut led = image.spared(cluster.node_id());
+    let mut led = image.partitions_with_fallback(cluster.node_id());
     led.retain(|id| {
         let topic = image.topic_by_id(id.topic_id).filter(|topic| !is_internal(&topic.name));
         let leader = topic.and_then(|topic| Some(topic.partition(id.partition)?.leader));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use state::cluster::{AlterPartition, BrokerRun, Command, PartitionId};
+use state::cluster::{AlterPartition, BrokerIncarnation, Command, PartitionId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
@@ -64,7 +64,7 @@ async fn ask(cluster: &Arc<Cluster>, wishes: Vec<Wish>) -> Vec<Arc<Partition>> {
         let (topic_id, index) = partition.key();
         AlterPartition { partition: PartitionId { topic_id, partition: index }, change: change.clone() }
     });
-    let leader = BrokerRun { broker_id: cluster.node_id(), broker_epoch: cluster.partitions().broker_epoch() };
+    let leader = BrokerIncarnation { broker_id: cluster.node_id(), broker_epoch: cluster.partitions().broker_epoch() };
     let command = Command::AlterPartitions { leader, partitions: wanted.collect() };
     let outcomes = match cluster.propose(command).await {
         Ok(applied) => {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use client::{ClientError, Connection};
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
-use state::replica::LeaderAnswer;
+use state::replica::LeaderResponse;
 
 use crate::partition::{Asked, Partition, Received};
 
@@ -27,11 +27,11 @@ pub(super) async fn find_ends(
     let ends = find(connection, node_id, &lost, LATEST).await?;
     let answer = |partition: &Partition| {
         let place = (partition.topic().to_owned(), partition.key().1);
-        Some(LeaderAnswer::OutOfRange { log_start: *starts.get(&place)?, log_end: *ends.get(&place)? })
+        Some(LeaderResponse::OutOfRange { log_start: *starts.get(&place)?, log_end: *ends.get(&place)? })
     };
     let found = lost.into_iter().map(|(partition, asked)| {
         // This range contains every offset, so the follower changes nothing.
-        let nothing = LeaderAnswer::OutOfRange { log_start: 0, log_end: i64::MAX };
+        let nothing = LeaderResponse::OutOfRange { log_start: 0, log_end: i64::MAX };
         let answer = answer(&partition).unwrap_or(nothing);
         Received { partition, asked, answer, batches: Bytes::new(), result: None }
     });

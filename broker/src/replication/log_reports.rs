@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use state::cluster::{
-    Finding, Image, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaReport, Topic,
-    Undecided,
+    Finding, Image, LeaderlessReason, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState,
+    ReplicaReport, Topic,
 };
 use tokio::time::Instant;
 use tracing::error;
@@ -23,7 +23,7 @@ pub(super) struct LogReporter {
     /// When this broker was first in service.
     active_since: Option<Instant>,
     /// The last logged reason for each partition that stays without a leader.
-    logged: BTreeMap<PartitionKey, Undecided>,
+    logged: BTreeMap<PartitionKey, LeaderlessReason>,
 }
 
 /// Problems found in this broker's replicas.
@@ -70,7 +70,8 @@ fn leaderless(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>,
 /// A partition of `node_id` that is about to elect a leader, if there is one.
 pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
     let mut all = leaderless(image, node_id);
-    let (topic, index, _) = all.find(|(_, _, state)| image.why_leaderless(state) == Some(Undecided::Collecting))?;
+    let (topic, index, _) =
+        all.find(|(_, _, state)| image.leaderless_reason(state) == Some(LeaderlessReason::Collecting))?;
     Some(format!("{}-{index}", topic.name))
 }
 
@@ -96,7 +97,9 @@ impl LogReporter {
             if state.log_election.report_of(node_id) != Some(&report) {
                 let finding = Finding::Log { leader_epoch: state.leader_epoch, report };
                 reports.push(ReplicaReport { partition: id_of(key), finding });
-            } else if let Some(reason) = image.why_leaderless(state).filter(|why| *why != Undecided::Collecting) {
+            } else if let Some(reason) =
+                image.leaderless_reason(state).filter(|why| *why != LeaderlessReason::Collecting)
+            {
                 if self.logged.get(&key) != Some(&reason) {
                     log_reason(&format!("{}-{index}", topic.name), &reason);
                 }
@@ -139,14 +142,14 @@ impl LogReporter {
     }
 }
 
-fn log_reason(partition: &str, reason: &Undecided) {
+fn log_reason(partition: &str, reason: &LeaderlessReason) {
     let remedy = match reason {
-        Undecided::Collecting | Undecided::ReplicasDown(_) => "start those brokers",
-        Undecided::BestLogDamaged(_) => {
+        LeaderlessReason::Collecting | LeaderlessReason::ReplicasDown(_) => "start those brokers",
+        LeaderlessReason::BestLogDamaged(_) => {
             "restore its directory from a backup, or create the file <partition>.accept-loss beside it if no replica is \
              readable, and restart"
         }
-        Undecided::AllDataLost => "restore the partition directory from a backup and restart",
+        LeaderlessReason::AllDataLost => "restore the partition directory from a backup and restart",
     };
     error!(%partition, "no leader can be elected safely: {reason}; {remedy}, or accept the loss with kafka-leader-election --election-type unclean");
 }

@@ -22,7 +22,7 @@ pub(super) async fn give_back(cluster: Arc<Cluster>, mut stop: watch::Receiver<b
             () = sleep(rebalance.interval) => {}
             _ = stop.changed() => return,
         }
-        let misplaced = cluster.image().misplaced(cluster.node_id(), rebalance.tolerated_percent);
+        let misplaced = cluster.image().non_preferred_leaderships(cluster.node_id(), rebalance.tolerated_percent);
         let mut moved = 0;
         for partitions in misplaced.chunks(TOGETHER_MAX) {
             moved += elect(&cluster, partitions).await;

@@ -97,7 +97,8 @@ async fn close_corrupt(cluster: &Arc<Cluster>) {
 /// does not wait, because its damage may be what holds that replica up.
 fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
     let is_catching_up = |id: &i32| image.is_active(*id) && !state.isr.contains(id);
-    image.can_spare(state, node_id) && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
+    image.has_fallback_replica(state, node_id)
+        && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
 }
 
 /// The controller refuses if no other replica is in sync, so replicas that are all corrupt cannot all leave.

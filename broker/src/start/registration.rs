@@ -5,8 +5,8 @@ use std::io;
 use protocol::{ErrorCode, Uuid};
 use raft::Quorum;
 use state::cluster::{
-    BrokerRegistration, BrokerRun, Command, Finding, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
-    ReplicaReport,
+    BrokerIncarnation, BrokerRegistration, Command, Finding, Listener, Loss, MetadataVersion, PartitionId,
+    RegisterBroker, ReplicaReport,
 };
 use storage::LogDir;
 use tracing::warn;
@@ -78,8 +78,12 @@ pub(super) async fn register(
                     );
                 }
                 if lost_power && reports_by_partition {
-                    report_power_loss(quorum, config, BrokerRun { broker_id: config.node_id, broker_epoch: epoch })
-                        .await?;
+                    report_power_loss(
+                        quorum,
+                        config,
+                        BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch },
+                    )
+                    .await?;
                 }
                 if is_counted_on {
                     log_dir.record_incarnations(&[incarnation_id])?;
@@ -95,7 +99,11 @@ pub(super) async fn register(
 }
 
 /// Reports the replicas that acknowledge records before flushing them. The others have lost nothing that was committed.
-async fn report_power_loss(quorum: &Quorum, config: &BrokerConfig, replica: BrokerRun) -> Result<(), BrokerError> {
+async fn report_power_loss(
+    quorum: &Quorum,
+    config: &BrokerConfig,
+    replica: BrokerIncarnation,
+) -> Result<(), BrokerError> {
     let (image, mut reports) = (quorum.image(), Vec::new());
     for topic in image.topics().filter(|topic| !config.of_topic(image.topic_configs(&topic.name)).fsync) {
         let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| !state.is_sole_replica(replica.broker_id));

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use protocol::{ErrorCode, Uuid};
 use regex_lite::{Regex, RegexBuilder};
-use state::cluster::Refusal;
+use state::cluster::ApiError;
 
 use crate::config::validate_client_metrics;
 
@@ -85,12 +85,12 @@ impl Subscription {
     ///
     /// # Errors
     /// Invalid settings are reported with Kafka's error codes and messages.
-    pub(crate) fn of(configs: &BTreeMap<String, String>) -> Result<Subscription, Refusal> {
+    pub(crate) fn of(configs: &BTreeMap<String, String>) -> Result<Subscription, ApiError> {
         let values = validate_client_metrics(configs)?;
         let mut patterns = BTreeMap::new();
         for entry in &values.matches {
             let (selector, pattern) = parse_match(entry).ok_or_else(|| {
-                Refusal::new(ErrorCode::INVALID_CONFIG, format!("Illegal client matching pattern: {entry}"))
+                ApiError::new(ErrorCode::INVALID_CONFIG, format!("Illegal client matching pattern: {entry}"))
             })?;
             patterns.insert(selector, pattern);
         }
@@ -212,7 +212,7 @@ mod tests {
         ] {
             let refused = Subscription::of(&configs(&[("match", matches)])).unwrap_err();
             let expected =
-                Refusal::new(ErrorCode::INVALID_CONFIG, format!("Illegal client matching pattern: {matches}"));
+                ApiError::new(ErrorCode::INVALID_CONFIG, format!("Illegal client matching pattern: {matches}"));
             assert_eq!(refused, expected);
         }
     }

@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use state::cluster::{BrokerRun, Command};
+use state::cluster::{BrokerIncarnation, Command};
 use tokio::time::{sleep, timeout};
 
 use super::inquiry::Waiting;
@@ -117,7 +117,7 @@ impl Node {
             stored.nodes().filter(|(_, member)| self.connections.heard(&member.directory_id) != member.address)
         {
             if let Some(broker) = image.broker(member.node_id).filter(|broker| !broker.fenced) {
-                let run = BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch };
+                let run = BrokerIncarnation { broker_id: broker.broker_id, broker_epoch: broker.epoch };
                 self.propose(Command::FenceBroker(run)).await.map_err(RaftError::not_started)?;
             }
         }

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::cluster::BrokerRun;
+use state::cluster::BrokerIncarnation;
 
 use super::election;
 use super::greeting::Hello;
@@ -77,14 +77,14 @@ async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
     }
 }
 
-fn run_of(core: &Core, member: &Member) -> Option<BrokerRun> {
+fn run_of(core: &Core, member: &Member) -> Option<BrokerIncarnation> {
     let (image, membership) = (core.published.image(), core.membership());
     let broker = image.broker(member.node_id)?;
     // The failure of an earlier generation of the node must not fence the current broker.
     let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
     let is_same = newest.directory_id == member.directory_id
         && is_same_directory(&broker.directory_id.to_string(), &member.directory_id);
-    is_same.then_some(BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch })
+    is_same.then_some(BrokerIncarnation { broker_id: broker.broker_id, broker_epoch: broker.epoch })
 }
 
 /// Returns `Some(true)` if the process has exited, `Some(false)` if it is unresponsive, and `None` if it responds.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use state::cluster::{Applied, Command};
-use state::liveness::{Heartbeat, Standing};
+use state::cluster::{Command, CommandResult};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::time::Instant;
 
 use super::connections::Target;
@@ -21,7 +21,7 @@ const FAREWELL: Duration = Duration::from_millis(300);
 
 impl Node {
     /// Proposes a command through the leader, and waits until this node's image includes it.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Applied, ProposeError> {
+    pub(crate) async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
         let core = self.core().ok_or(ProposeError::Stopped)?;
         let deadline = Instant::now() + self.propose_timeout;
         let mut failed = ProposeError::NotLeader { leader_id: None };
@@ -53,7 +53,7 @@ impl Node {
             match proposed {
                 Ok(Done { applied, index }) => return self.shown(core, applied, index, deadline).await,
                 Err(ProposeError::NotLeader { leader_id }) => failed = ProposeError::NotLeader { leader_id },
-                Err(ProposeError::OutcomeUnknown) if command.is_repeatable() => failed = ProposeError::OutcomeUnknown,
+                Err(ProposeError::OutcomeUnknown) if command.is_idempotent() => failed = ProposeError::OutcomeUnknown,
                 Err(error) => return Err(error),
             }
             tokio::time::sleep(self.retry_backoff).await;
@@ -64,7 +64,7 @@ impl Node {
     /// Proposes a command on the leader. For a client's command, also waits for the brokers to apply it, so that a new
     /// topic, for example, is visible on all of them.
     async fn decide(&self, core: &Core, command: Command) -> Result<Done, ProposeError> {
-        let is_a_clients = command.is_a_clients();
+        let is_a_clients = command.is_client_initiated();
         let done = core.proposals.propose(command).await?;
         if is_a_clients {
             self.office.until_served(done.index).await;
@@ -72,7 +72,13 @@ impl Node {
         Ok(done)
     }
 
-    async fn shown(&self, core: &Core, applied: Applied, index: u64, until: Instant) -> Result<Applied, ProposeError> {
+    async fn shown(
+        &self,
+        core: &Core,
+        applied: CommandResult,
+        index: u64,
+        until: Instant,
+    ) -> Result<CommandResult, ProposeError> {
         let mut images = core.published.subscribe();
         let shown = images.wait_for(|image| image.applied_index() >= index);
         match tokio::time::timeout_at(until, shown).await {
@@ -124,7 +130,7 @@ impl Node {
     }
 
     /// Sends a broker heartbeat to the active controller.
-    pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Standing, ErrorCode> {
+    pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let core = self.core().ok_or(ErrorCode::NOT_CONTROLLER)?;
         let (id, leader) = self.leader().ok_or(ErrorCode::NOT_CONTROLLER)?;
         if id == core.id {
@@ -143,7 +149,7 @@ impl Node {
 
     /// Handles a broker heartbeat. A controller that has lost its majority records it but returns NOT_CONTROLLER,
     /// because another node may be the leader by now.
-    pub(super) fn hear(&self, core: &Core, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
+    pub(super) fn hear(&self, core: &Core, heartbeat: &Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let standing = self.office.heard(&core.published.image(), heartbeat);
         if self.is_in_office(core) { standing } else { Err(ErrorCode::NOT_CONTROLLER) }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use state::cluster::Command;
-use state::liveness::{Heartbeat, Standing};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 
 use super::witness::Positions;
 use crate::error::ProposeError;
@@ -71,7 +71,7 @@ pub(super) enum Reply {
     Described(super::QuorumDescription),
     Proposed(Result<Done, ProposeError>),
     /// The heartbeat response, or a Kafka error code.
-    Standing(Result<Standing, i16>),
+    Standing(Result<BrokerHeartbeatResponse, i16>),
     /// `None` if the node is at another entry.
     ImageHash(Option<u32>),
     /// The request must go to the leader, which is included if known.

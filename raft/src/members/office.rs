@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use protocol::ErrorCode;
-use state::cluster::{BrokerRun, Command, Image, MetadataVersion};
-use state::liveness::{Heartbeat, LivenessConfig, Sessions, Standing};
+use state::cluster::{BrokerIncarnation, Command, Image, MetadataVersion};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat, LivenessConfig, Sessions};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -45,20 +45,20 @@ impl Office {
     }
 
     /// Records a broker heartbeat immediately, regardless of the controller's backlog.
-    pub(super) fn heard(&self, image: &Image, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
+    pub(super) fn heard(&self, image: &Image, heartbeat: &Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
         let standing = self.with(|sessions, now_ms| {
-            sessions.follow(now_ms, image.applied_index(), image);
-            sessions.heard(now_ms, heartbeat)
+            sessions.on_image(now_ms, image.applied_index(), image);
+            sessions.on_heartbeat(now_ms, heartbeat)
         });
         self.hint.notify_one();
         standing.unwrap_or(Err(ErrorCode::NOT_CONTROLLER))
     }
 
     /// Records that a broker's connection closed and the broker did not respond to a probe.
-    pub(super) fn lost(&self, run: BrokerRun, is_refused: bool) {
+    pub(super) fn lost(&self, run: BrokerIncarnation, is_refused: bool) {
         self.with(|sessions, now_ms| match is_refused {
-            true => sessions.refused(now_ms, run),
-            false => sessions.disconnected(now_ms, run),
+            true => sessions.on_connection_refused(now_ms, run),
+            false => sessions.on_disconnected(now_ms, run),
         });
         self.hint.notify_one();
     }
@@ -71,14 +71,14 @@ impl Office {
 
     /// The time since each broker's last heartbeat; empty unless this node is the active controller.
     pub(crate) fn silences(&self) -> BTreeMap<i32, Duration> {
-        let silences = self.with(|sessions, _| sessions.silences()).unwrap_or_default();
+        let silences = self.with(|sessions, _| sessions.heartbeat_ages_ms()).unwrap_or_default();
         silences.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect()
     }
 
     fn decide(&self, image: &Image) -> Vec<Command> {
         let commands = self.with(|sessions, now_ms| {
-            sessions.follow(now_ms, image.applied_index(), image);
-            sessions.decide(now_ms)
+            sessions.on_image(now_ms, image.applied_index(), image);
+            sessions.poll_commands(now_ms)
         });
         commands.unwrap_or_default()
     }
@@ -86,7 +86,7 @@ impl Office {
     fn enter(&self, image: &Image, replaced: Option<i32>) {
         let sessions = Sessions::new(self.now_ms(), self.liveness, image.applied_index(), image, replaced);
         let mut current = lock(&self.sessions);
-        self.served.send_replace(sessions.served_index());
+        self.served.send_replace(sessions.min_applied_index());
         *current = Some(sessions);
     }
 
@@ -102,7 +102,7 @@ impl Office {
         let now_ms = self.now_ms();
         let sessions = sessions.as_mut()?;
         let result = work(sessions, now_ms);
-        let served = sessions.served_index();
+        let served = sessions.min_applied_index();
         self.served.send_if_modified(|before| std::mem::replace(before, served) != served);
         Some(result)
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::Refusal;
+use super::command::ApiError;
 use super::image::Image;
 use crate::acl::{CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 
@@ -47,11 +47,11 @@ impl std::fmt::Display for AclBinding {
 
 impl AclBinding {
     /// Whether this ACL's pattern matches `resource`.
-    pub fn covers(&self, resource: Resource<'_>) -> bool {
-        self.kind == resource.kind && self.fits_name(resource.name)
+    pub fn matches_resource(&self, resource: Resource<'_>) -> bool {
+        self.kind == resource.kind && self.matches_name(resource.name)
     }
 
-    fn fits_name(&self, name: &str) -> bool {
+    fn matches_name(&self, name: &str) -> bool {
         match self.pattern {
             PatternType::Literal => self.name == name || self.name == WILDCARD,
             PatternType::Prefixed => name.starts_with(&self.name),
@@ -59,8 +59,8 @@ impl AclBinding {
     }
 
     /// Validates the ACL, using Kafka's error messages where they exist.
-    fn check(&self) -> Result<(), Refusal> {
-        let invalid = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+    fn validate(&self) -> Result<(), ApiError> {
+        let invalid = |message: String| Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         if self.kind == ResourceType::Cluster && self.name != CLUSTER_NAME {
             return invalid(format!("The only valid name for the CLUSTER resource is {CLUSTER_NAME}"));
         }
@@ -120,23 +120,23 @@ pub enum PatternFilter {
 
 impl AclFilter {
     /// Whether the filter selects `acl`.
-    pub fn fits(&self, acl: &AclBinding) -> bool {
+    pub fn matches(&self, acl: &AclBinding) -> bool {
         self.kind.is_none_or(|kind| kind == acl.kind)
-            && self.fits_pattern(acl)
+            && self.matches_pattern(acl)
             && self.principal.as_ref().is_none_or(|principal| *principal == acl.principal)
             && self.host.as_ref().is_none_or(|host| *host == acl.host)
             && self.operation.is_none_or(|operation| operation == acl.operation)
             && self.permission.is_none_or(|permission| permission == acl.permission)
     }
 
-    fn fits_pattern(&self, acl: &AclBinding) -> bool {
+    fn matches_pattern(&self, acl: &AclBinding) -> bool {
         if let PatternFilter::Only(pattern) = self.pattern
             && pattern != acl.pattern
         {
             return false;
         }
         let Some(name) = &self.name else { return true };
-        if self.pattern == PatternFilter::Match { acl.fits_name(name) } else { *name == acl.name }
+        if self.pattern == PatternFilter::Match { acl.matches_name(name) } else { *name == acl.name }
     }
 }
 
@@ -152,7 +152,7 @@ impl Image {
     }
 
     /// The ACLs that `filter` selects, sorted by resource.
-    pub fn acls_like<'a>(&'a self, filter: &'a AclFilter) -> impl Iterator<Item = &'a AclBinding> {
+    pub fn matching_acls<'a>(&'a self, filter: &'a AclFilter) -> impl Iterator<Item = &'a AclBinding> {
         // ACLs of the same resource are adjacent, so a range scan suffices.
         let name = filter.name.as_deref().filter(|_| filter.kind.is_some() && filter.pattern != PatternFilter::Match);
         let first = AclBinding {
@@ -164,20 +164,24 @@ impl Image {
             operation: Operation::ALL[0],
             permission: Permission::ALL[0],
         };
-        let is_near = move |acl: &&AclBinding| {
+        let is_in_range = move |acl: &&AclBinding| {
             filter.kind.is_none_or(|kind| kind == acl.kind) && name.is_none_or(|name| name == acl.name)
         };
-        self.acls.iter_from(&first).map(|(acl, ())| &**acl).take_while(is_near).filter(move |acl| filter.fits(acl))
+        self.acls
+            .iter_from(&first)
+            .map(|(acl, ())| &**acl)
+            .take_while(is_in_range)
+            .filter(move |acl| filter.matches(acl))
     }
 
     /// Whether both images have the same ACLs. Cheap if one image was derived from the other.
-    pub fn has_acls_of(&self, other: &Image) -> bool {
+    pub fn has_same_acls(&self, other: &Image) -> bool {
         self.acls.differences(&other.acls, |(), ()| true).is_empty()
     }
 
     /// Adds an ACL. Creating an existing ACL succeeds and changes nothing.
-    pub(super) fn create_acl(&mut self, acl: &AclBinding) -> Result<(), Refusal> {
-        acl.check()?;
+    pub(super) fn create_acl(&mut self, acl: &AclBinding) -> Result<(), ApiError> {
+        acl.validate()?;
         if self.acls.get(acl).is_some() {
             return Ok(());
         }
@@ -186,7 +190,7 @@ impl Image {
                 "The limit of {ACLS_MAX} ACLs has been reached. Use prefixed or wildcard ACLs to reduce their \
                  number."
             );
-            return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         self.acls.insert(Arc::new(acl.clone()), ());
         Ok(())
@@ -194,21 +198,21 @@ impl Image {
 
     /// Deletes the ACLs that the filters select and returns them per filter. All filters are evaluated before any
     /// deletion.
-    pub(super) fn delete_acls(&mut self, filters: &[AclFilter]) -> Result<Vec<Vec<AclBinding>>, Refusal> {
-        let too_many = |message: String| Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+    pub(super) fn delete_acls(&mut self, filters: &[AclFilter]) -> Result<Vec<Vec<AclBinding>>, ApiError> {
+        let too_many = |message: String| Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         if filters.len() > ACL_FILTERS_MAX {
             return too_many(format!("Cannot remove acls by more than {ACL_FILTERS_MAX} filters at once."));
         }
-        let (mut deleted, mut room) = (Vec::with_capacity(filters.len()), ACLS_PER_DELETION_MAX);
+        let (mut deleted, mut remaining) = (Vec::with_capacity(filters.len()), ACLS_PER_DELETION_MAX);
         for filter in filters {
-            let like: Vec<AclBinding> = self.acls_like(filter).take(room + 1).cloned().collect();
-            if like.len() > room {
+            let matching: Vec<AclBinding> = self.matching_acls(filter).take(remaining + 1).cloned().collect();
+            if matching.len() > remaining {
                 return too_many(format!(
                     "Cannot remove more than {ACLS_PER_DELETION_MAX} acls in a single delete operation."
                 ));
             }
-            room -= like.len();
-            deleted.push(like);
+            remaining -= matching.len();
+            deleted.push(matching);
         }
         for acl in deleted.iter().flatten() {
             self.acls.remove(acl);

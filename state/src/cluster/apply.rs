@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{Applied, BrokerRun, Command, ProducerIdBlock, Refusal};
+use super::command::{ApiError, BrokerIncarnation, Command, CommandResult, ProducerIdBlock};
 use super::image::Image;
 
 impl Image {
@@ -13,62 +13,66 @@ impl Image {
     ///
     /// Deterministic: the same image and command must give the same result on every node and in every release. A
     /// rejected item changes nothing.
-    pub fn apply(&mut self, command: &Command) -> Applied {
+    pub fn apply(&mut self, command: &Command) -> CommandResult {
         match command {
             Command::ClusterCreated { cluster_id, features } => {
-                Applied::Items(vec![self.create_cluster(cluster_id, features)])
+                CommandResult::Items(vec![self.create_cluster(cluster_id, features)])
             }
             Command::ControllerElected { controller_id, min_insync_replicas, unclean_leader_election } => {
                 self.controller_id = Some(*controller_id);
                 self.controller_epoch = self.controller_epoch.saturating_add(1);
-                self.take_rules_of_file(*min_insync_replicas, *unclean_leader_election);
-                Applied::ControllerEpoch(Ok(self.controller_epoch))
+                self.adopt_static_election_config(*min_insync_replicas, *unclean_leader_election);
+                CommandResult::ControllerEpoch(Ok(self.controller_epoch))
             }
             Command::RaiseMetadataVersion(version) => {
                 self.metadata_version = self.metadata_version.max(*version);
-                Applied::Items(vec![Ok(())])
+                CommandResult::Items(vec![Ok(())])
             }
-            Command::RegisterBroker(registration) => Applied::BrokerEpoch(self.register_broker(registration)),
-            Command::CreateTopics(topics) => Applied::Items(self.create_topics(topics)),
-            Command::DeleteTopics(ids) => Applied::Items(ids.iter().map(|id| self.delete_topic(*id)).collect()),
-            Command::CreatePartitions(topics) => Applied::Items(self.create_partitions(topics)),
+            Command::RegisterBroker(registration) => CommandResult::BrokerEpoch(self.register_broker(registration)),
+            Command::CreateTopics(topics) => CommandResult::Items(self.create_topics(topics)),
+            Command::DeleteTopics(ids) => CommandResult::Items(ids.iter().map(|id| self.delete_topic(*id)).collect()),
+            Command::CreatePartitions(topics) => CommandResult::Items(self.create_partitions(topics)),
             Command::AlterConfigs(alterations) => {
-                Applied::Items(alterations.iter().map(|alteration| self.alter_configs(alteration)).collect())
+                CommandResult::Items(alterations.iter().map(|alteration| self.alter_configs(alteration)).collect())
             }
             Command::AlterClientQuotas(alterations) => {
-                Applied::Items(alterations.iter().map(|alteration| self.alter_quotas(alteration)).collect())
+                CommandResult::Items(alterations.iter().map(|alteration| self.alter_quotas(alteration)).collect())
             }
             Command::AllocateProducerIds { broker_id, broker_epoch, count } => {
-                let run = BrokerRun { broker_id: *broker_id, broker_epoch: *broker_epoch };
-                Applied::ProducerIds(self.allocate_producer_ids(run, *count))
+                let incarnation = BrokerIncarnation { broker_id: *broker_id, broker_epoch: *broker_epoch };
+                CommandResult::ProducerIds(self.allocate_producer_ids(incarnation, *count))
             }
-            Command::FenceBroker(run) => Applied::Items(vec![self.fence_broker(*run)]),
-            Command::UnfenceBroker(run) => Applied::Items(vec![self.unfence_broker(*run)]),
-            Command::StopBroker(run) => Applied::Items(vec![self.stop_broker(*run)]),
+            Command::FenceBroker(incarnation) => CommandResult::Items(vec![self.fence_broker(*incarnation)]),
+            Command::UnfenceBroker(incarnation) => CommandResult::Items(vec![self.unfence_broker(*incarnation)]),
+            Command::StopBroker(incarnation) => {
+                CommandResult::Items(vec![self.start_controlled_shutdown(*incarnation)])
+            }
             Command::AlterPartitions { leader, partitions } => {
-                Applied::Items(self.alter_partitions(*leader, partitions))
+                CommandResult::Items(self.alter_partitions(*leader, partitions))
             }
-            Command::ElectLeaders { kind, partitions } => Applied::Items(self.elect_leaders(*kind, partitions)),
-            Command::AddReplicas(partitions) => Applied::Items(self.add_replicas(partitions)),
-            Command::ReassignPartitions(partitions) => Applied::Items(self.reassign_partitions(partitions)),
-            Command::UnregisterBroker(broker_id) => Applied::Items(vec![self.unregister_broker(*broker_id)]),
-            Command::CreateAcls(acls) => Applied::Items(acls.iter().map(|acl| self.create_acl(acl)).collect()),
-            Command::DeleteAcls(filters) => Applied::DeletedAcls(self.delete_acls(filters)),
+            Command::ElectLeaders { kind, partitions } => CommandResult::Items(self.elect_leaders(*kind, partitions)),
+            Command::AddReplicas(partitions) => CommandResult::Items(self.add_replicas(partitions)),
+            Command::ReassignPartitions(partitions) => CommandResult::Items(self.reassign_partitions(partitions)),
+            Command::UnregisterBroker(broker_id) => CommandResult::Items(vec![self.unregister_broker(*broker_id)]),
+            Command::CreateAcls(acls) => CommandResult::Items(acls.iter().map(|acl| self.create_acl(acl)).collect()),
+            Command::DeleteAcls(filters) => CommandResult::DeletedAcls(self.delete_acls(filters)),
             Command::AlterScramCredentials(alterations) => {
-                Applied::Items(alterations.iter().map(|alteration| self.alter_scram(alteration)).collect())
+                CommandResult::Items(alterations.iter().map(|alteration| self.alter_scram(alteration)).collect())
             }
-            Command::CreateDelegationToken(token) => Applied::Items(vec![self.create_token(token)]),
+            Command::CreateDelegationToken(token) => CommandResult::Items(vec![self.create_token(token)]),
             Command::RenewDelegationToken { id, expiry_timestamp_ms } => {
-                Applied::Items(vec![self.renew_token(id, *expiry_timestamp_ms)])
+                CommandResult::Items(vec![self.renew_token(id, *expiry_timestamp_ms)])
             }
             Command::RemoveDelegationTokens(ids) => {
                 ids.iter().for_each(|id| self.remove_token(id));
-                Applied::Items(vec![Ok(()); ids.len()])
+                CommandResult::Items(vec![Ok(()); ids.len()])
             }
             Command::GiveUpPartitions { replica, partitions } => {
-                Applied::Items(self.give_up_partitions(*replica, partitions))
+                CommandResult::Items(self.give_up_partitions(*replica, partitions))
             }
-            Command::ReportReplicas { replica, reports } => Applied::Items(self.report_replicas(*replica, reports)),
+            Command::ReportReplicas { replica, reports } => {
+                CommandResult::Items(self.report_replicas(*replica, reports))
+            }
         }
     }
 
@@ -76,10 +80,10 @@ impl Image {
         &mut self,
         cluster_id: &str,
         features: &std::collections::BTreeMap<String, i16>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         match &self.cluster_id {
             Some(existing) if **existing == *cluster_id => Ok(()),
-            Some(existing) => Err(Refusal::new(
+            Some(existing) => Err(ApiError::new(
                 ErrorCode::INCONSISTENT_CLUSTER_ID,
                 format!("This is cluster {existing}, not {cluster_id}."),
             )),
@@ -91,16 +95,20 @@ impl Image {
         }
     }
 
-    fn allocate_producer_ids(&mut self, run: BrokerRun, count: i32) -> Result<ProducerIdBlock, Refusal> {
-        self.check_run(run)?;
+    fn allocate_producer_ids(
+        &mut self,
+        incarnation: BrokerIncarnation,
+        count: i32,
+    ) -> Result<ProducerIdBlock, ApiError> {
+        self.check_incarnation(incarnation)?;
         if count < 1 {
             let message = format!("Invalid producer id block size {count}.");
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         }
         let first = self.next_producer_id;
         let Some(next) = first.checked_add(i64::from(count)) else {
             let message = "All producer ids have been used.";
-            return Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
+            return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
         };
         self.next_producer_id = next;
         Ok(ProducerIdBlock { first, count })

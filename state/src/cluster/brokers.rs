@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{BrokerRun, Refusal, RegisterBroker};
+use super::command::{ApiError, BrokerIncarnation, RegisterBroker};
 use super::image::{BrokerRegistration, Image, Topic};
 use super::log_election::Loss;
 use super::metadata_version::MetadataVersion;
@@ -12,30 +12,30 @@ use super::partition::{NO_LEADER, PartitionState};
 
 /// How much of its logs a restarted broker still has.
 #[derive(Clone, Copy)]
-enum Kept {
-    Everything,
+enum RetainedData {
+    All,
     /// The tails of the logs may be lost.
-    Beginnings,
+    Partial,
     Nothing,
 }
 
 impl Image {
-    pub(super) fn register_broker(&mut self, new: &RegisterBroker) -> Result<i64, Refusal> {
+    pub(super) fn register_broker(&mut self, new: &RegisterBroker) -> Result<i64, ApiError> {
         if new.broker_id < 0 {
             let message = format!("Invalid broker id {}: it must not be negative.", new.broker_id);
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         }
-        let mut kept = if new.lost_records { Kept::Beginnings } else { Kept::Everything };
+        let mut retained = if new.lost_records { RetainedData::Partial } else { RetainedData::All };
         if let Some(old) = self.brokers.get(&new.broker_id) {
             if old.incarnation_id == new.incarnation_id {
                 return Ok(old.epoch);
             }
             if old.epoch != new.replaces_epoch {
                 let message = format!("Broker {} has since registered with epoch {}.", old.broker_id, old.epoch);
-                return Err(Refusal::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
+                return Err(ApiError::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
             }
             if old.directory_id != new.directory_id {
-                kept = Kept::Nothing;
+                retained = RetainedData::Nothing;
             }
         }
         self.check_directory(new)?;
@@ -52,13 +52,13 @@ impl Image {
         self.next_broker_epoch += 1;
         Arc::make_mut(&mut self.brokers).insert(new.broker_id, Arc::new(registration));
         match self.metadata_version >= MetadataVersion::V2 {
-            true => self.demote_restarted(new.broker_id, kept, new.fenced),
-            false => self.start_again(new.broker_id, kept, new.fenced),
+            true => self.handle_restart_v2(new.broker_id, retained, new.fenced),
+            false => self.handle_restart_v1(new.broker_id, retained, new.fenced),
         }
         Ok(self.next_broker_epoch - 1)
     }
 
-    fn check_directory(&self, new: &RegisterBroker) -> Result<(), Refusal> {
+    fn check_directory(&self, new: &RegisterBroker) -> Result<(), ApiError> {
         let is_taken = |other: &&Arc<BrokerRegistration>| {
             other.broker_id != new.broker_id && other.directory_id == new.directory_id
         };
@@ -67,7 +67,7 @@ impl Image {
             "Broker {} is already registered with directory id {}. Give broker {} an empty data directory, not a copy.",
             other.broker_id, new.directory_id, new.broker_id
         );
-        Err(Refusal::new(ErrorCode::INVALID_REGISTRATION, message))
+        Err(ApiError::new(ErrorCode::INVALID_REGISTRATION, message))
     }
 
     /// Bumps the leader epoch of the partitions that a restarted broker leads, and elects leaders for leaderless
@@ -75,45 +75,45 @@ impl Image {
     ///
     /// The broker may have lost the unflushed tail of its logs. Its new records carry a new epoch, so a client that
     /// read the lost tail can detect the truncation (KIP-320).
-    fn start_again(&mut self, broker_id: i32, kept: Kept, is_fenced: bool) {
-        let concerned = |partition: &PartitionState| {
+    fn handle_restart_v1(&mut self, broker_id: i32, retained: RetainedData, is_fenced: bool) {
+        let is_affected = |partition: &PartitionState| {
             partition.leader == NO_LEADER
                 || [&partition.isr, &partition.elr, &partition.last_known_elr]
                     .iter()
                     .any(|ids| ids.contains(&broker_id))
         };
-        self.change_partitions(concerned, |partition| {
-            match kept {
+        self.update_partitions(is_affected, |partition| {
+            match retained {
                 // No other replica can have more records.
                 _ if partition.replicas == [broker_id] => {}
-                Kept::Everything => {}
-                Kept::Beginnings => partition.distrust(broker_id),
-                Kept::Nothing => partition.forget(broker_id),
+                RetainedData::All => {}
+                RetainedData::Partial => partition.remove_from_isr_and_elr(broker_id),
+                RetainedData::Nothing => partition.remove_wiped_replica(broker_id),
             }
             match is_fenced {
-                true => partition.suspend(broker_id),
-                false => partition.depose(broker_id),
+                true => partition.move_to_elr(broker_id),
+                false => partition.revoke_leadership(broker_id),
             }
         });
     }
 
-    /// Like [`Image::start_again`], but the broker leads a replicated partition only after it has rejoined the ISR or its log
+    /// Like [`Image::handle_restart_v1`], but the broker leads a replicated partition only after it has rejoined the ISR or its log
     /// has been compared with the others: it may have lost records without noticing.
-    fn demote_restarted(&mut self, broker_id: i32, kept: Kept, is_fenced: bool) {
-        let concerned = |partition: &PartitionState| partition.replicas.contains(&broker_id);
-        self.change_partitions(concerned, |partition| match kept {
+    fn handle_restart_v2(&mut self, broker_id: i32, retained: RetainedData, is_fenced: bool) {
+        let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
+        self.update_partitions(is_affected, |partition| match retained {
             // Only a standalone broker registers unfenced. It has no peers to compare its logs with.
-            _ if !is_fenced => partition.depose(broker_id),
-            Kept::Nothing => partition.record_loss(broker_id, Loss::Everything),
-            _ if partition.is_sole_replica(broker_id) => partition.suspend(broker_id),
-            Kept::Beginnings => partition.record_loss(broker_id, Loss::Partial),
-            Kept::Everything => partition.demote_to_candidate(broker_id),
+            _ if !is_fenced => partition.revoke_leadership(broker_id),
+            RetainedData::Nothing => partition.record_loss(broker_id, Loss::Everything),
+            _ if partition.is_sole_replica(broker_id) => partition.move_to_elr(broker_id),
+            RetainedData::Partial => partition.record_loss(broker_id, Loss::Partial),
+            RetainedData::All => partition.demote_to_candidate(broker_id),
         });
     }
 
     /// Fences a broker and removes it from every ISR.
-    pub(super) fn fence_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
-        let mut broker = self.check_run(run)?.clone();
+    pub(super) fn fence_broker(&mut self, incarnation: BrokerIncarnation) -> Result<(), ApiError> {
+        let mut broker = self.check_incarnation(incarnation)?.clone();
         if !broker.fenced {
             broker.fenced = true;
             self.suspend_broker(broker);
@@ -122,8 +122,8 @@ impl Image {
     }
 
     /// Starts a controlled shutdown: removes the broker from every ISR for the rest of this incarnation.
-    pub(super) fn stop_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
-        let mut broker = self.check_run(run)?.clone();
+    pub(super) fn start_controlled_shutdown(&mut self, incarnation: BrokerIncarnation) -> Result<(), ApiError> {
+        let mut broker = self.check_incarnation(incarnation)?.clone();
         if !broker.in_controlled_shutdown {
             broker.in_controlled_shutdown = true;
             self.suspend_broker(broker);
@@ -134,21 +134,21 @@ impl Image {
     fn suspend_broker(&mut self, broker: BrokerRegistration) {
         let id = broker.broker_id;
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
-        let concerned = |partition: &PartitionState| {
+        let is_affected = |partition: &PartitionState| {
             // A comparison of logs no longer waits for this broker's report.
             partition.leader == id || partition.isr.contains(&id) || !partition.log_election.reports.is_empty()
         };
-        self.change_partitions(concerned, |partition| partition.suspend(id));
+        self.update_partitions(is_affected, |partition| partition.move_to_elr(id));
     }
 
     /// Unfences a broker and retries the elections of leaderless partitions. The broker rejoins other ISRs by
     /// fetching.
-    pub(super) fn unfence_broker(&mut self, run: BrokerRun) -> Result<(), Refusal> {
-        let mut broker = self.check_run(run)?.clone();
+    pub(super) fn unfence_broker(&mut self, incarnation: BrokerIncarnation) -> Result<(), ApiError> {
+        let mut broker = self.check_incarnation(incarnation)?.clone();
         if broker.fenced {
             broker.fenced = false;
-            Arc::make_mut(&mut self.brokers).insert(run.broker_id, Arc::new(broker));
-            self.change_partitions(|partition| partition.leader == NO_LEADER, |_| {});
+            Arc::make_mut(&mut self.brokers).insert(incarnation.broker_id, Arc::new(broker));
+            self.update_partitions(|partition| partition.leader == NO_LEADER, |_| {});
         }
         Ok(())
     }
@@ -158,15 +158,15 @@ impl Image {
     /// # Errors
     /// `BROKER_ID_NOT_REGISTERED` for an unknown broker. `INVALID_REQUEST` for an unfenced broker, which would keep
     /// running unknown to the cluster.
-    pub fn check_unregistration(&self, broker_id: i32) -> Result<(), Refusal> {
+    pub fn check_unregistration(&self, broker_id: i32) -> Result<(), ApiError> {
         match self.broker(broker_id) {
             None => {
                 let message = format!("Broker ID {broker_id} is not currently registered");
-                Err(Refusal::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message))
+                Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message))
             }
             Some(broker) if !broker.fenced => {
                 let message = format!("Broker {broker_id} is still running: stop it first.");
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+                Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
             }
             Some(_) => Ok(()),
         }
@@ -175,56 +175,60 @@ impl Image {
     /// Unregisters a broker. It remains in its partitions' replica lists until they are reassigned. If it returns, a
     /// replaced disk can no longer be detected, so its replicas are treated as lost: it can lead a replicated
     /// partition without catching up only if an operator forces it.
-    pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), Refusal> {
+    pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), ApiError> {
         self.check_unregistration(broker_id)?;
         Arc::make_mut(&mut self.brokers).remove(&broker_id);
         if self.metadata_version >= MetadataVersion::V2 {
-            let concerned = |partition: &PartitionState| partition.replicas.contains(&broker_id);
-            self.change_partitions(concerned, |partition| partition.record_loss(broker_id, Loss::Everything));
+            let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
+            self.update_partitions(is_affected, |partition| partition.record_loss(broker_id, Loss::Everything));
             return Ok(());
         }
-        let concerned = |partition: &PartitionState| {
+        let is_affected = |partition: &PartitionState| {
             partition.replicas != [broker_id]
                 && [&partition.isr, &partition.elr, &partition.last_known_elr]
                     .iter()
                     .any(|ids| ids.contains(&broker_id))
         };
-        self.change_partitions(concerned, |partition| partition.forget(broker_id));
+        self.update_partitions(is_affected, |partition| partition.remove_wiped_replica(broker_id));
         Ok(())
     }
 
-    /// Returns the broker's registration if `run` is its current incarnation.
-    pub(super) fn check_run(&self, run: BrokerRun) -> Result<&BrokerRegistration, Refusal> {
-        let BrokerRun { broker_id, broker_epoch } = run;
+    /// Returns the broker's registration if `incarnation` is its current incarnation.
+    pub(super) fn check_incarnation(&self, incarnation: BrokerIncarnation) -> Result<&BrokerRegistration, ApiError> {
+        let BrokerIncarnation { broker_id, broker_epoch } = incarnation;
         let Some(broker) = self.brokers.get(&broker_id) else {
             let message = format!("Broker {broker_id} is not registered.");
-            return Err(Refusal::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
+            return Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
         };
         if broker.epoch != broker_epoch {
             let message = format!("Broker {broker_id} has epoch {}, not {broker_epoch}.", broker.epoch);
-            return Err(Refusal::new(ErrorCode::STALE_BROKER_EPOCH, message));
+            return Err(ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message));
         }
         Ok(broker)
     }
 
-    /// Applies `change` to every partition that matches `concerned`, then updates its leader and epochs.
-    fn change_partitions(&mut self, concerned: impl Fn(&PartitionState) -> bool, change: impl Fn(&mut PartitionState)) {
-        self.change_partitions_of(self.topics().cloned().collect(), concerned, change);
-    }
-
-    pub(super) fn change_partitions_of(
+    /// Applies `change` to every partition that matches `is_affected`, then updates its leader and epochs.
+    fn update_partitions(
         &mut self,
-        topics: Vec<Arc<Topic>>,
-        concerned: impl Fn(&PartitionState) -> bool,
+        is_affected: impl Fn(&PartitionState) -> bool,
         change: impl Fn(&mut PartitionState),
     ) {
-        for topic in topics.into_iter().filter(|topic| topic.partitions.iter().any(&concerned)) {
+        self.update_topic_partitions(self.topics().cloned().collect(), is_affected, change);
+    }
+
+    pub(super) fn update_topic_partitions(
+        &mut self,
+        topics: Vec<Arc<Topic>>,
+        is_affected: impl Fn(&PartitionState) -> bool,
+        change: impl Fn(&mut PartitionState),
+    ) {
+        for topic in topics.into_iter().filter(|topic| topic.partitions.iter().any(&is_affected)) {
             let rules = self.election_rules(&topic.name);
             let mut changed = Topic::clone(&topic);
-            for partition in changed.partitions.iter_mut().filter(|partition| concerned(partition)) {
+            for partition in changed.partitions.iter_mut().filter(|partition| is_affected(partition)) {
                 let mut next = partition.clone();
                 change(&mut next);
-                *partition = self.settle(rules, partition, next);
+                *partition = self.finalize_partition(rules, partition, next);
             }
             if changed != *topic {
                 self.insert_topic(changed);

@@ -35,22 +35,22 @@ pub enum Change {
 /// cluster size.
 pub fn changes(old: &Image, new: &Image) -> Vec<Change> {
     let mut changes = Vec::new();
-    for (_, was, is) in old.topics.differences(&new.topics, Arc::ptr_eq) {
-        match (was, is) {
-            (Some(was), Some(is)) if was.id == is.id => {
-                if was != is {
-                    changes.push(Change::TopicChanged { old: Arc::clone(was), new: Arc::clone(is) });
+    for (_, before, after) in old.topics.differences(&new.topics, Arc::ptr_eq) {
+        match (before, after) {
+            (Some(before), Some(after)) if before.id == after.id => {
+                if before != after {
+                    changes.push(Change::TopicChanged { old: Arc::clone(before), new: Arc::clone(after) });
                 }
             }
-            (was, is) => {
-                changes.extend(was.cloned().map(Change::TopicDeleted));
-                changes.extend(is.cloned().map(Change::TopicCreated));
+            (before, after) => {
+                changes.extend(before.cloned().map(Change::TopicDeleted));
+                changes.extend(after.cloned().map(Change::TopicCreated));
             }
         }
     }
-    for (resource, was, is) in old.configs.differences(&new.configs, Arc::ptr_eq) {
-        if was != is {
-            changes.push(Change::ConfigsChanged { resource: resource.clone(), configs: is.cloned() });
+    for (resource, before, after) in old.configs.differences(&new.configs, Arc::ptr_eq) {
+        if before != after {
+            changes.push(Change::ConfigsChanged { resource: resource.clone(), configs: after.cloned() });
         }
     }
     if !Arc::ptr_eq(&old.brokers, &new.brokers) {

@@ -48,7 +48,7 @@ pub enum Command {
     /// Deletes topics and their configs.
     DeleteTopics(#[serde(with = "serde_form::uuids")] Vec<Uuid>),
     /// Adds partitions to topics.
-    CreatePartitions(Vec<MorePartitions>),
+    CreatePartitions(Vec<NewPartitions>),
     /// Changes config overrides.
     AlterConfigs(Vec<ConfigAlteration>),
     /// Allocates a block of producer IDs to a broker (KIP-730).
@@ -63,16 +63,16 @@ pub enum Command {
     /// Changes client quotas.
     AlterClientQuotas(Vec<QuotaAlteration>),
     /// Fences a broker that is unresponsive or asked to be fenced. It leaves every ISR and loses its leaderships.
-    FenceBroker(BrokerRun),
+    FenceBroker(BrokerIncarnation),
     /// Unfences a broker, which may then be elected for leaderless partitions.
-    UnfenceBroker(BrokerRun),
+    UnfenceBroker(BrokerIncarnation),
     /// Starts a controlled shutdown. The broker leaves every ISR and loses its leaderships for the rest of this
     /// incarnation.
-    StopBroker(BrokerRun),
+    StopBroker(BrokerIncarnation),
     /// Applies ISR changes proposed by a partition leader.
     AlterPartitions {
         /// The proposing leader.
-        leader: BrokerRun,
+        leader: BrokerIncarnation,
         /// The proposed changes.
         partitions: Vec<AlterPartition>,
     },
@@ -112,14 +112,14 @@ pub enum Command {
     /// replicas can take over.
     GiveUpPartitions {
         /// The broker.
-        replica: BrokerRun,
+        replica: BrokerIncarnation,
         /// The affected partitions.
         partitions: Vec<PartitionId>,
     },
     /// A broker's findings about its replicas, each applied on its own. Requires metadata version 2.
     ReportReplicas {
         /// The broker.
-        replica: BrokerRun,
+        replica: BrokerIncarnation,
         /// The broker's findings.
         reports: Vec<ReplicaReport>,
     },
@@ -128,11 +128,11 @@ pub enum Command {
 impl Command {
     /// Whether the command is safe to retry when its outcome is unknown: a repeat has no further effect and returns an
     /// equivalent result.
-    pub fn is_repeatable(&self) -> bool {
+    pub fn is_idempotent(&self) -> bool {
         match self {
             Command::ClusterCreated { .. } | Command::RegisterBroker(_) | Command::CreateTopics(_) => true,
             Command::CreateAcls(_) | Command::CreateDelegationToken(_) | Command::RemoveDelegationTokens(_) => true,
-            // A repeated finding is recorded once, or refused for its old leader epoch.
+            // A repeated finding is recorded once, or rejected for its old leader epoch.
             Command::ReportReplicas { .. } => true,
             // The block from the first attempt is never used.
             Command::AllocateProducerIds { .. } => true,
@@ -141,7 +141,7 @@ impl Command {
     }
 
     /// Whether the command may come from a client request. Such a client may next read the result from any node.
-    pub fn is_a_clients(&self) -> bool {
+    pub fn is_client_initiated(&self) -> bool {
         match self {
             Command::CreateTopics(_) | Command::DeleteTopics(_) | Command::CreatePartitions(_) => true,
             Command::AlterConfigs(_) | Command::AlterClientQuotas(_) | Command::AlterScramCredentials(_) => true,
@@ -185,7 +185,7 @@ pub struct RegisterBroker {
 
 /// One incarnation of a broker, from one registration to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct BrokerRun {
+pub struct BrokerIncarnation {
     /// The broker's `node.id`.
     pub broker_id: i32,
     /// The epoch of the registration.
@@ -220,7 +220,7 @@ pub struct IsrChange {
     /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
     /// The new ISR, including the leader. Each member carries the broker epoch in which the leader saw it catch up.
-    pub isr: Vec<BrokerRun>,
+    pub isr: Vec<BrokerIncarnation>,
 }
 
 /// The type of a requested leader election (KIP-460).
@@ -257,7 +257,7 @@ pub struct NewTopic {
 
 /// Partitions to add to a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MorePartitions {
+pub struct NewPartitions {
     /// The topic ID.
     #[serde(with = "serde_form::uuid")]
     pub topic_id: Uuid,
@@ -310,7 +310,7 @@ pub enum ConfigOperation {
 
 /// The reason why an operation was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refusal {
+pub struct ApiError {
     /// The Kafka error code.
     #[serde(with = "serde_form::error_code")]
     pub error: ErrorCode,
@@ -318,20 +318,20 @@ pub struct Refusal {
     pub message: String,
 }
 
-impl Refusal {
-    /// Creates a rejection from an error code and a message.
-    pub fn new(error: ErrorCode, message: impl Into<String>) -> Refusal {
-        Refusal { error, message: message.into() }
+impl ApiError {
+    /// Creates an error from an error code and a message.
+    pub fn new(error: ErrorCode, message: impl Into<String>) -> ApiError {
+        ApiError { error, message: message.into() }
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.error, self.message)
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for ApiError {}
 
 /// A range of producer IDs that is allocated to one broker and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -344,7 +344,7 @@ pub struct ProducerIdBlock {
 
 /// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Applied {
+pub enum CommandResult {
     /// One result per item, in command order, for CreateTopics, DeleteTopics, CreatePartitions, AlterConfigs,
     /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, ReportReplicas,
     /// CreateAcls, AlterScramCredentials and RemoveDelegationTokens. ClusterCreated, FenceBroker, UnfenceBroker,
@@ -352,55 +352,55 @@ pub enum Applied {
     ///
     /// A rejected item changes nothing, except with `NEW_LEADER_ELECTED`: the ISR change was applied, and the proposer
     /// is no longer the leader.
-    Items(Vec<Result<(), Refusal>>),
+    Items(Vec<Result<(), ApiError>>),
     /// The epoch of the registration.
-    BrokerEpoch(Result<i64, Refusal>),
+    BrokerEpoch(Result<i64, ApiError>),
     /// The new controller epoch.
-    ControllerEpoch(Result<i32, Refusal>),
+    ControllerEpoch(Result<i32, ApiError>),
     /// The allocated producer IDs.
-    ProducerIds(Result<ProducerIdBlock, Refusal>),
+    ProducerIds(Result<ProducerIdBlock, ApiError>),
     /// The deleted ACLs, per filter.
-    DeletedAcls(Result<Vec<Vec<AclBinding>>, Refusal>),
+    DeletedAcls(Result<Vec<Vec<AclBinding>>, ApiError>),
 }
 
-impl Applied {
+impl CommandResult {
     /// Returns the per-item results. Other variants yield a single result without its value.
-    pub fn into_items(self) -> Vec<Result<(), Refusal>> {
+    pub fn into_items(self) -> Vec<Result<(), ApiError>> {
         match self {
-            Applied::Items(items) => items,
-            Applied::BrokerEpoch(result) => vec![result.map(|_| ())],
-            Applied::ControllerEpoch(result) => vec![result.map(|_| ())],
-            Applied::ProducerIds(result) => vec![result.map(|_| ())],
-            Applied::DeletedAcls(result) => vec![result.map(|_| ())],
+            CommandResult::Items(items) => items,
+            CommandResult::BrokerEpoch(result) => vec![result.map(|_| ())],
+            CommandResult::ControllerEpoch(result) => vec![result.map(|_| ())],
+            CommandResult::ProducerIds(result) => vec![result.map(|_| ())],
+            CommandResult::DeletedAcls(result) => vec![result.map(|_| ())],
         }
     }
 
     /// Returns the result of RegisterBroker.
-    pub fn into_broker_epoch(self) -> Result<i64, Refusal> {
+    pub fn into_broker_epoch(self) -> Result<i64, ApiError> {
         match self {
-            Applied::BrokerEpoch(result) => result,
-            other => Err(other.not("a registration")),
+            CommandResult::BrokerEpoch(result) => result,
+            other => Err(other.unexpected_result("a registration")),
         }
     }
 
     /// Returns the result of AllocateProducerIds.
-    pub fn into_producer_ids(self) -> Result<ProducerIdBlock, Refusal> {
+    pub fn into_producer_ids(self) -> Result<ProducerIdBlock, ApiError> {
         match self {
-            Applied::ProducerIds(result) => result,
-            other => Err(other.not("an allocation of producer ids")),
+            CommandResult::ProducerIds(result) => result,
+            other => Err(other.unexpected_result("an allocation of producer ids")),
         }
     }
 
     /// Returns the result of DeleteAcls: the deleted ACLs per filter.
-    pub fn into_deleted_acls(self) -> Result<Vec<Vec<AclBinding>>, Refusal> {
+    pub fn into_deleted_acls(self) -> Result<Vec<Vec<AclBinding>>, ApiError> {
         match self {
-            Applied::DeletedAcls(result) => result,
-            other => Err(other.not("an ACL deletion")),
+            CommandResult::DeletedAcls(result) => result,
+            other => Err(other.unexpected_result("an ACL deletion")),
         }
     }
 
-    fn not(&self, expected: &str) -> Refusal {
-        Refusal::new(
+    fn unexpected_result(&self, expected: &str) -> ApiError {
+        ApiError::new(
             ErrorCode::UNKNOWN_SERVER_ERROR,
             format!("The controller returned an unexpected result for {expected}."),
         )

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{ConfigAlteration, ConfigChange, ConfigOperation, Refusal};
+use super::command::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation};
 use super::image::{ConfigResource, Image};
 use super::partition::{NO_LEADER, PartitionState};
 
@@ -17,7 +17,7 @@ impl Image {
     /// change.
     ///
     /// The proposer must validate keys and values, because the config definitions are not known here.
-    pub fn altered_configs(&self, alteration: &ConfigAlteration) -> Result<BTreeMap<String, String>, Refusal> {
+    pub fn altered_configs(&self, alteration: &ConfigAlteration) -> Result<BTreeMap<String, String>, ApiError> {
         self.check_resource(&alteration.resource)?;
         let configs = match &alteration.change {
             ConfigChange::Replace(configs) => configs.clone(),
@@ -32,57 +32,61 @@ impl Image {
                 configs
             }
         };
-        self.check_room(&alteration.resource, &configs)?;
+        self.check_subscription_limit(&alteration.resource, &configs)?;
         Ok(configs)
     }
 
-    pub(super) fn alter_configs(&mut self, alteration: &ConfigAlteration) -> Result<(), Refusal> {
+    pub(super) fn alter_configs(&mut self, alteration: &ConfigAlteration) -> Result<(), ApiError> {
         let configs = self.altered_configs(alteration)?;
         if configs.is_empty() {
             self.configs.remove(&alteration.resource);
         } else if self.configs(&alteration.resource).is_none_or(|old| **old != configs) {
             self.configs.insert(alteration.resource.clone(), Arc::new(configs));
         }
-        self.elect_by_new_rules(&alteration.resource);
+        self.reelect_after_config_change(&alteration.resource);
         Ok(())
     }
 
     /// Adopts the active controller's static election settings as the cluster defaults, as Kafka does.
-    pub(super) fn take_rules_of_file(&mut self, min_insync_replicas: Option<i32>, unclean_leader_election: bool) {
-        let from_file = (min_insync_replicas, unclean_leader_election);
-        if from_file != (self.min_insync_replicas, self.unclean_leader_election) {
-            (self.min_insync_replicas, self.unclean_leader_election) = from_file;
-            self.elect_by_new_rules(&ConfigResource::DefaultBroker);
+    pub(super) fn adopt_static_election_config(
+        &mut self,
+        min_insync_replicas: Option<i32>,
+        unclean_leader_election: bool,
+    ) {
+        let static_config = (min_insync_replicas, unclean_leader_election);
+        if static_config != (self.min_insync_replicas, self.unclean_leader_election) {
+            (self.min_insync_replicas, self.unclean_leader_election) = static_config;
+            self.reelect_after_config_change(&ConfigResource::DefaultBroker);
         }
     }
 
     /// Re-evaluates partitions after a config change: `min.insync.replicas` determines the ELR, and
     /// `unclean.leader.election.enable` may allow an immediate election.
-    fn elect_by_new_rules(&mut self, changed: &ConfigResource) {
+    fn reelect_after_config_change(&mut self, changed: &ConfigResource) {
         let topics = match changed {
             ConfigResource::Topic(name) => self.topic(name).into_iter().cloned().collect(),
             ConfigResource::DefaultBroker => self.topics().cloned().collect(),
             _ => return,
         };
-        let concerned = |partition: &PartitionState| partition.leader == NO_LEADER || !partition.elr.is_empty();
-        self.change_partitions_of(topics, concerned, |_| {});
+        let is_affected = |partition: &PartitionState| partition.leader == NO_LEADER || !partition.elr.is_empty();
+        self.update_topic_partitions(topics, is_affected, |_| {});
     }
 
-    fn check_resource(&self, resource: &ConfigResource) -> Result<(), Refusal> {
+    fn check_resource(&self, resource: &ConfigResource) -> Result<(), ApiError> {
         match resource {
             ConfigResource::Topic(name) if self.topic(name).is_none() => {
                 let message = format!("The topic '{name}' does not exist.");
-                Err(Refusal::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message))
+                Err(ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message))
             }
             ConfigResource::Broker(id) if self.broker(*id).is_none() => {
                 let message = format!("Broker {id} is not registered.");
-                Err(Refusal::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message))
+                Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message))
             }
             ConfigResource::Group(id) if id.is_empty() => {
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, "A group id cannot be empty."))
+                Err(ApiError::new(ErrorCode::INVALID_REQUEST, "A group id cannot be empty."))
             }
             ConfigResource::ClientMetrics(name) if name.is_empty() => {
-                Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Subscription name can't be empty"))
+                Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Subscription name can't be empty"))
             }
             ConfigResource::Topic(_)
             | ConfigResource::Broker(_)
@@ -93,7 +97,11 @@ impl Image {
     }
 
     /// Enforces the subscription limit. It applies only to new subscriptions, not to changes or deletions.
-    fn check_room(&self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Result<(), Refusal> {
+    fn check_subscription_limit(
+        &self,
+        resource: &ConfigResource,
+        configs: &BTreeMap<String, String>,
+    ) -> Result<(), ApiError> {
         let is_subscription = matches!(resource, ConfigResource::ClientMetrics(_));
         let is_new = self.configs(resource).is_none() && !configs.is_empty();
         if is_subscription && is_new && self.client_metrics().count() >= CLIENT_METRICS_MAX {
@@ -101,7 +109,7 @@ impl Image {
                 "The limit of {CLIENT_METRICS_MAX} client metrics subscriptions has been reached. Delete unused \
                      subscriptions."
             );
-            return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())
     }
@@ -114,7 +122,7 @@ impl ConfigOperation {
             ConfigOperation::Set(value) => Some(value.clone()),
             ConfigOperation::Delete => None,
             ConfigOperation::Append { items, default } => {
-                let mut list = split(before.unwrap_or(default));
+                let mut list = split_list(before.unwrap_or(default));
                 for item in items {
                     if !list.contains(&item.as_str()) {
                         list.push(item);
@@ -123,14 +131,14 @@ impl ConfigOperation {
                 Some(list.join(","))
             }
             ConfigOperation::Subtract { items, default } => {
-                let mut list = split(before.unwrap_or(default));
-                list.retain(|item| !items.iter().any(|gone| gone == item));
+                let mut list = split_list(before.unwrap_or(default));
+                list.retain(|item| !items.iter().any(|removed| removed == item));
                 Some(list.join(","))
             }
         }
     }
 }
 
-fn split(list: &str) -> Vec<&str> {
+fn split_list(list: &str) -> Vec<&str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
 }

@@ -15,22 +15,22 @@ pub(super) struct ElectionRules {
     /// `min.insync.replicas`.
     pub(super) min_isr: usize,
     /// Whether the preferred replica replaces a healthy leader.
-    pub(super) prefers_first: bool,
+    pub(super) use_preferred_leader: bool,
     /// Whether a replica that may lack committed records can be elected.
-    pub(super) may_be_unclean: bool,
+    pub(super) allow_unclean: bool,
     /// Whether an operator demands a leader now, even if replicas have not reported their logs.
     pub(super) is_forced: bool,
 }
 
 /// How a leader was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Elected {
+enum ElectionMethod {
     /// From the ISR or ELR, by the rules of metadata version 1, or not at all.
-    Directly,
+    Direct,
     /// By comparing logs.
     ByLog { is_complete: bool },
     /// Uncleanly: an operator or `unclean.leader.election.enable` accepted the loss of records.
-    Uncleanly,
+    Unclean,
 }
 
 impl Image {
@@ -44,21 +44,23 @@ impl Image {
     }
 
     pub(super) fn election_rules(&self, topic: &str) -> ElectionRules {
-        let (of_topic, of_all) = (self.topic_configs(topic), self.configs(&ConfigResource::DefaultBroker));
-        let value = |key: &str| of_topic.and_then(|configs| configs.get(key)).or_else(|| of_all?.get(key));
-        let from_file = self.min_insync_replicas.and_then(|count| usize::try_from(count).ok());
+        let (topic_configs, default_configs) =
+            (self.topic_configs(topic), self.configs(&ConfigResource::DefaultBroker));
+        let value =
+            |key: &str| topic_configs.and_then(|configs| configs.get(key)).or_else(|| default_configs?.get(key));
+        let static_value = self.min_insync_replicas.and_then(|count| usize::try_from(count).ok());
         ElectionRules {
-            min_isr: value(MIN_INSYNC_REPLICAS).and_then(|text| text.trim().parse().ok()).or(from_file).unwrap_or(1),
-            prefers_first: false,
+            min_isr: value(MIN_INSYNC_REPLICAS).and_then(|text| text.trim().parse().ok()).or(static_value).unwrap_or(1),
+            use_preferred_leader: false,
             is_forced: false,
-            may_be_unclean: value(UNCLEAN_LEADER_ELECTION)
+            allow_unclean: value(UNCLEAN_LEADER_ELECTION)
                 .map_or(self.unclean_leader_election, |text| text.trim().eq_ignore_ascii_case("true")),
         }
     }
 
     /// Finalizes the transition from `old` to `next`: completes a reassignment, elects a leader, updates the ELR and
     /// bumps the epochs.
-    pub(super) fn settle(
+    pub(super) fn finalize_partition(
         &self,
         rules: ElectionRules,
         old: &PartitionState,
@@ -66,7 +68,7 @@ impl Image {
     ) -> PartitionState {
         next.finish_reassignment(rules.min_isr);
         let before = next.leader;
-        let elected = self.elect(rules, &mut next);
+        let method = self.elect(rules, &mut next);
         if next.isr.len() >= next.min_isr(rules.min_isr) {
             // From now on records can be committed without the ELR members.
             next.elr.clear();
@@ -81,7 +83,7 @@ impl Image {
             next.leader_epoch += 1;
             next.log_election.compared.clear();
         }
-        self.record_election(elected, &mut next);
+        self.record_election(method, &mut next);
         if next != *old {
             next.partition_epoch += 1;
         }
@@ -89,11 +91,11 @@ impl Image {
     }
 
     /// Updates what the next election and the followers need to know, once the leader epoch is final.
-    fn record_election(&self, elected: Elected, partition: &mut PartitionState) {
-        match elected {
-            Elected::Directly => {}
-            Elected::Uncleanly => partition.mark_unclean_election(),
-            Elected::ByLog { is_complete } => {
+    fn record_election(&self, method: ElectionMethod, partition: &mut PartitionState) {
+        match method {
+            ElectionMethod::Direct => {}
+            ElectionMethod::Unclean => partition.mark_unclean_election(),
+            ElectionMethod::ByLog { is_complete } => {
                 let election = &mut partition.log_election;
                 let has_reported = |id: &i32| self.is_active(*id) && election.report_of(*id).is_some();
                 (election.compared, election.absent) = partition.replicas.iter().copied().partition(has_reported);
@@ -115,59 +117,59 @@ impl Image {
         partition.log_election.retain(|id| !isr.contains(&id));
     }
 
-    fn elect(&self, rules: ElectionRules, partition: &mut PartitionState) -> Elected {
-        let has_everything = if partition.isr.is_empty() { &partition.elr } else { &partition.isr };
-        let preferred = partition.replicas.first().filter(|_| rules.prefers_first);
-        let in_turn = preferred.into_iter().chain([&partition.leader]).chain(&partition.replicas);
-        let clean = in_turn.copied().find(|id| has_everything.contains(id) && self.is_active(*id));
+    fn elect(&self, rules: ElectionRules, partition: &mut PartitionState) -> ElectionMethod {
+        let complete_replicas = if partition.isr.is_empty() { &partition.elr } else { &partition.isr };
+        let preferred = partition.replicas.first().filter(|_| rules.use_preferred_leader);
+        let by_preference = preferred.into_iter().chain([&partition.leader]).chain(&partition.replicas);
+        let clean = by_preference.copied().find(|id| complete_replicas.contains(id) && self.is_active(*id));
         if let Some(leader) = clean {
             partition.leader = leader;
             if partition.isr.is_empty() {
                 partition.isr.push(leader);
             }
-            return Elected::Directly;
+            return ElectionMethod::Direct;
         }
         if self.metadata_version >= MetadataVersion::V2 {
             return self.elect_by_log(rules, partition);
         }
-        let last = partition.last_known_elr.iter().filter(|_| has_everything.is_empty());
-        let anybody = partition.replicas.iter().filter(|_| rules.may_be_unclean);
-        let unclean = last.chain(anybody).copied().find(|id| self.is_active(*id));
+        let last = partition.last_known_elr.iter().filter(|_| complete_replicas.is_empty());
+        let any_replica = partition.replicas.iter().filter(|_| rules.allow_unclean);
+        let unclean = last.chain(any_replica).copied().find(|id| self.is_active(*id));
         partition.leader = unclean.unwrap_or(NO_LEADER);
         if let Some(leader) = unclean {
             partition.isr = vec![leader];
             partition.elr.clear();
             partition.is_recovering = true;
         }
-        Elected::Directly
+        ElectionMethod::Direct
     }
 
     /// Elects a leader when no member of the ISR or ELR is in service.
-    fn elect_by_log(&self, rules: ElectionRules, partition: &mut PartitionState) -> Elected {
-        let accepts_loss = rules.is_forced || rules.may_be_unclean && self.has_live_reports(partition);
+    fn elect_by_log(&self, rules: ElectionRules, partition: &mut PartitionState) -> ElectionMethod {
+        let accepts_loss = rules.is_forced || rules.allow_unclean && self.all_active_replicas_reported(partition);
         let winner = match self.compare_logs(partition) {
-            Ok(winner) => Some((winner.broker_id, Elected::ByLog { is_complete: winner.is_complete })),
+            Ok(winner) => Some((winner.broker_id, ElectionMethod::ByLog { is_complete: winner.is_complete })),
             Err(_) if accepts_loss => match self.best_log(partition) {
-                Some(best) if best.is_complete => Some((best.broker_id, Elected::ByLog { is_complete: true })),
-                Some(best) => Some((best.broker_id, Elected::Uncleanly)),
+                Some(best) if best.is_complete => Some((best.broker_id, ElectionMethod::ByLog { is_complete: true })),
+                Some(best) => Some((best.broker_id, ElectionMethod::Unclean)),
                 None => {
                     let any = partition.replicas.iter().find(|id| rules.is_forced && self.is_active(**id));
-                    any.map(|id| (*id, Elected::Uncleanly))
+                    any.map(|id| (*id, ElectionMethod::Unclean))
                 }
             },
             Err(_) => None,
         };
-        let Some((leader, elected)) = winner else {
+        let Some((leader, method)) = winner else {
             partition.leader = NO_LEADER;
-            return Elected::Directly;
+            return ElectionMethod::Direct;
         };
         partition.leader = leader;
         partition.isr = vec![leader];
-        if elected != (Elected::ByLog { is_complete: true }) {
+        if method != (ElectionMethod::ByLog { is_complete: true }) {
             partition.elr.clear();
             partition.log_election.candidates.clear();
             partition.is_recovering = true;
         }
-        elected
+        method
     }
 }

@@ -190,7 +190,7 @@ impl Image {
     }
 
     /// An existing topic, other than `name` itself, whose metrics would have the same name.
-    pub(super) fn collides_with(&self, name: &str) -> Option<&Arc<str>> {
+    pub(super) fn colliding_topic(&self, name: &str) -> Option<&Arc<str>> {
         self.metric_names.get(&*metric_name(name)?).filter(|other| &***other != name)
     }
 }

@@ -78,7 +78,7 @@ impl LogElection {
 
     /// The known loss of a replica.
     pub fn loss_of(&self, broker_id: i32) -> Option<Loss> {
-        self.losses.iter().find(|known| known.broker_id == broker_id).map(|known| known.loss)
+        self.losses.iter().find(|entry| entry.broker_id == broker_id).map(|entry| entry.loss)
     }
 
     /// The log that a replica has reported.
@@ -103,14 +103,14 @@ impl LogElection {
         for ids in [&mut self.candidates, &mut self.compared, &mut self.absent] {
             ids.retain(|id| keep(*id));
         }
-        self.losses.retain(|known| keep(known.broker_id));
+        self.losses.retain(|entry| keep(entry.broker_id));
         self.reports.retain(|report| keep(report.broker_id));
     }
 }
 
 /// Why the reported logs do not decide an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Undecided {
+pub enum LeaderlessReason {
     /// Reports are on their way, or other brokers may be about to start.
     Collecting,
     /// These brokers are down and may have committed records that the others lack.
@@ -121,22 +121,24 @@ pub enum Undecided {
     AllDataLost,
 }
 
-impl fmt::Display for Undecided {
+impl fmt::Display for LeaderlessReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Undecided::Collecting => f.write_str("the replicas are reporting their logs"),
-            Undecided::ReplicasDown(ids) => {
+            LeaderlessReason::Collecting => f.write_str("the replicas are reporting their logs"),
+            LeaderlessReason::ReplicasDown(ids) => {
                 write!(f, "brokers {ids:?} are down and may have committed records that the other replicas lack")
             }
-            Undecided::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
-            Undecided::AllDataLost => f.write_str("a replica lost its data, and no other replica has any records"),
+            LeaderlessReason::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
+            LeaderlessReason::AllDataLost => {
+                f.write_str("a replica lost its data, and no other replica has any records")
+            }
         }
     }
 }
 
 /// The best of the reported logs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Winner {
+pub(super) struct BestLog {
     pub(super) broker_id: i32,
     /// Whether it has every record of a candidate without a known loss, and thus all committed records.
     pub(super) is_complete: bool,
@@ -151,15 +153,15 @@ impl PartitionState {
         }
         self.log_election.reports.retain(|report| report.broker_id != broker_id);
         self.log_election.compared.retain(|id| *id != broker_id);
-        self.distrust(broker_id);
+        self.remove_from_isr_and_elr(broker_id);
     }
 
     /// A replica has lost records.
     pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss) {
         self.demote_to_candidate(broker_id);
         let election = &mut self.log_election;
-        let loss = election.loss_of(broker_id).map_or(loss, |known| known.max(loss));
-        election.losses.retain(|known| known.broker_id != broker_id);
+        let loss = election.loss_of(broker_id).map_or(loss, |entry| entry.max(loss));
+        election.losses.retain(|entry| entry.broker_id != broker_id);
         election.losses.push(ReplicaLoss { broker_id, loss });
         if loss > Loss::Unflushed {
             election.candidates.retain(|id| *id != broker_id);
@@ -177,7 +179,7 @@ impl PartitionState {
     }
 
     /// The logs that have every record that any replica knows to be committed.
-    fn without_contradicted<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
+    fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
         // An unclean election voids what older logs consider committed.
         let is_current = |report: &&&LogReport| {
             self.is_trusted(report.broker_id) || self.unclean_epoch.is_none_or(|epoch| report.log.last().epoch >= epoch)
@@ -196,14 +198,14 @@ impl PartitionState {
 
 impl Image {
     /// The reports of brokers that may lead now.
-    fn live_reports<'a>(&self, partition: &'a PartitionState) -> impl Iterator<Item = &'a LogReport> {
+    fn active_reports<'a>(&self, partition: &'a PartitionState) -> impl Iterator<Item = &'a LogReport> {
         partition.log_election.reports.iter().filter(|report| self.is_active(report.broker_id))
     }
 
     /// The most complete of the logs reported so far.
-    pub(super) fn best_log(&self, partition: &PartitionState) -> Option<Winner> {
-        let readable = self.live_reports(partition).filter(|report| !report.is_damaged).collect();
-        let reports = partition.without_contradicted(readable);
+    pub(super) fn best_log(&self, partition: &PartitionState) -> Option<BestLog> {
+        let readable = self.active_reports(partition).filter(|report| !report.is_damaged).collect();
+        let reports = partition.consistent_reports(readable);
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
             (partition.relevant_end(&report.log), report.log.last(), Reverse(preference))
@@ -217,47 +219,47 @@ impl Image {
             partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
         };
         let best = reports.iter().filter(extends_trusted).max_by_key(rank)?;
-        Some(Winner { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
+        Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
     }
 
     /// The replicas that are registered and have no usable report.
-    fn unreported(&self, partition: &PartitionState) -> Vec<i32> {
-        let has_reported = |id: i32| self.live_reports(partition).any(|report| report.broker_id == id);
+    fn unreported_replicas(&self, partition: &PartitionState) -> Vec<i32> {
+        let has_reported = |id: i32| self.active_reports(partition).any(|report| report.broker_id == id);
         partition.replicas.iter().copied().filter(|id| self.broker(*id).is_some() && !has_reported(*id)).collect()
     }
 
     /// Whether every replica that is in service has reported.
-    pub(super) fn has_live_reports(&self, partition: &PartitionState) -> bool {
-        !self.unreported(partition).iter().any(|id| self.is_active(*id))
+    pub(super) fn all_active_replicas_reported(&self, partition: &PartitionState) -> bool {
+        !self.unreported_replicas(partition).iter().any(|id| self.is_active(*id))
     }
 
     /// The replica to elect without an operator's consent.
-    pub(super) fn compare_logs(&self, partition: &PartitionState) -> Result<Winner, Undecided> {
-        let unreported = self.unreported(partition);
-        let has_waited = self.live_reports(partition).any(|report| report.has_waited);
-        let is_collected = unreported.is_empty() || has_waited && self.has_live_reports(partition);
+    pub(super) fn compare_logs(&self, partition: &PartitionState) -> Result<BestLog, LeaderlessReason> {
+        let unreported_replicas = self.unreported_replicas(partition);
+        let has_waited = self.active_reports(partition).any(|report| report.has_waited);
+        let is_collected = unreported_replicas.is_empty() || has_waited && self.all_active_replicas_reported(partition);
         if !is_collected {
-            return Err(Undecided::Collecting);
+            return Err(LeaderlessReason::Collecting);
         }
         let best = self.best_log(partition);
         if let Some(winner) = best.filter(|winner| winner.is_complete) {
             return Ok(winner);
         }
-        if !unreported.is_empty() && !self.can_elect_without(partition, &unreported) {
-            return Err(Undecided::ReplicasDown(unreported));
+        if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
+            return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
         }
         let is_longer = |report: &&LogReport| report.is_damaged && best.is_none_or(|best| report.log.end > best.end);
-        if let Some(damaged) = self.live_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
-            return Err(Undecided::BestLogDamaged(damaged.broker_id));
+        if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
+            return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
-        let was_wiped = partition.log_election.losses.iter().any(|known| known.loss == Loss::Everything);
-        best.filter(|best| best.end > 0 || !was_wiped).ok_or(Undecided::AllDataLost)
+        let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
+        best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)
     }
 
     /// Whether an election need not wait for the replicas that are down, although no trusted log is complete.
     fn can_elect_without(&self, partition: &PartitionState, down: &[i32]) -> bool {
         let election = &partition.log_election;
-        let readable = self.live_reports(partition).filter(|report| !report.is_damaged);
+        let readable = self.active_reports(partition).filter(|report| !report.is_damaged);
         let candidates: Vec<i32> =
             readable.map(|report| report.broker_id).filter(|id| election.candidates.contains(id)).collect();
         // A topic that acknowledges unflushed records accepts their loss when most replicas lose power together.
@@ -269,7 +271,7 @@ impl Image {
     }
 
     /// Why a partition without a leader cannot elect one from the logs reported so far.
-    pub fn why_leaderless(&self, partition: &PartitionState) -> Option<Undecided> {
+    pub fn leaderless_reason(&self, partition: &PartitionState) -> Option<LeaderlessReason> {
         self.compare_logs(partition).err()
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An [`Image`] is a snapshot of all of it, and a [`Command`] proposes a change. [`Image::apply`] checks the command's
 //! preconditions against the current image, so of two conflicting proposals only one succeeds and the other gets a
-//! [`Refusal`]. Every nondeterministic input (IDs, placement, time) is part of the command, so all replicas of the log
+//! [`ApiError`]. Every nondeterministic input (IDs, placement, time) is part of the command, so all replicas of the log
 //! compute the same image.
 //!
 //! Images share unchanged structure, so cloning is cheap and [`changes`] can compare pointers first.
@@ -12,7 +12,6 @@
 
 mod acls;
 mod apply;
-mod balance;
 mod brokers;
 mod changes;
 mod command;
@@ -20,19 +19,20 @@ mod configs;
 mod election;
 mod footprint;
 mod image;
+mod leader_balance;
 mod log_election;
 mod log_summary;
 mod metadata_version;
 mod partition;
-mod partitions;
+mod partition_commands;
 mod placement;
 mod quotas;
-mod record;
 mod recovery;
 mod replica_reports;
 mod scram;
 mod serde_form;
 mod shared_map;
+mod snapshot;
 mod tokens;
 mod topic_name;
 mod topics;
@@ -40,21 +40,22 @@ mod topics;
 pub use acls::{ACL_FILTERS_MAX, ACLS_MAX, ACLS_PER_DELETION_MAX, AclBinding, AclFilter, PatternFilter};
 pub use changes::{Change, changes};
 pub use command::{
-    AlterPartition, Applied, BrokerRun, Command, ConfigAlteration, ConfigChange, ConfigOperation, ElectionKind,
-    IsrChange, MorePartitions, NewTopic, PartitionId, ProducerIdBlock, Reassignment, Refusal, RegisterBroker,
+    AlterPartition, ApiError, BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange,
+    ConfigOperation, ElectionKind, IsrChange, NewPartitions, NewTopic, PartitionId, ProducerIdBlock, Reassignment,
+    RegisterBroker,
 };
 pub use configs::CLIENT_METRICS_MAX;
 pub use image::{BrokerRegistration, ConfigResource, Configs, Image, Listener, SecurityProtocol, Topic};
-pub use log_election::{LogElection, LogReport, Loss, ReplicaLoss, Undecided};
+pub use log_election::{LeaderlessReason, LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
 pub use partition::{NO_LEADER, PartitionState};
-pub use placement::{PartitionCounts, TopicShape, check_replicas, place_more_partitions, place_topic};
+pub use placement::{PartitionCounts, TopicLayout, check_replicas, place_new_partitions, place_topic};
 pub use quotas::{CLIENT_ID, IP, QUOTA_ENTITIES_MAX, QuotaAlteration, QuotaEntity, QuotaValue, Quotas, USER};
-pub use record::{InvalidRecord, Record};
-pub use recovery::Takeover;
+pub use recovery::RecoveryOutcome;
 pub use replica_reports::{Finding, ReplicaReport};
 pub use scram::{SCRAM_ITERATIONS, SCRAM_MECHANISMS, SCRAM_USERS_MAX, ScramAlteration, ScramCredentials, StoredScram};
+pub use snapshot::{InvalidRecord, Record};
 pub use tokens::{DelegationToken, TOKENS_MAX};
 pub use topic_name::{
     MAX_TOPIC_NAME_LENGTH, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, check_topic_name, is_internal,

@@ -97,30 +97,30 @@ impl PartitionState {
 
     /// Handles a broker that is unavailable but has kept its log: moves it from the ISR to the ELR and revokes its
     /// leadership.
-    pub(super) fn suspend(&mut self, broker_id: i32) {
+    pub(super) fn move_to_elr(&mut self, broker_id: i32) {
         if self.isr.contains(&broker_id) {
             self.isr.retain(|id| *id != broker_id);
             self.elr.push(broker_id);
         }
-        self.depose(broker_id);
+        self.revoke_leadership(broker_id);
     }
 
     /// Handles a broker that may have lost the tail of its log: removes it from the ISR and ELR and revokes its
     /// leadership.
-    pub(super) fn distrust(&mut self, broker_id: i32) {
+    pub(super) fn remove_from_isr_and_elr(&mut self, broker_id: i32) {
         self.isr.retain(|id| *id != broker_id);
         self.elr.retain(|id| *id != broker_id);
-        self.depose(broker_id);
+        self.revoke_leadership(broker_id);
     }
 
     /// Handles a broker that has lost its whole log.
-    pub(super) fn forget(&mut self, broker_id: i32) {
-        self.distrust(broker_id);
+    pub(super) fn remove_wiped_replica(&mut self, broker_id: i32) {
+        self.remove_from_isr_and_elr(broker_id);
         self.last_known_elr.retain(|id| *id != broker_id);
     }
 
     /// Revokes the broker's leadership, so that the next leader gets a new epoch even if it is the same broker.
-    pub(super) fn depose(&mut self, broker_id: i32) {
+    pub(super) fn revoke_leadership(&mut self, broker_id: i32) {
         if self.leader == broker_id {
             self.leader = NO_LEADER;
             self.last_known_elr = vec![broker_id];
@@ -129,8 +129,8 @@ impl PartitionState {
 
     /// Replaces the ISR. Removed members move to the ELR, because they have all records committed so far.
     pub(super) fn set_isr(&mut self, isr: Vec<i32>) {
-        let left = self.isr.iter().filter(|id| !isr.contains(id));
-        self.elr.extend(left);
+        let removed = self.isr.iter().filter(|id| !isr.contains(id));
+        self.elr.extend(removed);
         self.isr = isr;
     }
 
@@ -140,12 +140,12 @@ impl PartitionState {
         self.adding = target.iter().copied().filter(|id| !original.contains(id)).collect();
         self.removing = original.into_iter().filter(|id| !target.contains(id)).collect();
         self.replicas = [target, &self.removing].concat();
-        self.drop_others();
+        self.remove_non_replicas();
     }
 
     /// Completes a reassignment once the added replicas are in sync.
     ///
-    /// Waits while too few of the remaining replicas have all committed records. Otherwise there would be fewer copies
+    /// Waits while too few of the remaining replicas have all committed records. Otherwise there would be fewer replicas
     /// than `min.insync.replicas` guarantees, and one more disk failure could lose them.
     pub(super) fn finish_reassignment(&mut self, min_isr: usize) {
         if !self.is_reassigning() {
@@ -155,9 +155,9 @@ impl PartitionState {
             |ids: &[i32]| -> Vec<i32> { ids.iter().copied().filter(|id| !self.removing.contains(id)).collect() };
         let (target, isr) = (without_removed(&self.replicas), without_removed(&self.isr));
         let complete = self.complete_replicas();
-        let copies = without_removed(&complete).len();
-        let promised = |members: usize| members.min(min_isr).min(target.len()).max(1);
-        if isr.len() < promised(self.isr.len()) || copies < promised(complete.len()) {
+        let complete_count = without_removed(&complete).len();
+        let required = |members: usize| members.min(min_isr).min(target.len()).max(1);
+        if isr.len() < required(self.isr.len()) || complete_count < required(complete.len()) {
             return;
         }
         // When the replica set shrinks, wait until all remaining replicas are in sync, not only the added ones.
@@ -168,11 +168,11 @@ impl PartitionState {
         self.replicas = target;
         self.adding.clear();
         self.removing.clear();
-        self.drop_others();
+        self.remove_non_replicas();
     }
 
     /// Removes brokers that are no longer replicas from the ISR, the ELR and the election state.
-    fn drop_others(&mut self) {
+    fn remove_non_replicas(&mut self) {
         let replicas = &self.replicas;
         for ids in [&mut self.isr, &mut self.elr, &mut self.last_known_elr] {
             ids.retain(|id| replicas.contains(id));

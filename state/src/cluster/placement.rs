@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
 
-use super::command::Refusal;
+use super::command::ApiError;
 use super::image::{Image, Topic};
 use super::topic_name::is_internal;
-use super::topics::{MAX_PARTITIONS_PER_COMMAND, check_more_partitions, too_many_partitions};
+use super::topics::{MAX_PARTITIONS_PER_COMMAND, check_partition_increase, too_many_partitions};
 
 /// The topic layout in a CreateTopics request. A count of -1 selects the default (KIP-464). Manual assignments require
 /// both counts to be -1.
 #[derive(Clone, Debug)]
-pub struct TopicShape<'a> {
+pub struct TopicLayout<'a> {
     /// The partition count, or -1.
     pub partitions: i32,
     /// The replication factor, or -1.
@@ -37,47 +37,47 @@ pub struct PartitionCounts {
 /// above [`MAX_PARTITIONS_PER_COMMAND`].
 pub fn place_topic(
     image: &Image,
-    shape: &TopicShape<'_>,
+    layout: &TopicLayout<'_>,
     defaults: PartitionCounts,
     seed: u64,
-) -> Result<Vec<Vec<i32>>, Refusal> {
-    if !shape.assignments.is_empty() {
-        return check_chosen(image, shape);
+) -> Result<Vec<Vec<i32>>, ApiError> {
+    if !layout.assignments.is_empty() {
+        return check_manual_assignment(image, layout);
     }
-    let partitions = if shape.partitions == -1 { defaults.partitions } else { shape.partitions };
+    let partitions = if layout.partitions == -1 { defaults.partitions } else { layout.partitions };
     let replication =
-        if shape.replication_factor == -1 { defaults.replication_factor } else { shape.replication_factor };
+        if layout.replication_factor == -1 { defaults.replication_factor } else { layout.replication_factor };
     if partitions < 1 {
         let message = format!("The number of partitions must be at least 1, not {partitions}.");
-        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
+        return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let partitions = usize::try_from(partitions).unwrap_or(usize::MAX);
     if partitions > MAX_PARTITIONS_PER_COMMAND {
         return Err(too_many_partitions());
     }
-    place(image, 0..partitions, i32::from(replication), seed)
+    assign_replicas(image, 0..partitions, i32::from(replication), seed)
 }
 
-/// Returns the replicas of the new partitions that grow `topic` to `count`. `chosen` is the client's manual
+/// Returns the replicas of the new partitions that grow `topic` to `count`. `manual` is the client's manual
 /// assignment, if any.
 ///
 /// The errors match Kafka's CreatePartitions (KIP-195). In addition, internal topics are rejected with
 /// `INVALID_PARTITIONS`.
-pub fn place_more_partitions(
+pub fn place_new_partitions(
     image: &Image,
     topic: &Topic,
     count: i32,
-    chosen: Option<&[Vec<i32>]>,
+    manual: Option<&[Vec<i32>]>,
     seed: u64,
-) -> Result<Vec<Vec<i32>>, Refusal> {
-    check_more_partitions(topic, count)?;
+) -> Result<Vec<Vec<i32>>, ApiError> {
+    check_partition_increase(topic, count)?;
     if is_internal(&topic.name) {
         let message = format!(
             "Cannot add partitions to '{}': groups and transactions are mapped to coordinators by its partition \
              count, so their stored state would be lost.",
             topic.name
         );
-        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message));
+        return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
     let existing = topic.partitions.len();
     let missing = usize::try_from(count).unwrap_or(0) - existing;
@@ -85,46 +85,51 @@ pub fn place_more_partitions(
         return Err(too_many_partitions());
     }
     let replication = topic.partitions[0].replication_factor();
-    let Some(chosen) = chosen else {
-        return place(image, existing..existing + missing, i32::try_from(replication).unwrap_or(i32::MAX), seed);
+    let Some(manual) = manual else {
+        return assign_replicas(
+            image,
+            existing..existing + missing,
+            i32::try_from(replication).unwrap_or(i32::MAX),
+            seed,
+        );
     };
-    if chosen.len() != missing {
+    if manual.len() != missing {
         let message = format!(
             "Attempted to add {missing} additional partition(s), but only {} assignment(s) were specified.",
-            chosen.len()
+            manual.len()
         );
-        return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
-    image.check_assignments(chosen, replication)?;
-    Ok(chosen.to_vec())
+    image.check_assignments(manual, replication)?;
+    Ok(manual.to_vec())
 }
 
 /// Validates a replica list: distinct registered brokers, at least one of them active.
 ///
 /// # Errors
 /// `INVALID_REPLICA_ASSIGNMENT`, as in Kafka.
-pub fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Refusal> {
+pub fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), ApiError> {
     image.check_assignments(&[replicas.to_vec()], replicas.len())
 }
 
-fn check_chosen(image: &Image, shape: &TopicShape<'_>) -> Result<Vec<Vec<i32>>, Refusal> {
-    if shape.partitions != -1 || shape.replication_factor != -1 {
+fn check_manual_assignment(image: &Image, layout: &TopicLayout<'_>) -> Result<Vec<Vec<i32>>, ApiError> {
+    if layout.partitions != -1 || layout.replication_factor != -1 {
         let message = "With a manual assignment, the number of partitions and the replication factor must be -1.";
-        return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     }
-    if shape.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
+    if layout.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
         return Err(too_many_partitions());
     }
     let mut by_index = BTreeMap::new();
-    for (index, replicas) in shape.assignments {
+    for (index, replicas) in layout.assignments {
         if by_index.insert(*index, replicas.clone()).is_some() {
             let message = format!("Partition {index} is assigned twice.");
-            return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         }
     }
     if !by_index.keys().copied().eq(0..i32::try_from(by_index.len()).unwrap_or(i32::MAX)) {
         let message = "Assigned partitions must be numbered 0, 1, 2 and so on.";
-        return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     let assignments: Vec<Vec<i32>> = by_index.into_values().collect();
     image.check_assignments(&assignments, assignments[0].len())?;
@@ -141,19 +146,19 @@ struct Candidate<'a> {
 /// Assigns leaders round-robin over the active brokers. Followers are the brokers after the leader, except that every
 /// rack gets one replica before any gets two and fenced brokers are used last. The follower offset grows with each
 /// full round, so that a failed leader's partitions spread over all other brokers.
-fn place(
+fn assign_replicas(
     image: &Image,
     partitions: std::ops::Range<usize>,
     replication: i32,
     seed: u64,
-) -> Result<Vec<Vec<i32>>, Refusal> {
-    let refused = |message| Err(Refusal::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
+) -> Result<Vec<Vec<i32>>, ApiError> {
+    let reject = |message| Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
     let Some(replicas) = usize::try_from(replication).ok().filter(|count| *count > 0) else {
-        return refused(format!("The replication factor must be at least 1, not {replication}."));
+        return reject(format!("The replication factor must be at least 1, not {replication}."));
     };
     let candidates = candidates(image);
     if replicas > candidates.len() {
-        return refused(format!(
+        return reject(format!(
             "Unable to replicate the partition {replication} time(s): The target replication factor of {replication} \
              cannot be reached because only {} broker(s) are registered.",
             candidates.len()
@@ -161,17 +166,17 @@ fn place(
     }
     let alive = candidates.iter().filter(|broker| !broker.is_fenced).count();
     if alive == 0 {
-        return refused("All brokers are fenced, so no leader can be assigned.".to_owned());
+        return reject("All brokers are fenced, so no leader can be assigned.".to_owned());
     }
     let start = usize::try_from(seed % alive as u64).unwrap_or(0);
     let replicas_of = |partition| {
-        let chosen = choose(&candidates, (start + partition) % alive, partition / alive, replicas);
+        let chosen = choose_replicas(&candidates, (start + partition) % alive, partition / alive, replicas);
         chosen.into_iter().map(|index| candidates[index].id).collect()
     };
     Ok(partitions.map(replicas_of).collect())
 }
 
-fn choose(candidates: &[Candidate<'_>], leader: usize, steps_away: usize, replicas: usize) -> Vec<usize> {
+fn choose_replicas(candidates: &[Candidate<'_>], leader: usize, follower_shift: usize, replicas: usize) -> Vec<usize> {
     let count = candidates.len();
     let mut chosen = vec![leader];
     for _ in 1..replicas {
@@ -179,8 +184,8 @@ fn choose(candidates: &[Candidate<'_>], leader: usize, steps_away: usize, replic
             let broker = &candidates[*index];
             let in_rack = chosen.iter().filter(|other| candidates[**other].rack == broker.rack).count();
             let after_leader = (index + count - leader - 1) % count;
-            let turn = (after_leader + count - 1 - steps_away % (count - 1)) % (count - 1);
-            (in_rack, broker.is_fenced, turn)
+            let rotation = (after_leader + count - 1 - follower_shift % (count - 1)) % (count - 1);
+            (in_rack, broker.is_fenced, rotation)
         };
         let next = (0..count).filter(|index| !chosen.contains(index)).min_by_key(rank);
         chosen.extend(next);
@@ -198,9 +203,9 @@ fn candidates(image: &Image) -> Vec<Candidate<'_>> {
             racks.entry(broker.rack.as_deref()).or_default().push(broker.broker_id);
         }
         let longest = racks.values().map(Vec::len).max().unwrap_or(0);
-        for turn in 0..longest {
-            let of_turn = racks.iter().filter_map(|(rack, ids)| Some((*rack, *ids.get(turn)?)));
-            candidates.extend(of_turn.map(|(rack, id)| Candidate { id, rack, is_fenced }));
+        for round in 0..longest {
+            let round_brokers = racks.iter().filter_map(|(rack, ids)| Some((*rack, *ids.get(round)?)));
+            candidates.extend(round_brokers.map(|(rack, id)| Candidate { id, rack, is_fenced }));
         }
     }
     candidates

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::Refusal;
+use super::command::ApiError;
 use super::image::Image;
 use super::serde_form;
 
@@ -62,19 +62,19 @@ pub struct QuotaAlteration {
 
 /// The numeric type of a quota value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ValueType {
     Long,
     Int,
     Double,
 }
 
-const OF_CLIENTS: [(&str, Kind); 4] = [
-    ("producer_byte_rate", Kind::Long),
-    ("consumer_byte_rate", Kind::Long),
-    ("request_percentage", Kind::Double),
-    ("controller_mutation_rate", Kind::Double),
+const CLIENT_QUOTA_KEYS: [(&str, ValueType); 4] = [
+    ("producer_byte_rate", ValueType::Long),
+    ("consumer_byte_rate", ValueType::Long),
+    ("request_percentage", ValueType::Double),
+    ("controller_mutation_rate", ValueType::Double),
 ];
-const OF_ADDRESSES: [(&str, Kind); 1] = [("connection_creation_rate", Kind::Int)];
+const IP_QUOTA_KEYS: [(&str, ValueType); 1] = [("connection_creation_rate", ValueType::Int)];
 
 impl Image {
     /// Every entity that has quotas.
@@ -83,7 +83,7 @@ impl Image {
     }
 
     /// Whether both images have the same quotas. Cheap if one image was derived from the other.
-    pub fn has_quotas_of(&self, other: &Image) -> bool {
+    pub fn has_same_quotas(&self, other: &Image) -> bool {
         self.quotas.differences(&other.quotas, Arc::ptr_eq).is_empty()
     }
 
@@ -92,22 +92,22 @@ impl Image {
     /// # Errors
     /// `INVALID_REQUEST` for invalid entities and values, checked in Kafka's order. `POLICY_VIOLATION` if there are
     /// too many entities.
-    pub fn check_quotas(&self, alteration: &QuotaAlteration) -> Result<(), Refusal> {
-        let keys = keys_of(&alteration.entity)?;
+    pub fn check_quotas(&self, alteration: &QuotaAlteration) -> Result<(), ApiError> {
+        let keys = supported_keys(&alteration.entity)?;
         for (key, value) in &alteration.changes {
             if let Some(value) = value {
-                check_limit(keys, key, value.0)?;
+                check_value(keys, key, value.0)?;
             }
         }
         if self.quotas.len() >= QUOTA_ENTITIES_MAX && self.quotas.get(&alteration.entity).is_none() {
             let message =
                 format!("The limit of {QUOTA_ENTITIES_MAX} quota entities has been reached. Delete unused quotas.");
-            return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())
     }
 
-    pub(super) fn alter_quotas(&mut self, alteration: &QuotaAlteration) -> Result<(), Refusal> {
+    pub(super) fn alter_quotas(&mut self, alteration: &QuotaAlteration) -> Result<(), ApiError> {
         self.check_quotas(alteration)?;
         let old = self.quotas.get(&alteration.entity);
         let mut quotas = old.map_or_else(BTreeMap::new, |old| (**old).clone());
@@ -126,12 +126,12 @@ impl Image {
     }
 }
 
-fn invalid<T>(message: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(ErrorCode::INVALID_REQUEST, message))
+fn invalid<T>(message: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
 }
 
 /// Validates an entity and returns the quota keys that it supports.
-fn keys_of(entity: &QuotaEntity) -> Result<&'static [(&'static str, Kind)], Refusal> {
+fn supported_keys(entity: &QuotaEntity) -> Result<&'static [(&'static str, ValueType)], ApiError> {
     if entity.0.is_empty() {
         return invalid("Invalid empty client quota entity");
     }
@@ -144,16 +144,16 @@ fn keys_of(entity: &QuotaEntity) -> Result<&'static [(&'static str, Kind)], Refu
         }
     }
     match entity.0.get(IP) {
-        None => Ok(&OF_CLIENTS),
+        None => Ok(&CLIENT_QUOTA_KEYS),
         Some(_) if entity.0.len() > 1 => {
             invalid("Invalid quota entity combination, IP entity should not be combined with User or ClientId")
         }
         Some(Some(name)) if name.parse::<IpAddr>().is_err() => invalid(format!("{name} is not a valid IP.")),
-        Some(_) => Ok(&OF_ADDRESSES),
+        Some(_) => Ok(&IP_QUOTA_KEYS),
     }
 }
 
-fn check_limit(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), Refusal> {
+fn check_value(keys: &[(&str, ValueType)], key: &str, value: f64) -> Result<(), ApiError> {
     let Some((_, kind)) = keys.iter().find(|(known, _)| *known == key) else {
         return invalid(format!("Invalid configuration key {key}"));
     };
@@ -162,9 +162,9 @@ fn check_limit(keys: &[(&str, Kind)], key: &str, value: f64) -> Result<(), Refus
         return invalid(format!("Quota {key} must be greater than 0"));
     }
     let (largest, name) = match kind {
-        Kind::Double => return Ok(()),
-        Kind::Long => (i64::MAX as f64, "a LONG"),
-        Kind::Int => (f64::from(i32::MAX), "an INT"),
+        ValueType::Double => return Ok(()),
+        ValueType::Long => (i64::MAX as f64, "a LONG"),
+        ValueType::Int => (f64::from(i32::MAX), "an INT"),
     };
     if value > largest {
         return invalid(format!("Proposed value for {key} is too large for {name}."));

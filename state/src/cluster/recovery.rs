@@ -15,39 +15,41 @@ const PRODUCER_ID_GAP: i64 = 1_000_000_000;
 
 /// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Takeover {
+pub enum RecoveryOutcome {
     /// The recovered node becomes the leader and was in sync according to its metadata.
     InSync,
     /// The recovered node becomes the leader although it was out of sync.
     OutOfSync,
     /// The partition waits for other brokers: the recovered node has no replica, or is behind a broker that is not
     /// among the lost voters.
-    Elsewhere,
+    AwaitsOtherBrokers,
 }
 
 impl PartitionState {
     /// Whether no other broker can have committed records: the other replicas, if any, are still being added.
     pub fn is_sole_replica(&self, broker_id: i32) -> bool {
-        let is_alone =
+        let is_self_or_adding =
             |id: &i32| *id == broker_id || self.adding.contains(id) && !self.complete_replicas().contains(id);
-        self.replicas.contains(&broker_id) && !self.adding.contains(&broker_id) && self.replicas.iter().all(is_alone)
+        self.replicas.contains(&broker_id)
+            && !self.adding.contains(&broker_id)
+            && self.replicas.iter().all(is_self_or_adding)
     }
 
     /// Returns this partition's outcome in a recovery from `node_id`, when the other `voters` are lost.
-    pub fn takeover(&self, node_id: i32, voters: &BTreeSet<i32>) -> Takeover {
+    pub fn recovery_outcome(&self, node_id: i32, voters: &BTreeSet<i32>) -> RecoveryOutcome {
         let complete = self.complete_replicas();
         if complete.contains(&node_id) {
-            Takeover::InSync
+            RecoveryOutcome::InSync
         } else if self.replicas.contains(&node_id) && complete.iter().all(|id| voters.contains(id)) {
-            Takeover::OutOfSync
+            RecoveryOutcome::OutOfSync
         } else {
-            Takeover::Elsewhere
+            RecoveryOutcome::AwaitsOtherBrokers
         }
     }
 
     /// Makes one replica the only one, and the others the targets of a reassignment. The partition accepts writes at once, and
     /// gets its replication factor back as the other brokers return.
-    fn take_over(&mut self, node_id: i32) {
+    fn make_sole_replica(&mut self, node_id: i32) {
         let removing = std::mem::take(&mut self.removing);
         self.replicas.retain(|id| *id == node_id || !removing.contains(id));
         self.adding = self.replicas.iter().copied().filter(|id| *id != node_id).collect();
@@ -58,7 +60,7 @@ impl PartitionState {
 }
 
 impl Image {
-    /// Fences every broker, and prepares `node_id` to lead the partitions that [`PartitionState::takeover`] gives to it.
+    /// Fences every broker, and prepares `node_id` to lead the partitions that [`PartitionState::recovery_outcome`] gives to it.
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
         // Every other member is fenced, and only this release or a later one can rejoin.
         self.metadata_version = MetadataVersion::LATEST;
@@ -74,9 +76,11 @@ impl Image {
             for partition in &mut topic.partitions {
                 partition.leader_epoch = partition.leader_epoch.saturating_add(LEADER_EPOCH_GAP);
                 partition.partition_epoch = partition.partition_epoch.saturating_add(LEADER_EPOCH_GAP);
-                match partition.takeover(node_id, voters) {
-                    Takeover::InSync | Takeover::OutOfSync => partition.take_over(node_id),
-                    Takeover::Elsewhere => partition.isr.clone().into_iter().for_each(|id| partition.suspend(id)),
+                match partition.recovery_outcome(node_id, voters) {
+                    RecoveryOutcome::InSync | RecoveryOutcome::OutOfSync => partition.make_sole_replica(node_id),
+                    RecoveryOutcome::AwaitsOtherBrokers => {
+                        partition.isr.clone().into_iter().for_each(|id| partition.move_to_elr(id))
+                    }
                 }
             }
             self.insert_topic(topic);

@@ -4,7 +4,7 @@
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::{BrokerRun, PartitionId, Refusal};
+use super::command::{ApiError, BrokerIncarnation, PartitionId};
 use super::image::Image;
 use super::log_election::{LogReport, Loss};
 use super::partition::{NO_LEADER, PartitionState};
@@ -40,11 +40,11 @@ pub enum Finding {
 impl Image {
     pub(super) fn report_replicas(
         &mut self,
-        replica: BrokerRun,
+        replica: BrokerIncarnation,
         reports: &[ReplicaReport],
-    ) -> Vec<Result<(), Refusal>> {
-        if let Err(refusal) = self.check_run(replica) {
-            return vec![Err(refusal); reports.len()];
+    ) -> Vec<Result<(), ApiError>> {
+        if let Err(error) = self.check_incarnation(replica) {
+            return vec![Err(error); reports.len()];
         }
         let broker_id = replica.broker_id;
         let change = |image: &Image, rules, partition: &mut PartitionState, report: &ReplicaReport| {
@@ -53,12 +53,12 @@ impl Image {
             match &report.finding {
                 Finding::Loss(loss) => next.record_loss(broker_id, *loss),
                 Finding::Log { report, .. } => {
-                    next.log_election.reports.retain(|known| known.broker_id != broker_id);
+                    next.log_election.reports.retain(|existing| existing.broker_id != broker_id);
                     next.log_election.reports.push(LogReport { broker_id, ..report.clone() });
                 }
                 Finding::LeaderLacksRecords { .. } => next.dispute_leader(broker_id),
             }
-            let mut next = image.settle(rules, partition, next);
+            let mut next = image.finalize_partition(rules, partition, next);
             let fences_fetches = matches!(report.finding, Finding::Loss(loss) if loss > Loss::Unflushed);
             if fences_fetches && next.leader != NO_LEADER && next.leader_epoch == partition.leader_epoch {
                 // Otherwise the leader could add the replica to the ISR because of a fetch from before the loss.
@@ -68,10 +68,10 @@ impl Image {
             *partition = next;
             Ok(())
         };
-        self.change_each(reports, |report| report.partition, change)
+        self.update_each_partition(reports, |report| report.partition, change)
     }
 
-    fn check_finding(&self, broker_id: i32, partition: &PartitionState, finding: &Finding) -> Result<(), Refusal> {
+    fn check_finding(&self, broker_id: i32, partition: &PartitionState, finding: &Finding) -> Result<(), ApiError> {
         let is_current = match finding {
             Finding::Loss(_) => true,
             Finding::Log { leader_epoch, .. } => {
@@ -88,7 +88,7 @@ impl Image {
             Finding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
             _ => return Ok(()),
         };
-        Err(Refusal::new(error, error.default_message()))
+        Err(ApiError::new(error, error.default_message()))
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::Refusal;
+use super::command::ApiError;
 use super::image::Image;
 use super::serde_form;
 
@@ -73,7 +73,7 @@ impl Image {
     }
 
     /// Whether both images have the same credentials. Cheap if one image was derived from the other.
-    pub fn has_scram_credentials_of(&self, other: &Image) -> bool {
+    pub fn has_same_scram_credentials(&self, other: &Image) -> bool {
         self.scram.differences(&other.scram, Arc::ptr_eq).is_empty()
     }
 
@@ -82,31 +82,31 @@ impl Image {
     /// # Errors
     /// `UNACCEPTABLE_CREDENTIAL`, `UNSUPPORTED_SASL_MECHANISM`, `RESOURCE_NOT_FOUND` when deleting a credential that
     /// does not exist, or `POLICY_VIOLATION` if there are too many users.
-    pub fn check_scram(&self, alteration: &ScramAlteration) -> Result<(), Refusal> {
+    pub fn check_scram(&self, alteration: &ScramAlteration) -> Result<(), ApiError> {
         let user = &alteration.user;
         check_user(user)?;
         for (mechanism, credential) in &alteration.changes {
             if !SCRAM_MECHANISMS.contains(mechanism) {
-                return Err(Refusal::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
+                return Err(ApiError::new(ErrorCode::UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism"));
             }
             match credential {
                 Some(credential) => check_credential(credential)?,
                 None if self.scram_credential(user, *mechanism).is_some() => {}
                 None => {
                     let message = "Attempt to delete a user credential that does not exist";
-                    return Err(Refusal::new(ErrorCode::RESOURCE_NOT_FOUND, message));
+                    return Err(ApiError::new(ErrorCode::RESOURCE_NOT_FOUND, message));
                 }
             }
         }
         if self.scram.len() >= SCRAM_USERS_MAX && self.scram.get(&**user).is_none() {
             let message =
                 format!("The limit of {SCRAM_USERS_MAX} SCRAM users has been reached. Delete unused credentials.");
-            return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         Ok(())
     }
 
-    pub(super) fn alter_scram(&mut self, alteration: &ScramAlteration) -> Result<(), Refusal> {
+    pub(super) fn alter_scram(&mut self, alteration: &ScramAlteration) -> Result<(), ApiError> {
         self.check_scram(alteration)?;
         let user = &*alteration.user;
         let mut credentials = self.scram.get(user).map_or_else(BTreeMap::new, |old| (**old).clone());
@@ -125,11 +125,11 @@ impl Image {
     }
 }
 
-fn unacceptable(message: impl Into<String>) -> Result<(), Refusal> {
-    Err(Refusal::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message))
+fn unacceptable(message: impl Into<String>) -> Result<(), ApiError> {
+    Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message))
 }
 
-fn check_user(user: &str) -> Result<(), Refusal> {
+fn check_user(user: &str) -> Result<(), ApiError> {
     match user {
         "" => unacceptable("Username must not be empty"),
         "*" => unacceptable("Username must not be *, which is the ACL wildcard"),
@@ -141,7 +141,7 @@ fn check_user(user: &str) -> Result<(), Refusal> {
     }
 }
 
-fn check_credential(credential: &StoredScram) -> Result<(), Refusal> {
+fn check_credential(credential: &StoredScram) -> Result<(), ApiError> {
     if credential.iterations < *SCRAM_ITERATIONS.start() {
         return unacceptable("Too few iterations");
     }

@@ -50,9 +50,9 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
 
     /// Sets the value of `key` and returns the previous value.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let place = self.find(&key);
+        let position = self.find(&key);
         let chunks = Arc::make_mut(&mut self.chunks);
-        match place {
+        match position {
             Ok((chunk, entry)) => Some(std::mem::replace(&mut Arc::make_mut(&mut chunks[chunk])[entry].1, value)),
             Err((chunk, entry)) => {
                 self.len += 1;
@@ -83,7 +83,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         if chunks[chunk].is_empty() {
             chunks.remove(chunk);
         } else if chunks[chunk].len() < CHUNK_ENTRIES_MIN {
-            join_with_neighbour(chunks, chunk);
+            merge_with_neighbor(chunks, chunk);
         }
         Some(value)
     }
@@ -102,7 +102,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         K: Borrow<Q>,
     {
         let (first, skipped) = match self.find(key) {
-            Ok(place) | Err(place) => place,
+            Ok(position) | Err(position) => position,
         };
         self.chunks
             .iter()
@@ -126,14 +126,16 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
                 (None, None) => return found,
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
-                (Some(was), Some(is)) => was.0.cmp(&is.0),
+                (Some(old_entry), Some(new_entry)) => old_entry.0.cmp(&new_entry.0),
             };
-            let was = if order.is_le() { old.advance() } else { None };
-            let is = if order.is_ge() { new.advance() } else { None };
-            match (was, is) {
-                (Some(was), Some(is)) if !same(&was.1, &is.1) => found.push((&is.0, Some(&was.1), Some(&is.1))),
-                (Some(was), None) => found.push((&was.0, Some(&was.1), None)),
-                (None, Some(is)) => found.push((&is.0, None, Some(&is.1))),
+            let old_entry = if order.is_le() { old.advance() } else { None };
+            let new_entry = if order.is_ge() { new.advance() } else { None };
+            match (old_entry, new_entry) {
+                (Some(old_entry), Some(new_entry)) if !same(&old_entry.1, &new_entry.1) => {
+                    found.push((&new_entry.0, Some(&old_entry.1), Some(&new_entry.1)))
+                }
+                (Some(old_entry), None) => found.push((&old_entry.0, Some(&old_entry.1), None)),
+                (None, Some(new_entry)) => found.push((&new_entry.0, None, Some(&new_entry.1))),
                 _ => {}
             }
         }
@@ -154,7 +156,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 }
 
-fn join_with_neighbour<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, chunk: usize) {
+fn merge_with_neighbor<K: Clone, V: Clone>(chunks: &mut Vec<Chunk<K, V>>, chunk: usize) {
     let lower = if chunk + 1 < chunks.len() { chunk } else { chunk.saturating_sub(1) };
     let Some(upper) = chunks.get(lower + 1) else { return };
     if chunks[lower].len() + upper.len() <= CHUNK_ENTRIES_MAX - CHUNK_ENTRIES_MIN {
@@ -190,8 +192,8 @@ impl<'a, K, V> Cursor<'a, K, V> {
 
     /// Skips a chunk if both cursors are at the start of the same shared chunk.
     fn skip_shared(&mut self, other: &mut Self) -> bool {
-        let (Some(mine), Some(theirs)) = (self.chunks.first(), other.chunks.first()) else { return false };
-        let shared = self.entry == 0 && other.entry == 0 && Arc::ptr_eq(mine, theirs);
+        let (Some(own_chunk), Some(other_chunk)) = (self.chunks.first(), other.chunks.first()) else { return false };
+        let shared = self.entry == 0 && other.entry == 0 && Arc::ptr_eq(own_chunk, other_chunk);
         if shared {
             self.chunks = &self.chunks[1..];
             other.chunks = &other.chunks[1..];
@@ -244,10 +246,10 @@ mod tests {
                     assert_eq!(map.get(&key), model.get(&key));
                     assert!(old_map.iter().eq(old_model.iter()), "a clone changed: seed {seed} step {step}");
                     let mut rebuilt = old_model.clone();
-                    for (key, was, is) in old_map.differences(&map, |a, b| a == b) {
-                        assert_eq!(was, old_model.get(key));
-                        assert_ne!(was, is);
-                        match is {
+                    for (key, old_entry, new_entry) in old_map.differences(&map, |a, b| a == b) {
+                        assert_eq!(old_entry, old_model.get(key));
+                        assert_ne!(old_entry, new_entry);
+                        match new_entry {
                             Some(value) => rebuilt.insert(*key, *value),
                             None => rebuilt.remove(key),
                         };
@@ -277,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_map_has_nothing() {
+    fn empty_map_has_no_entries() {
         let mut map = SharedMap::<u32, u32>::default();
         assert_eq!((map.get(&1).copied(), map.remove(&1), map.len()), (None, None, 0));
         assert_eq!(map.iter_from(&1).count(), 0);

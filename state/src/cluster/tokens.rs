@@ -6,7 +6,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::command::Refusal;
+use super::command::ApiError;
 use super::image::Image;
 
 /// Maximum number of tokens, because finding a token by its HMAC is a linear scan.
@@ -35,13 +35,13 @@ pub struct DelegationToken {
 
 impl DelegationToken {
     /// Whether `principal` is the owner or a renewer, and may therefore renew or expire the token.
-    pub fn is_of(&self, principal: &str) -> bool {
+    pub fn is_owner_or_renewer(&self, principal: &str) -> bool {
         self.owner == principal || self.renewers.iter().any(|renewer| renewer == principal)
     }
 
     /// Whether `principal` is the owner, a renewer or the requester, and may therefore describe the token.
-    pub fn is_seen_by(&self, principal: &str) -> bool {
-        self.requester == principal || self.is_of(principal)
+    pub fn is_visible_to(&self, principal: &str) -> bool {
+        self.requester == principal || self.is_owner_or_renewer(principal)
     }
 
     /// Whether the token has expired.
@@ -62,11 +62,11 @@ impl Image {
     }
 
     /// Adds a token. Repeating an identical token succeeds.
-    pub(super) fn create_token(&mut self, token: &DelegationToken) -> Result<(), Refusal> {
+    pub(super) fn create_token(&mut self, token: &DelegationToken) -> Result<(), ApiError> {
         match self.token(&token.id) {
             Some(old) if **old == *token => return Ok(()),
             Some(_) => {
-                return Err(Refusal::new(
+                return Err(ApiError::new(
                     ErrorCode::UNKNOWN_SERVER_ERROR,
                     "A delegation token with this id already exists.",
                 ));
@@ -76,23 +76,23 @@ impl Image {
         let texts = [&token.id, &token.owner, &token.requester].into_iter().chain(&token.renewers);
         if texts.map(String::len).sum::<usize>() > TEXT_MAX_BYTES {
             let message = format!("The owner, requester and renewers must not exceed {TEXT_MAX_BYTES} bytes in total.");
-            return Err(Refusal::new(ErrorCode::INVALID_REQUEST, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         }
         if self.tokens.len() >= TOKENS_MAX {
             let message = format!(
                 "The limit of {TOKENS_MAX} delegation tokens has been reached. Expire unused tokens, or shorten \
                      their lifetime."
             );
-            return Err(Refusal::new(ErrorCode::POLICY_VIOLATION, message));
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
         }
         self.tokens.insert(token.id.as_str().into(), Arc::new(token.clone()));
         Ok(())
     }
 
     /// Sets the token's expiry time, capped at its maximum lifetime.
-    pub(super) fn renew_token(&mut self, id: &str, expiry_timestamp_ms: i64) -> Result<(), Refusal> {
+    pub(super) fn renew_token(&mut self, id: &str, expiry_timestamp_ms: i64) -> Result<(), ApiError> {
         let Some(token) = self.token(id) else {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ErrorCode::DELEGATION_TOKEN_NOT_FOUND,
                 format!("Delegation token {id} does not exist."),
             ));

@@ -2,7 +2,7 @@
 
 use protocol::ErrorCode;
 
-use super::command::Refusal;
+use super::command::ApiError;
 
 /// Maximum name length in bytes, which leaves space for the partition suffix in a directory name.
 pub const MAX_TOPIC_NAME_LENGTH: usize = 249;
@@ -22,9 +22,10 @@ pub fn is_internal(name: &str) -> bool {
 }
 
 /// Validates a topic name. Fails with `INVALID_TOPIC_EXCEPTION` and Kafka's error message.
-pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
-    let invalid =
-        |why: String| Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {why}")));
+pub fn check_topic_name(name: &str) -> Result<(), ApiError> {
+    let invalid = |reason: String| {
+        Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {reason}")))
+    };
     if name.is_empty() {
         return invalid("the empty string is not allowed".to_owned());
     }
@@ -54,8 +55,8 @@ mod tests {
             assert_eq!(check_topic_name(good), Ok(()), "{good}");
         }
         for bad in ["", ".", "..", "a b", "a/b", "ä", "a\0", "a:b", &"x".repeat(250)] {
-            let refusal = check_topic_name(bad).unwrap_err();
-            assert_eq!(refusal.error, ErrorCode::INVALID_TOPIC_EXCEPTION, "{bad}");
+            let error = check_topic_name(bad).unwrap_err();
+            assert_eq!(error.error, ErrorCode::INVALID_TOPIC_EXCEPTION, "{bad}");
         }
         assert_eq!(check_topic_name("..").unwrap_err().message, "Topic name is invalid: '..' is not allowed");
     }

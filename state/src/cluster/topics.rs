@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 
-use super::command::{MorePartitions, NewTopic, Refusal};
+use super::command::{ApiError, NewPartitions, NewTopic};
 use super::image::{ConfigResource, Image, Topic};
 use super::partition::{NO_LEADER, PartitionState};
 use super::topic_name::check_topic_name;
@@ -15,23 +15,23 @@ pub const MAX_PARTITIONS_PER_COMMAND: usize = 10_000;
 
 impl Image {
     /// Validates a new topic. Used both for `validate_only` and for the creation itself.
-    pub fn check_new_topic(&self, new: &NewTopic) -> Result<(), Refusal> {
+    pub fn check_new_topic(&self, new: &NewTopic) -> Result<(), ApiError> {
         check_topic_name(&new.name)?;
         if self.topic(&new.name).is_some() {
             let message = format!("Topic '{}' already exists.", new.name);
-            return Err(Refusal::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
+            return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
         }
-        if let Some(other) = self.collides_with(&new.name) {
+        if let Some(other) = self.colliding_topic(&new.name) {
             // Metric names do not distinguish '.' from '_'.
             let message = format!("Topic '{}' collides with existing topic: {other}", new.name);
-            return Err(Refusal::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
+            return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
         }
         if new.id.is_zero() || self.topic_by_id(new.id).is_some() {
             let message = format!("{} is not a valid id for a new topic.", new.id);
-            return Err(Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
+            return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, message));
         }
         if new.assignments.is_empty() {
-            return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, "A topic must have at least one partition."));
+            return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, "A topic must have at least one partition."));
         }
         if new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
             return Err(too_many_partitions());
@@ -41,8 +41,8 @@ impl Image {
 
     /// Validates the assignments of new partitions: each needs `replication` distinct registered brokers, at least one
     /// of them active.
-    pub(super) fn check_assignments(&self, assignments: &[Vec<i32>], replication: usize) -> Result<(), Refusal> {
-        let invalid = |message| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    pub(super) fn check_assignments(&self, assignments: &[Vec<i32>], replication: usize) -> Result<(), ApiError> {
+        let invalid = |message| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         for replicas in assignments {
             self.check_replicas(replicas)?;
             if replicas.len() != replication {
@@ -60,28 +60,28 @@ impl Image {
     }
 
     /// Validates a replica list: distinct registered brokers, which need not be active.
-    pub(super) fn check_replicas(&self, replicas: &[i32]) -> Result<(), Refusal> {
-        const WHAT: &str = "The manual partition assignment includes";
-        let invalid = |message| Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+    pub(super) fn check_replicas(&self, replicas: &[i32]) -> Result<(), ApiError> {
+        const MESSAGE_PREFIX: &str = "The manual partition assignment includes";
+        let invalid = |message| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         if replicas.is_empty() {
-            return invalid(format!("{WHAT} an empty replica list."));
+            return invalid(format!("{MESSAGE_PREFIX} an empty replica list."));
         }
         let mut seen = BTreeSet::new();
-        if let Some(twice) = replicas.iter().find(|id| !seen.insert(**id)) {
-            return invalid(format!("{WHAT} the broker {twice} more than once."));
+        if let Some(duplicate) = replicas.iter().find(|id| !seen.insert(**id)) {
+            return invalid(format!("{MESSAGE_PREFIX} the broker {duplicate} more than once."));
         }
         match self.unknown_brokers(replicas).into_iter().next() {
-            Some(unknown) => invalid(format!("{WHAT} broker {unknown}, but no such broker is registered.")),
+            Some(unknown) => invalid(format!("{MESSAGE_PREFIX} broker {unknown}, but no such broker is registered.")),
             None => Ok(()),
         }
     }
 
-    pub(super) fn create_topics(&mut self, topics: &[NewTopic]) -> Vec<Result<(), Refusal>> {
+    pub(super) fn create_topics(&mut self, topics: &[NewTopic]) -> Vec<Result<(), ApiError>> {
         let mut left = MAX_PARTITIONS_PER_COMMAND;
         topics.iter().map(|new| self.create_topic(new, &mut left)).collect()
     }
 
-    fn create_topic(&mut self, new: &NewTopic, partitions_left: &mut usize) -> Result<(), Refusal> {
+    fn create_topic(&mut self, new: &NewTopic, partitions_left: &mut usize) -> Result<(), ApiError> {
         if self.topic(&new.name).is_some_and(|existing| existing.id == new.id) {
             // A retry of the same proposal after a timeout.
             return Ok(());
@@ -103,42 +103,43 @@ impl Image {
         PartitionState::new(replicas.to_vec(), isr, leader)
     }
 
-    pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<(), Refusal> {
+    pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<(), ApiError> {
         match self.remove_topic(id) {
             Some(_) => Ok(()),
             None => Err(unknown_topic_id(id)),
         }
     }
 
-    pub(super) fn create_partitions(&mut self, topics: &[MorePartitions]) -> Vec<Result<(), Refusal>> {
+    pub(super) fn create_partitions(&mut self, topics: &[NewPartitions]) -> Vec<Result<(), ApiError>> {
         let mut left = MAX_PARTITIONS_PER_COMMAND;
-        topics.iter().map(|more| self.add_partitions(more, &mut left)).collect()
+        topics.iter().map(|new_partitions| self.add_partitions(new_partitions, &mut left)).collect()
     }
 
-    fn add_partitions(&mut self, more: &MorePartitions, partitions_left: &mut usize) -> Result<(), Refusal> {
-        let topic = self.topic_by_id(more.topic_id).ok_or_else(|| unknown_topic_id(more.topic_id))?;
-        check_more_partitions(topic, more.count)?;
-        let missing = usize::try_from(more.count - topic.partition_count()).unwrap_or(0);
-        if missing != more.assignments.len() {
+    fn add_partitions(&mut self, new_partitions: &NewPartitions, partitions_left: &mut usize) -> Result<(), ApiError> {
+        let topic =
+            self.topic_by_id(new_partitions.topic_id).ok_or_else(|| unknown_topic_id(new_partitions.topic_id))?;
+        check_partition_increase(topic, new_partitions.count)?;
+        let missing = usize::try_from(new_partitions.count - topic.partition_count()).unwrap_or(0);
+        if missing != new_partitions.assignments.len() {
             let message = format!(
                 "Topic '{}' needs {missing} more partitions to have {}, but replicas were given for {}.",
                 topic.name,
-                more.count,
-                more.assignments.len()
+                new_partitions.count,
+                new_partitions.assignments.len()
             );
-            return Err(Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+            return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         }
-        self.check_assignments(&more.assignments, topic.partitions[0].replication_factor())?;
+        self.check_assignments(&new_partitions.assignments, topic.partitions[0].replication_factor())?;
         *partitions_left = partitions_left.checked_sub(missing).ok_or_else(too_many_partitions)?;
         let mut topic = Topic::clone(topic);
-        topic.partitions.extend(more.assignments.iter().map(|replicas| self.new_partition(replicas)));
+        topic.partitions.extend(new_partitions.assignments.iter().map(|replicas| self.new_partition(replicas)));
         self.insert_topic(topic);
         Ok(())
     }
 }
 
 /// Checks that `count` exceeds the current partition count; partitions cannot be removed.
-pub(super) fn check_more_partitions(topic: &Topic, count: i32) -> Result<(), Refusal> {
+pub(super) fn check_partition_increase(topic: &Topic, count: i32) -> Result<(), ApiError> {
     let existing = topic.partition_count();
     if count > existing {
         return Ok(());
@@ -149,17 +150,17 @@ pub(super) fn check_more_partitions(topic: &Topic, count: i32) -> Result<(), Ref
             format!("The topic {} currently has {existing} partition(s); {count} would not be an increase.", topic.name)
         }
     };
-    Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, message))
+    Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message))
 }
 
 /// The error for a request that creates more than [`MAX_PARTITIONS_PER_COMMAND`] partitions.
-pub fn too_many_partitions() -> Refusal {
+pub fn too_many_partitions() -> ApiError {
     let message = format!(
         "Excessively large number of partitions per request. At most {MAX_PARTITIONS_PER_COMMAND} can be created at once."
     );
-    Refusal::new(ErrorCode::POLICY_VIOLATION, message)
+    ApiError::new(ErrorCode::POLICY_VIOLATION, message)
 }
 
-pub(super) fn unknown_topic_id(id: Uuid) -> Refusal {
-    Refusal::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("No topic has the id {id}."))
+pub(super) fn unknown_topic_id(id: Uuid) -> ApiError {
+    ApiError::new(ErrorCode::UNKNOWN_TOPIC_ID, format!("No topic has the id {id}."))
 }

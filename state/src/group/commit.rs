@@ -2,11 +2,11 @@
 
 use protocol::{ErrorCode, Uuid};
 
-use super::consumer::CommitRight;
+use super::call_context::CallContext;
+use super::consumer::CommitScope;
 use super::footprint::{commit_growth, offset_growth};
 use super::record::{GroupRecord, OffsetKey, OffsetValue};
-use super::registry::{GroupEntry, Growth, Registry};
-use super::turn::Turn;
+use super::registry::{GroupEntry, GroupRegistry, Growth};
 use super::{
     CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupConfig, OffsetCommitRequest, OffsetDeleteRequest,
     OffsetDeleteResponse, TxnOffsetCommitRequest,
@@ -15,26 +15,26 @@ use super::{
 /// Handles OffsetCommit. A commit without a generation to an unknown group creates a "simple" group, whose consumers
 /// use the coordinator only to store offsets.
 pub(super) fn commit(
-    groups: &mut Registry,
+    groups: &mut GroupRegistry,
     request: OffsetCommitRequest,
-    turn: &mut Turn<'_>,
+    ctx: &mut CallContext<'_>,
 ) -> Vec<CommitTopicResult> {
     let entry = groups.get(&request.group_id);
-    let right = match entry {
-        Some(entry) => entry.validate_commit(&request.committer, false, request.knows_group_id_not_found),
-        None if request.committer.generation_id >= 0 && request.knows_group_id_not_found => {
+    let scope = match entry {
+        Some(entry) => entry.validate_commit(&request.committer, false, request.supports_group_id_not_found),
+        None if request.committer.generation_id >= 0 && request.supports_group_id_not_found => {
             Err(ErrorCode::GROUP_ID_NOT_FOUND)
         }
         None if request.committer.generation_id >= 0 => Err(ErrorCode::ILLEGAL_GENERATION),
-        None if !groups.has_room_for(&request.group_id, turn.config) => Err(ErrorCode::POLICY_VIOLATION),
-        None => Ok(CommitRight::All),
+        None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
+        None => Ok(CommitScope::All),
     };
-    if let Err(error) = right.and_then(|right| check_all(right, &request.topics, turn.config)) {
+    if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
         return fail_all(request.topics, error);
     }
     let mut committed = entry.map_or(0, GroupEntry::offset_count);
     if let Some(entry) = groups.get_mut(&request.group_id) {
-        entry.classic.heard_of_committer(&request.committer, turn);
+        entry.classic.extend_committer_session(&request.committer, ctx);
     }
     let bytes = commit_growth(groups.get(&request.group_id).map(|entry| &entry.offsets), &request.topics);
     let is_member = request.committer.generation_id >= 0;
@@ -42,36 +42,36 @@ pub(super) fn commit(
         groups.admit(&request.group_id, if is_member { Growth::Existing(bytes) } else { Growth::New(bytes) });
     let entry = groups.get(&request.group_id);
     let retention_ms = request.retention_time_ms.filter(|retention_ms| *retention_ms > 0);
-    let expire_timestamp_ms = retention_ms.map(|retention_ms| turn.now.wall_ms.saturating_add(retention_ms));
-    store(request.topics, turn, |topic, partition, turn| {
-        let value = value_of(topic, partition, expire_timestamp_ms, turn)?;
+    let expire_timestamp_ms = retention_ms.map(|retention_ms| ctx.now.wall_ms.saturating_add(retention_ms));
+    log_commits(request.topics, ctx, |topic, partition, ctx| {
+        let value = offset_value(topic, partition, expire_timestamp_ms, ctx)?;
         // An offset that replaces one of the same size is always accepted.
         if !may_grow && offset_growth(entry.map(|entry| &entry.offsets), &topic.name, partition) > 0 {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        admit(entry, topic, partition, &mut committed, turn)?;
-        let key = key_of(&request.group_id, &topic.name, partition.partition_index);
-        turn.totals.offset_commits += 1;
+        count_new_offset(entry, topic, partition, &mut committed, ctx)?;
+        let key = offset_key(&request.group_id, &topic.name, partition.partition_index);
+        ctx.totals.offset_commits += 1;
         Ok(GroupRecord::OffsetCommit { key, value: Some(value) })
     })
 }
 
 /// Handles TxnOffsetCommit. The offsets take effect when the transaction's commit marker is applied.
 pub(super) fn commit_in_transaction(
-    groups: &mut Registry,
+    groups: &mut GroupRegistry,
     request: TxnOffsetCommitRequest,
-    turn: &mut Turn<'_>,
+    ctx: &mut CallContext<'_>,
 ) -> Vec<CommitTopicResult> {
     let entry = groups.get(&request.group_id);
-    let right = match entry {
+    let scope = match entry {
         _ if request.group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
         Some(entry) => entry.validate_commit(&request.committer, true, true),
         None if request.committer.generation_id >= 0 => Err(ErrorCode::ILLEGAL_GENERATION),
-        None if !groups.has_room_for(&request.group_id, turn.config) => Err(ErrorCode::POLICY_VIOLATION),
-        None => Ok(CommitRight::All),
+        None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
+        None => Ok(CommitScope::All),
     };
-    if let Err(error) = right.and_then(|right| check_all(right, &request.topics, turn.config)) {
-        return fail_all(request.topics, as_transactional(error));
+    if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
+        return fail_all(request.topics, to_txn_error(error));
     }
     let bytes = commit_growth(None, &request.topics);
     let growth = if entry.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
@@ -82,19 +82,19 @@ pub(super) fn commit_in_transaction(
     let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
     let mut committed = entry.map_or(0, GroupEntry::offset_count);
     let mut pending = entry.map_or(0, |entry| entry.offsets.pending_len());
-    store(request.topics, turn, |topic, partition, turn| {
-        let value = value_of(topic, partition, None, turn)?;
+    log_commits(request.topics, ctx, |topic, partition, ctx| {
+        let value = offset_value(topic, partition, None, ctx)?;
         // Each transaction stores its own copy, even if the group already has an offset for the partition.
         let index = partition.partition_index;
-        if !entry.is_some_and(|entry| entry.offsets.is_pending_of(producer_id, &topic.name, index)) {
-            if pending >= turn.config.max_offsets_per_group {
+        if !entry.is_some_and(|entry| entry.offsets.has_pending_offset(producer_id, &topic.name, index)) {
+            if pending >= ctx.config.max_offsets_per_group {
                 return Err(ErrorCode::POLICY_VIOLATION);
             }
             pending += 1;
         }
-        admit(entry, topic, partition, &mut committed, turn)?;
-        let key = key_of(&request.group_id, &topic.name, partition.partition_index);
-        turn.totals.offset_commits += 1;
+        count_new_offset(entry, topic, partition, &mut committed, ctx)?;
+        let key = offset_key(&request.group_id, &topic.name, partition.partition_index);
+        ctx.totals.offset_commits += 1;
         Ok(GroupRecord::TxnOffsetCommit { producer_id, producer_epoch, key, value: Some(value) })
     })
 }
@@ -102,10 +102,10 @@ pub(super) fn commit_in_transaction(
 /// Checks that the committer may commit every partition. One reassigned partition fails the whole request, because a
 /// partial commit could be mistaken for a complete one. As in Kafka, partitions with oversized metadata are not
 /// checked.
-fn check_all(right: CommitRight<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
+fn check_commit_scope(scope: CommitScope<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| !has_too_much_metadata(partition, config)) {
-            right.check(topic.topic_id, partition.partition_index)?;
+            scope.check(topic.topic_id, partition.partition_index)?;
         }
     }
     Ok(())
@@ -120,7 +120,7 @@ fn has_too_much_metadata(partition: &CommitPartition, config: &GroupConfig) -> b
 
 /// Maps `STALE_MEMBER_EPOCH`, which no TxnOffsetCommit version defines. A producer would treat it as fatal when it
 /// only has to abort.
-fn as_transactional(error: ErrorCode) -> ErrorCode {
+fn to_txn_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::STALE_MEMBER_EPOCH => ErrorCode::ILLEGAL_GENERATION,
         error => error,
@@ -137,17 +137,17 @@ fn fail_all(topics: Vec<CommitTopic>, error: ErrorCode) -> Vec<CommitTopicResult
 }
 
 /// Logs a record for each partition. A rejected partition does not affect the others.
-fn store<F>(topics: Vec<CommitTopic>, turn: &mut Turn<'_>, mut record: F) -> Vec<CommitTopicResult>
+fn log_commits<F>(topics: Vec<CommitTopic>, ctx: &mut CallContext<'_>, mut record: F) -> Vec<CommitTopicResult>
 where
-    F: FnMut(&CommitTopic, &CommitPartition, &mut Turn<'_>) -> Result<GroupRecord, ErrorCode>,
+    F: FnMut(&CommitTopic, &CommitPartition, &mut CallContext<'_>) -> Result<GroupRecord, ErrorCode>,
 {
     let mut results = Vec::with_capacity(topics.len());
     for topic in topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
-            let error = match record(&topic, partition, turn) {
+            let error = match record(&topic, partition, ctx) {
                 Ok(record) => {
-                    turn.log(record);
+                    ctx.log(record);
                     ErrorCode::NONE
                 }
                 Err(error) => error,
@@ -159,14 +159,14 @@ where
     results
 }
 
-fn value_of(
+fn offset_value(
     topic: &CommitTopic,
     partition: &CommitPartition,
     expire_timestamp_ms: Option<i64>,
-    turn: &Turn<'_>,
+    ctx: &CallContext<'_>,
 ) -> Result<OffsetValue, ErrorCode> {
     let metadata = partition.committed_metadata.clone().unwrap_or_default();
-    if has_too_much_metadata(partition, turn.config) {
+    if has_too_much_metadata(partition, ctx.config) {
         return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
     }
     if topic.name.is_empty() || topic.name.len() > MAX_TOPIC_NAME_BYTES {
@@ -178,7 +178,7 @@ fn value_of(
         leader_epoch: partition.committed_leader_epoch,
         topic_id: topic.topic_id,
         metadata,
-        commit_timestamp_ms: commit_timestamp_ms.unwrap_or(turn.now.wall_ms),
+        commit_timestamp_ms: commit_timestamp_ms.unwrap_or(ctx.now.wall_ms),
         expire_timestamp_ms,
     })
 }
@@ -187,15 +187,15 @@ fn value_of(
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 
 /// Counts a new offset against the group's offset limit.
-fn admit(
+fn count_new_offset(
     entry: Option<&GroupEntry>,
     topic: &CommitTopic,
     partition: &CommitPartition,
     committed: &mut usize,
-    turn: &Turn<'_>,
+    ctx: &CallContext<'_>,
 ) -> Result<(), ErrorCode> {
     if !entry.is_some_and(|entry| entry.offsets.contains(&topic.name, partition.partition_index)) {
-        if *committed >= turn.config.max_offsets_per_group {
+        if *committed >= ctx.config.max_offsets_per_group {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
         *committed += 1;
@@ -204,13 +204,17 @@ fn admit(
 }
 
 /// Handles OffsetDelete (KIP-496): deletes offsets of topics that the group no longer subscribes to.
-pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut Turn<'_>) -> OffsetDeleteResponse {
+pub(super) fn delete_offsets(
+    groups: &GroupRegistry,
+    request: OffsetDeleteRequest,
+    ctx: &mut CallContext<'_>,
+) -> OffsetDeleteResponse {
     let failed = |error| OffsetDeleteResponse { error, topics: Vec::new() };
     if request.group_id.is_empty() {
         return failed(ErrorCode::INVALID_GROUP_ID);
     }
     let Some(entry) = groups.get(&request.group_id) else { return failed(ErrorCode::GROUP_ID_NOT_FOUND) };
-    if !entry.is_empty_group() && !entry.is_of_consumers() {
+    if !entry.is_empty_group() && !entry.has_consumer_members() {
         // Only consumer subscriptions can be parsed, so the offsets that other members need are unknown.
         return failed(ErrorCode::NON_EMPTY_GROUP);
     }
@@ -221,8 +225,8 @@ pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition in topic.partition_indexes {
             if !is_subscribed && entry.offsets.contains(&topic.name, partition) {
-                turn.log(tombstone(&request.group_id, &topic.name, partition));
-                turn.totals.offset_deletions += 1;
+                ctx.log(tombstone(&request.group_id, &topic.name, partition));
+                ctx.totals.offset_deletions += 1;
             }
             let error = if is_subscribed { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE };
             partitions.push((partition, error));
@@ -233,37 +237,37 @@ pub(super) fn delete(groups: &Registry, request: OffsetDeleteRequest, turn: &mut
 }
 
 /// Deletes every group's offsets for deleted topics. Offsets of a recreated topic with the same name are kept.
-pub(super) fn delete_topics(groups: &Registry, topics: &[(String, Uuid)], turn: &mut Turn<'_>) {
+pub(super) fn delete_topics(groups: &GroupRegistry, topics: &[(String, Uuid)], ctx: &mut CallContext<'_>) {
     for (group_id, entry) in groups.iter() {
         for (name, id) in topics {
-            for partition in entry.offsets.partitions_of(name, *id) {
-                turn.log(tombstone(group_id, name, partition));
-                turn.totals.offset_deletions += 1;
+            for partition in entry.offsets.topic_partitions(name, *id) {
+                ctx.log(tombstone(group_id, name, partition));
+                ctx.totals.offset_deletions += 1;
             }
         }
     }
 }
 
 /// Handles DeleteGroups for one group: deletes an empty group and its offsets.
-pub(super) fn delete_group(groups: &Registry, group_id: &str, turn: &mut Turn<'_>) -> ErrorCode {
+pub(super) fn delete_group(groups: &GroupRegistry, group_id: &str, ctx: &mut CallContext<'_>) -> ErrorCode {
     let Some(entry) = groups.get(group_id) else { return ErrorCode::GROUP_ID_NOT_FOUND };
     if !entry.is_empty_group() {
         return ErrorCode::NON_EMPTY_GROUP;
     }
     for (topic, partition) in entry.offsets.partitions() {
-        turn.log(tombstone(group_id, topic, partition));
-        turn.totals.offset_deletions += 1;
+        ctx.log(tombstone(group_id, topic, partition));
+        ctx.totals.offset_deletions += 1;
     }
-    log_end(group_id, entry, turn);
+    log_group_tombstones(group_id, entry, ctx);
     ErrorCode::NONE
 }
 
 /// Logs the tombstones for a group's metadata, but not for its offsets.
-pub(super) fn log_end(group_id: &str, entry: &GroupEntry, turn: &mut Turn<'_>) {
+pub(super) fn log_group_tombstones(group_id: &str, entry: &GroupEntry, ctx: &mut CallContext<'_>) {
     if let Some(group) = &entry.consumer {
-        group.log_end(turn);
+        group.log_tombstones(ctx);
     }
-    turn.log(GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None });
+    ctx.log(GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None });
 }
 
 impl GroupEntry {
@@ -272,20 +276,20 @@ impl GroupEntry {
         &self,
         committer: &Committer,
         is_transactional: bool,
-        knows_stale_member_epoch: bool,
-    ) -> Result<CommitRight<'_>, ErrorCode> {
+        supports_stale_member_epoch: bool,
+    ) -> Result<CommitScope<'_>, ErrorCode> {
         match &self.consumer {
-            Some(group) => group.validate_commit(committer, is_transactional, knows_stale_member_epoch),
-            None => self.classic.validate_commit(committer, is_transactional).map(|()| CommitRight::All),
+            Some(group) => group.validate_commit(committer, is_transactional, supports_stale_member_epoch),
+            None => self.classic.validate_commit(committer, is_transactional).map(|()| CommitScope::All),
         }
     }
 }
 
 /// Builds the tombstone for a committed offset.
 pub(super) fn tombstone(group_id: &str, topic: &str, partition: i32) -> GroupRecord {
-    GroupRecord::OffsetCommit { key: key_of(group_id, topic, partition), value: None }
+    GroupRecord::OffsetCommit { key: offset_key(group_id, topic, partition), value: None }
 }
 
-fn key_of(group_id: &str, topic: &str, partition: i32) -> OffsetKey {
+fn offset_key(group_id: &str, topic: &str, partition: i32) -> OffsetKey {
     OffsetKey { group_id: group_id.to_owned(), topic: topic.to_owned(), partition }
 }

@@ -72,11 +72,11 @@ impl MigrationPolicy {
         all.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, policy)| policy)
     }
 
-    pub(crate) fn upgrades(self) -> bool {
+    pub(crate) fn allows_upgrade(self) -> bool {
         matches!(self, MigrationPolicy::Bidirectional | MigrationPolicy::Upgrade)
     }
 
-    pub(crate) fn downgrades(self) -> bool {
+    pub(crate) fn allows_downgrade(self) -> bool {
         matches!(self, MigrationPolicy::Bidirectional | MigrationPolicy::Downgrade)
     }
 }

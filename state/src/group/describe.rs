@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::classic::{ClassicGroup, ClassicGroupState};
 use super::consumer::{ConsumerGroup, ConsumerGroupState};
-use super::registry::Registry;
+use super::registry::GroupRegistry;
 use super::{DescribedGroup, DescribedMember, GroupCounts, ListRequest, ListedGroup};
 
 /// Kafka's group type names (KIP-848).
@@ -12,7 +12,7 @@ const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
 
 /// Describes a classic group. A missing group or a consumer protocol group is reported as Dead.
-pub(super) fn describe(groups: &Registry, group_id: &str) -> DescribedGroup {
+pub(super) fn describe(groups: &GroupRegistry, group_id: &str) -> DescribedGroup {
     let Some(classic) = groups.get(group_id).filter(|entry| entry.consumer.is_none()).map(|entry| &entry.classic)
     else {
         return DescribedGroup {
@@ -47,7 +47,7 @@ fn describe_members(classic: &ClassicGroup, protocol: Option<&str>) -> Vec<Descr
 }
 
 /// Lists the groups that match the filters. Unknown state or type names match nothing.
-pub(super) fn list(groups: &Registry, request: &ListRequest) -> Vec<ListedGroup> {
+pub(super) fn list(groups: &GroupRegistry, request: &ListRequest) -> Vec<ListedGroup> {
     let matches =
         |filter: &[String], name: &str| filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(name));
     let listed = groups.iter().map(|(group_id, entry)| match &entry.consumer {
@@ -64,13 +64,13 @@ pub(super) fn list(groups: &Registry, request: &ListRequest) -> Vec<ListedGroup>
             group_type: CLASSIC,
         },
     });
-    let is_wanted = |group: &ListedGroup| {
+    let matches_filters = |group: &ListedGroup| {
         matches(&request.types_filter, group.group_type) && matches(&request.states_filter, group.state)
     };
-    listed.filter(is_wanted).collect()
+    listed.filter(matches_filters).collect()
 }
 
-pub(super) fn count(groups: &Registry) -> GroupCounts {
+pub(super) fn count(groups: &GroupRegistry) -> GroupCounts {
     let mut counts = GroupCounts { groups: groups.len(), ..GroupCounts::default() };
     for (_, entry) in groups.iter() {
         counts.offsets += entry.offsets.committed_len();

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use super::call_context::CallContext;
 use super::classic::ClassicGroupState;
-use super::commit::{log_end, tombstone};
+use super::commit::{log_group_tombstones, tombstone};
 use super::config::{SWEEP_GROUPS_PER_STEP, SWEEP_TOMBSTONES_PER_STEP};
 use super::record::OffsetValue;
-use super::registry::{GroupEntry, Registry};
-use super::turn::Turn;
+use super::registry::{GroupEntry, GroupRegistry};
 
 /// The periodic scan for expired offsets. It runs in bounded steps so that it does not delay requests.
 #[derive(Default)]
@@ -29,37 +29,37 @@ impl Sweep {
     }
 
     /// Runs one step if it is due. If the scan is incomplete, the next step is due immediately.
-    pub(crate) fn step(&mut self, groups: &Registry, turn: &mut Turn<'_>) {
-        if self.next_ms.is_none_or(|next_ms| next_ms > turn.now.monotonic_ms) {
+    pub(crate) fn step(&mut self, groups: &GroupRegistry, ctx: &mut CallContext<'_>) {
+        if self.next_ms.is_none_or(|next_ms| next_ms > ctx.now.monotonic_ms) {
             return;
         }
         let start = self.cursor.take();
-        let records_before = turn.out.records.len();
+        let records_before = ctx.out.records.len();
         for (visited, (group_id, entry)) in groups.iter_from(start.as_ref()).enumerate() {
-            let tombstones = turn.out.records.len() - records_before;
+            let tombstones = ctx.out.records.len() - records_before;
             if visited >= SWEEP_GROUPS_PER_STEP || tombstones >= SWEEP_TOMBSTONES_PER_STEP {
                 self.cursor = Some(Arc::clone(group_id));
-                self.next_ms = Some(turn.now.monotonic_ms);
+                self.next_ms = Some(ctx.now.monotonic_ms);
                 return;
             }
-            if !sweep_group(group_id, entry, records_before + SWEEP_TOMBSTONES_PER_STEP, turn) {
+            if !sweep_group(group_id, entry, records_before + SWEEP_TOMBSTONES_PER_STEP, ctx) {
                 // Resume at this group. The tombstones logged so far will have been applied by then.
                 self.cursor = Some(Arc::clone(group_id));
-                self.next_ms = Some(turn.now.monotonic_ms);
+                self.next_ms = Some(ctx.now.monotonic_ms);
                 return;
             }
         }
-        let interval_ms = turn.config.offsets_retention_check_interval_ms.max(1);
-        self.next_ms = Some(turn.now.monotonic_ms.saturating_add(interval_ms));
+        let interval_ms = ctx.config.offsets_retention_check_interval_ms.max(1);
+        self.next_ms = Some(ctx.now.monotonic_ms.saturating_add(interval_ms));
     }
 }
 
 /// Logs tombstones for a group's expired offsets, and for the group itself if no members or offsets remain. Returns
 /// false if it stopped at `max_records`.
-fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, turn: &mut Turn<'_>) -> bool {
-    let mut all_expired = !entry.offsets.is_pending();
+fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, ctx: &mut CallContext<'_>) -> bool {
+    let mut all_expired = !entry.offsets.has_open_transaction();
     if entry.offsets.committed_len() > 0 {
-        let Some(age) = Age::of(entry) else { return true };
+        let Some(base) = RetentionBase::of(entry) else { return true };
         let subscribed = entry.subscribed_topics();
         for (topic, partitions) in entry.offsets.topics() {
             if entry.is_subscribed(subscribed.as_ref(), topic) {
@@ -67,65 +67,65 @@ fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, turn: &mu
                 continue;
             }
             for (partition, value) in partitions {
-                if !age.is_expired(value, turn) || entry.offsets.is_unstable(topic, partition) {
+                if !base.is_expired(value, ctx) || entry.offsets.is_unstable(topic, partition) {
                     all_expired = false;
                     continue;
                 }
-                if turn.out.records.len() >= max_records {
+                if ctx.out.records.len() >= max_records {
                     return false;
                 }
-                turn.log(tombstone(group_id, topic, partition));
-                turn.totals.offset_expirations += 1;
+                ctx.log(tombstone(group_id, topic, partition));
+                ctx.totals.offset_expirations += 1;
             }
         }
     }
-    if all_expired && entry.is_deserted() && entry.is_logged() {
-        if turn.out.records.len() >= max_records {
+    if all_expired && entry.is_vacant() && entry.is_logged() {
+        if ctx.out.records.len() >= max_records {
             return false;
         }
-        log_end(group_id, entry, turn);
+        log_group_tombstones(group_id, entry, ctx);
     }
     true
 }
 
 /// The point from which an offset's retention is measured (KIP-211).
-enum Age {
+enum RetentionBase {
     /// From when the group became empty.
-    SinceEmpty(i64),
+    EmptySince(i64),
     /// From the offset's commit time.
-    SinceCommit,
+    CommitTime,
 }
 
-impl Age {
+impl RetentionBase {
     /// Returns `None` if no offset may expire: during a rebalance, or if the members' subscriptions are unknown.
-    fn of(entry: &GroupEntry) -> Option<Age> {
+    fn of(entry: &GroupEntry) -> Option<RetentionBase> {
         if entry.consumer.is_some() {
-            return Some(Age::SinceCommit);
+            return Some(RetentionBase::CommitTime);
         }
         let classic = &entry.classic;
         let is_empty = classic.state() == ClassicGroupState::Empty;
         match (classic.protocol_type(), classic.state_timestamp_ms()) {
             // A simple group, whose consumers never join.
-            (None, _) => Some(Age::SinceCommit),
-            (Some(_), Some(empty_since_ms)) if is_empty => Some(Age::SinceEmpty(empty_since_ms)),
-            (Some(_), None) if is_empty => Some(Age::SinceCommit),
+            (None, _) => Some(RetentionBase::CommitTime),
+            (Some(_), Some(empty_since_ms)) if is_empty => Some(RetentionBase::EmptySince(empty_since_ms)),
+            (Some(_), None) if is_empty => Some(RetentionBase::CommitTime),
             // An active group: only offsets of unsubscribed topics can expire.
             (Some(_), _) => (classic.state() == ClassicGroupState::Stable && classic.uses_consumer_protocol())
-                .then_some(Age::SinceCommit),
+                .then_some(RetentionBase::CommitTime),
         }
     }
 
     /// Whether the offset has expired. A backward step of the wall clock expires nothing.
-    fn is_expired(&self, value: &OffsetValue, turn: &Turn<'_>) -> bool {
-        let now_ms = turn.now.wall_ms;
+    fn is_expired(&self, value: &OffsetValue, ctx: &CallContext<'_>) -> bool {
+        let now_ms = ctx.now.wall_ms;
         if let Some(expire_timestamp_ms) = value.expire_timestamp_ms {
             return now_ms >= expire_timestamp_ms;
         }
         let since_ms = match self {
             // Offsets that an administrator committed after the group became empty expire with the rest.
-            Age::SinceEmpty(empty_since_ms) => *empty_since_ms,
-            Age::SinceCommit => value.commit_timestamp_ms,
+            RetentionBase::EmptySince(empty_since_ms) => *empty_since_ms,
+            RetentionBase::CommitTime => value.commit_timestamp_ms,
         };
-        now_ms.saturating_sub(since_ms) >= turn.config.offsets_retention_ms
+        now_ms.saturating_sub(since_ms) >= ctx.config.offsets_retention_ms
     }
 }

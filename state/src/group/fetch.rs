@@ -4,18 +4,18 @@ use protocol::{ErrorCode, Uuid};
 
 use super::consumer::Topics;
 use super::record::OffsetValue;
-use super::registry::{GroupEntry, Registry};
-use super::{FetchedGroup, FetchedPartition, FetchedTopic, OffsetFetchGroup, PartitionsOfTopic};
+use super::registry::{GroupEntry, GroupRegistry};
+use super::{FetchedGroup, FetchedPartition, FetchedTopic, OffsetFetchGroup, TopicPartitionIndexes};
 
 /// The request parameters that determine which offsets are returned.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct FetchOptions<'a> {
     pub(super) require_stable: bool,
     /// The current topic metadata.
     pub(super) topics: &'a Topics,
 }
 
-impl Wanted<'_> {
+impl FetchOptions<'_> {
     /// Whether the offset belongs to the topic that currently has this name. An offset without a topic ID is assumed
     /// to.
     fn is_current(self, name: &str, value: &OffsetValue) -> bool {
@@ -24,7 +24,7 @@ impl Wanted<'_> {
 }
 
 /// Fetches one group's offsets. An unknown group has no offsets, which is not an error.
-pub(super) fn fetch(groups: &Registry, request: OffsetFetchGroup, wanted: Wanted<'_>) -> FetchedGroup {
+pub(super) fn fetch(groups: &GroupRegistry, request: OffsetFetchGroup, options: FetchOptions<'_>) -> FetchedGroup {
     let entry = groups.get(&request.group_id);
     if let Some(group) = entry.and_then(|entry| entry.consumer.as_ref())
         && let Err(error) = group.validate_fetch(request.member_id.as_deref(), request.member_epoch)
@@ -32,34 +32,38 @@ pub(super) fn fetch(groups: &Registry, request: OffsetFetchGroup, wanted: Wanted
         return FetchedGroup { group_id: request.group_id, error, topics: Vec::new() };
     }
     let topics = match request.topics {
-        Some(topics) => topics.into_iter().map(|topic| fetch_topic(entry, topic, wanted)).collect(),
-        None => entry.map_or_else(Vec::new, |entry| fetch_all(entry, wanted)),
+        Some(topics) => topics.into_iter().map(|topic| fetch_topic(entry, topic, options)).collect(),
+        None => entry.map_or_else(Vec::new, |entry| fetch_all(entry, options)),
     };
     FetchedGroup { group_id: request.group_id, error: ErrorCode::NONE, topics }
 }
 
-fn fetch_topic(entry: Option<&GroupEntry>, topic: PartitionsOfTopic, wanted: Wanted<'_>) -> FetchedTopic {
+fn fetch_topic(entry: Option<&GroupEntry>, topic: TopicPartitionIndexes, options: FetchOptions<'_>) -> FetchedTopic {
     let partitions = topic.partition_indexes.iter().map(|&partition| {
         let value = entry.and_then(|entry| entry.offsets.get(&topic.name, partition));
-        let value = value.filter(|value| wanted.is_current(&topic.name, value));
+        let value = value.filter(|value| options.is_current(&topic.name, value));
         let is_unstable =
-            wanted.require_stable && entry.is_some_and(|entry| entry.offsets.is_unstable(&topic.name, partition));
-        fetched(partition, value, is_unstable)
+            options.require_stable && entry.is_some_and(|entry| entry.offsets.is_unstable(&topic.name, partition));
+        fetched_partition(partition, value, is_unstable)
     });
     FetchedTopic { partitions: partitions.collect(), name: topic.name, topic_id: topic.topic_id }
 }
 
-fn fetch_all(entry: &GroupEntry, wanted: Wanted<'_>) -> Vec<FetchedTopic> {
+fn fetch_all(entry: &GroupEntry, options: FetchOptions<'_>) -> Vec<FetchedTopic> {
     let topics = entry.offsets.topics().map(|(name, partitions)| {
-        let partitions = partitions.filter(|(_, value)| wanted.is_current(name, value)).map(|(partition, value)| {
-            fetched(partition, Some(value), wanted.require_stable && entry.offsets.is_unstable(name, partition))
+        let partitions = partitions.filter(|(_, value)| options.is_current(name, value)).map(|(partition, value)| {
+            fetched_partition(
+                partition,
+                Some(value),
+                options.require_stable && entry.offsets.is_unstable(name, partition),
+            )
         });
         FetchedTopic { partitions: partitions.collect(), name: name.clone(), topic_id: Uuid::ZERO }
     });
     topics.filter(|topic| !topic.partitions.is_empty()).collect()
 }
 
-fn fetched(partition_index: i32, value: Option<&OffsetValue>, is_unstable: bool) -> FetchedPartition {
+fn fetched_partition(partition_index: i32, value: Option<&OffsetValue>, is_unstable: bool) -> FetchedPartition {
     match value.filter(|_| !is_unstable) {
         Some(value) => FetchedPartition {
             partition_index,

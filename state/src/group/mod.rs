@@ -20,6 +20,7 @@
 //! `Machine::handle` dispatches each request to `classic/` (membership), `commit`, `fetch` or `describe`. `expire`
 //! runs the timers of due groups and the offset expiration in `expiry`.
 
+mod call_context;
 mod classic;
 mod commit;
 mod config;
@@ -37,7 +38,6 @@ mod request;
 mod response;
 #[cfg(test)]
 mod tests;
-mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,8 +48,8 @@ pub use classic::ClassicGroupState;
 pub use config::{GroupConfig, MigrationPolicy};
 pub use consumer::{
     Assignment, Assignor, ClassicMember, ConsumerGroupEpoch, ConsumerGroupState, ConsumerMemberMetadata,
-    ConsumerRecord, CurrentAssignment, MemberState, OwnedPartitions, PatternCompiler, ResolvedPattern, Sight,
-    TopicMatcher, Topics,
+    ConsumerRecord, CurrentAssignment, MemberState, OwnedPartitions, PatternCompiler, ResolvedPattern, TopicMatcher,
+    TopicVisibility, Topics,
 };
 pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
@@ -58,10 +58,10 @@ pub use request::*;
 pub use response::*;
 
 use crate::machine::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
-use classic::{join_failed, sync_failed};
+use call_context::CallContext;
+use classic::{join_error_response, sync_error_response};
 use expiry::Sweep;
-use registry::{GroupEntry, Growth, Registry};
-use turn::Turn;
+use registry::{GroupEntry, GroupRegistry, Growth};
 
 /// Once one `expire` call has logged this many bytes, the remaining due groups are left to the next call. Together
 /// with one more group's records (about `max_record_bytes`), this fits in a batch of the smallest log.
@@ -73,7 +73,7 @@ pub struct GroupCoordinator {
     config: GroupConfig,
     /// `None` rejects regular expression subscriptions.
     compile_pattern: Option<PatternCompiler>,
-    groups: Registry,
+    groups: GroupRegistry,
     /// Groups with pending offsets, by the producer of the transaction.
     open_transactions: BTreeMap<i64, BTreeSet<Arc<str>>>,
     /// The number of records applied so far. Orders the commits of a partition by log position.
@@ -110,10 +110,10 @@ impl GroupCoordinator {
     pub fn on_loaded(&mut self, now: Now) {
         let group_ids: Vec<Arc<str>> = self.groups.iter().map(|(id, _)| Arc::clone(id)).collect();
         for group_id in group_ids {
-            self.in_entry(now, &group_id, |entry, turn| {
-                entry.classic.on_loaded(turn);
+            self.with_group(now, &group_id, |entry, ctx| {
+                entry.classic.on_loaded(ctx);
                 if let Some(group) = &mut entry.consumer {
-                    group.on_loaded(turn);
+                    group.on_loaded(ctx);
                 }
             });
         }
@@ -151,65 +151,65 @@ impl GroupCoordinator {
     }
 
     /// Runs `decide` on one existing group of either protocol. Returns `None` if the group does not exist.
-    fn in_entry<F>(&mut self, now: Now, group_id: &str, decide: F) -> Option<Output<Self>>
+    fn with_group<F>(&mut self, now: Now, group_id: &str, decide: F) -> Option<Output<Self>>
     where
-        F: FnOnce(&mut GroupEntry, &mut Turn<'_>),
+        F: FnOnce(&mut GroupEntry, &mut CallContext<'_>),
     {
         let mut out = Output::default();
         let entry = self.groups.get_mut(group_id)?;
-        let mut turn = Turn { now, config: &self.config, totals: &mut self.totals, out: &mut out };
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
         if entry.consumer.is_none() {
-            entry.classic.begin_due_rebalance(&mut turn);
+            entry.classic.start_pending_rebalance(&mut ctx);
         }
-        decide(entry, &mut turn);
-        self.groups.settle(group_id);
+        decide(entry, &mut ctx);
+        self.groups.refresh(group_id);
         Some(out)
     }
 
     /// Runs `decide` on the whole registry, for requests that do not change membership.
-    fn in_all<F>(&mut self, now: Now, from: ReplyTo, decide: F) -> Output<Self>
+    fn with_registry<F>(&mut self, now: Now, reply_to: ReplyTo, decide: F) -> Output<Self>
     where
-        F: FnOnce(&mut Registry, &mut Turn<'_>) -> GroupResponse,
+        F: FnOnce(&mut GroupRegistry, &mut CallContext<'_>) -> GroupResponse,
     {
         let mut out = Output::default();
-        let mut turn = Turn { now, config: &self.config, totals: &mut self.totals, out: &mut out };
-        let response = decide(&mut self.groups, &mut turn);
-        turn.reply(from, response);
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
+        let response = decide(&mut self.groups, &mut ctx);
+        ctx.reply(reply_to, response);
         out
     }
 
-    fn join(&mut self, now: Now, from: ReplyTo, request: &JoinRequest) -> Output<Self> {
+    fn join(&mut self, now: Now, reply_to: ReplyTo, request: &JoinRequest) -> Output<Self> {
         if let Err(error) = self.validate_join(request).and_then(|()| self.admit_join(request)) {
-            let refused = join_failed(error, &request.member_id);
-            return self.in_all(now, from, |_, _| GroupResponse::Join(refused));
+            let response = join_error_response(error, &request.member_id);
+            return self.with_registry(now, reply_to, |_, _| GroupResponse::Join(response));
         }
         if request.member_id.is_empty() {
             self.groups.get_or_create(&request.group_id);
         }
-        if self.groups.consumer(&request.group_id).is_some_and(|group| !group.is_empty()) {
-            return self.join_consumers(now, from, request);
+        if self.groups.consumer_group(&request.group_id).is_some_and(|group| !group.is_empty()) {
+            return self.join_consumer_group(now, reply_to, request);
         }
-        self.in_entry(now, &request.group_id, |entry, turn| {
+        self.with_group(now, &request.group_id, |entry, ctx| {
             if let Some(group) = &entry.consumer {
                 // An empty consumer protocol group is converted to the protocol of the first member that joins.
-                group.log_end(turn);
+                group.log_tombstones(ctx);
             }
-            entry.classic.join(from, request, turn);
+            entry.classic.join(reply_to, request, ctx);
         })
         .unwrap_or_else(|| {
-            let refused = join_failed(ErrorCode::UNKNOWN_MEMBER_ID, &request.member_id);
-            self.in_all(now, from, |_, _| GroupResponse::Join(refused))
+            let response = join_error_response(ErrorCode::UNKNOWN_MEMBER_ID, &request.member_id);
+            self.with_registry(now, reply_to, |_, _| GroupResponse::Join(response))
         })
     }
 
     /// Handles a classic JoinGroup for a consumer protocol group.
-    fn join_consumers(&mut self, now: Now, from: ReplyTo, request: &JoinRequest) -> Output<Self> {
-        let compile = self.compile_pattern.unwrap_or(no_patterns);
-        let has_room = self.groups.member_count() < self.config.max_members;
-        self.in_entry(now, &request.group_id, |entry, turn| {
+    fn join_consumer_group(&mut self, now: Now, reply_to: ReplyTo, request: &JoinRequest) -> Output<Self> {
+        let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
+        let has_capacity = self.groups.member_count() < self.config.max_members;
+        self.with_group(now, &request.group_id, |entry, ctx| {
             let Some(group) = entry.consumer.as_deref_mut() else { return };
-            let joined = if has_room || group.member(&request.member_id).is_some() {
-                group.join(request, compile, turn)
+            let joined = if has_capacity || group.member(&request.member_id).is_some() {
+                group.join(request, compile, ctx)
             } else {
                 Err(ErrorCode::GROUP_MAX_SIZE_REACHED)
             };
@@ -218,9 +218,9 @@ impl GroupCoordinator {
                     if let Some(classic) = downgraded {
                         entry.classic = classic;
                     }
-                    turn.reply(from, GroupResponse::Join(response));
+                    ctx.reply(reply_to, GroupResponse::Join(response));
                 }
-                Err(error) => turn.refuse_join(from, error, ""),
+                Err(error) => ctx.reject_join(reply_to, error, ""),
             }
         })
         .unwrap_or_default()
@@ -238,7 +238,7 @@ impl GroupCoordinator {
             > self.config.max_record_bytes
         {
             Err(ErrorCode::INVALID_REQUEST)
-        } else if is_new && !self.groups.has_room_for(&request.group_id, &self.config) {
+        } else if is_new && !self.groups.has_capacity_for(&request.group_id, &self.config) {
             Err(ErrorCode::POLICY_VIOLATION)
         } else if is_new && self.groups.member_count() >= self.config.max_members {
             Err(ErrorCode::GROUP_MAX_SIZE_REACHED)
@@ -255,102 +255,105 @@ impl GroupCoordinator {
         if self.groups.admit(&request.group_id, growth) { Ok(()) } else { Err(ErrorCode::GROUP_MAX_SIZE_REACHED) }
     }
 
-    fn sync(&mut self, now: Now, from: ReplyTo, request: SyncRequest) -> Output<Self> {
+    fn sync(&mut self, now: Now, reply_to: ReplyTo, request: SyncRequest) -> Output<Self> {
         let group_id = request.group_id.clone();
         // The empty group ID may store offsets but cannot have members.
         if group_id.is_empty() {
-            let refused = sync_failed(ErrorCode::INVALID_GROUP_ID);
-            return self.in_all(now, from, |_, _| GroupResponse::Sync(refused));
+            let response = sync_error_response(ErrorCode::INVALID_GROUP_ID);
+            return self.with_registry(now, reply_to, |_, _| GroupResponse::Sync(response));
         }
         let bytes = self.groups.get(&group_id).map_or(0, |entry| footprint::sync_growth(&entry.classic, &request));
         if !self.groups.admit(&group_id, Growth::Existing(bytes)) {
-            let refused = sync_failed(ErrorCode::GROUP_MAX_SIZE_REACHED);
-            return self.in_all(now, from, |_, _| GroupResponse::Sync(refused));
+            let response = sync_error_response(ErrorCode::GROUP_MAX_SIZE_REACHED);
+            return self.with_registry(now, reply_to, |_, _| GroupResponse::Sync(response));
         }
-        self.in_entry(now, &group_id, |entry, turn| match &mut entry.consumer {
+        self.with_group(now, &group_id, |entry, ctx| match &mut entry.consumer {
             Some(group) => {
-                let answer = group.sync(&request, turn).unwrap_or_else(sync_failed);
-                turn.reply(from, GroupResponse::Sync(answer));
+                let response = group.sync(&request, ctx).unwrap_or_else(sync_error_response);
+                ctx.reply(reply_to, GroupResponse::Sync(response));
             }
-            None => entry.classic.sync(from, request, turn),
+            None => entry.classic.sync(reply_to, request, ctx),
         })
         .unwrap_or_else(|| {
-            self.in_all(now, from, |_, _| GroupResponse::Sync(sync_failed(ErrorCode::UNKNOWN_MEMBER_ID)))
+            self.with_registry(now, reply_to, |_, _| {
+                GroupResponse::Sync(sync_error_response(ErrorCode::UNKNOWN_MEMBER_ID))
+            })
         })
     }
 
     /// Responds without waiting for the log: a heartbeat writes nothing, and slow replication must not expire members.
-    fn heartbeat(&mut self, now: Now, from: ReplyTo, request: &HeartbeatRequest) -> Output<Self> {
+    fn heartbeat(&mut self, now: Now, reply_to: ReplyTo, request: &HeartbeatRequest) -> Output<Self> {
         let no_group = request.group_id.is_empty();
         let mut error = if no_group { ErrorCode::INVALID_GROUP_ID } else { ErrorCode::UNKNOWN_MEMBER_ID };
         if !no_group {
-            self.in_entry(now, &request.group_id, |entry, turn| {
+            self.with_group(now, &request.group_id, |entry, ctx| {
                 error = match &mut entry.consumer {
-                    Some(group) => group.classic_heartbeat(request, turn).err().unwrap_or(ErrorCode::NONE),
-                    None => entry.classic.heartbeat(request, turn),
+                    Some(group) => group.classic_heartbeat(request, ctx).err().unwrap_or(ErrorCode::NONE),
+                    None => entry.classic.heartbeat(request, ctx),
                 };
             });
         }
         let mut out = Output::default();
-        Turn { now, config: &self.config, totals: &mut self.totals, out: &mut out }
-            .reply_now(from, GroupResponse::Heartbeat(error));
+        CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out }
+            .reply_now(reply_to, GroupResponse::Heartbeat(error));
         out
     }
 
-    fn leave(&mut self, now: Now, from: ReplyTo, request: LeaveRequest) -> Output<Self> {
+    fn leave(&mut self, now: Now, reply_to: ReplyTo, request: LeaveRequest) -> Output<Self> {
         if request.group_id.is_empty() {
-            let refused = LeaveResponse { error: ErrorCode::INVALID_GROUP_ID, members: Vec::new() };
-            return self.in_all(now, from, |_, _| GroupResponse::Leave(refused));
+            let response = LeaveResponse { error: ErrorCode::INVALID_GROUP_ID, members: Vec::new() };
+            return self.with_registry(now, reply_to, |_, _| GroupResponse::Leave(response));
         }
-        let unknown = request.members.iter().map(|member| LeftMember {
+        let unknown = request.members.iter().map(|member| LeaveMemberResult {
             member_id: member.member_id.clone(),
             group_instance_id: member.group_instance_id.clone(),
             error: ErrorCode::UNKNOWN_MEMBER_ID,
         });
         let unknown = LeaveResponse { error: ErrorCode::NONE, members: unknown.collect() };
-        self.in_entry(now, &request.group_id, |entry, turn| {
+        self.with_group(now, &request.group_id, |entry, ctx| {
             let members = match &mut entry.consumer {
                 Some(group) => {
-                    let (members, downgraded) = group.leave_classic(request.members, turn);
+                    let (members, downgraded) = group.leave_classic(request.members, ctx);
                     if let Some(classic) = downgraded {
                         entry.classic = classic;
                     }
                     members
                 }
-                None => entry.classic.leave(request.members, turn),
+                None => entry.classic.leave(request.members, ctx),
             };
-            turn.reply(from, GroupResponse::Leave(LeaveResponse { error: ErrorCode::NONE, members }));
+            ctx.reply(reply_to, GroupResponse::Leave(LeaveResponse { error: ErrorCode::NONE, members }));
         })
-        .unwrap_or_else(|| self.in_all(now, from, |_, _| GroupResponse::Leave(unknown)))
+        .unwrap_or_else(|| self.with_registry(now, reply_to, |_, _| GroupResponse::Leave(unknown)))
     }
 
-    fn commit(&mut self, now: Now, from: ReplyTo, request: OffsetCommitRequest) -> Output<Self> {
+    fn commit(&mut self, now: Now, reply_to: ReplyTo, request: OffsetCommitRequest) -> Output<Self> {
         let group_id = request.group_id.clone();
-        let out =
-            self.in_all(now, from, |groups, turn| GroupResponse::OffsetCommit(commit::commit(groups, request, turn)));
-        self.groups.settle(&group_id);
+        let out = self.with_registry(now, reply_to, |groups, ctx| {
+            GroupResponse::OffsetCommit(commit::commit(groups, request, ctx))
+        });
+        self.groups.refresh(&group_id);
         out
     }
 
-    fn consumer_heartbeat(&mut self, now: Now, from: ReplyTo, request: &ConsumerHeartbeatRequest) -> Output<Self> {
+    fn consumer_heartbeat(&mut self, now: Now, reply_to: ReplyTo, request: &ConsumerHeartbeatRequest) -> Output<Self> {
         let mut out = Output::default();
-        let mut turn = Turn { now, config: &self.config, totals: &mut self.totals, out: &mut out };
-        let compile = self.compile_pattern.unwrap_or(no_patterns);
-        let response = consumer::consumer_heartbeat(&mut self.groups, request, compile, &mut turn)
-            .unwrap_or_else(consumer::heartbeat_refused);
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
+        let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
+        let response = consumer::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
+            .unwrap_or_else(consumer::heartbeat_error_response);
         // A response with no new state need not wait for the log, because the state was committed before it was first
         // sent.
-        let says_nothing_new = turn.out.records.is_empty()
+        let is_unchanged = ctx.out.records.is_empty()
             && !response.error.is_error()
             && response.assignment.is_none()
             && response.member_epoch == request.member_epoch;
         let response = GroupResponse::ConsumerHeartbeat(response);
-        if says_nothing_new {
-            turn.reply_now(from, response)
+        if is_unchanged {
+            ctx.reply_now(reply_to, response)
         } else {
-            turn.reply(from, response)
+            ctx.reply(reply_to, response)
         }
-        self.groups.settle(&request.group_id);
+        self.groups.refresh(&request.group_id);
         out
     }
 
@@ -363,9 +366,9 @@ impl GroupCoordinator {
                 (_, None) => {}
             }
         } else {
-            self.groups.make_consumer(group_id).apply(record);
+            self.groups.get_or_create_consumer_group(group_id).apply(record);
         }
-        self.groups.settle(group_id);
+        self.groups.refresh(group_id);
     }
 
     fn apply_metadata(&mut self, group_id: &str, value: Option<&GroupMetadata>) {
@@ -374,18 +377,18 @@ impl GroupCoordinator {
                 let entry = self.groups.get_or_create(group_id);
                 entry.consumer = None;
                 entry.classic.apply(value);
-                self.groups.settle(group_id);
+                self.groups.refresh(group_id);
             }
-            None => self.groups.forget(group_id),
+            None => self.groups.apply_group_tombstone(group_id),
         }
     }
 
     fn apply_tombstone(&mut self, key: &OffsetKey) {
         self.groups.change_offsets(&key.group_id, |offsets| offsets.delete(&key.topic, key.partition));
-        self.groups.settle(&key.group_id);
+        self.groups.refresh(&key.group_id);
     }
 
-    fn apply_pending(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue) {
+    fn apply_pending_offset(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue) {
         self.groups.add_offset(&key.group_id, |offsets| offsets.commit_pending(producer_id, key, value, self.sequence));
         let groups = self.open_transactions.entry(producer_id).or_default();
         if !groups.contains(key.group_id.as_str()) {
@@ -393,16 +396,16 @@ impl GroupCoordinator {
         }
     }
 
-    fn apply_end(&mut self, producer_id: i64, committed: bool) {
+    fn apply_txn_marker(&mut self, producer_id: i64, committed: bool) {
         for group_id in self.open_transactions.remove(&producer_id).unwrap_or_default() {
             self.groups.change_offsets(&group_id, |offsets| offsets.end_transaction(producer_id, committed));
-            self.groups.settle(&group_id);
+            self.groups.refresh(&group_id);
         }
     }
 }
 
 /// The default pattern compiler, which rejects every pattern.
-fn no_patterns(_: &str) -> Result<TopicMatcher, String> {
+fn reject_all_patterns(_: &str) -> Result<TopicMatcher, String> {
     Err("regular expression subscriptions are not supported".to_owned())
 }
 
@@ -412,48 +415,49 @@ impl Machine for GroupCoordinator {
     type Record = GroupRecord;
     type Effect = RebalanceEvent;
 
-    fn handle(&mut self, now: Now, from: ReplyTo, request: GroupRequest) -> Output<Self> {
+    fn handle(&mut self, now: Now, reply_to: ReplyTo, request: GroupRequest) -> Output<Self> {
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
         match request {
-            GroupRequest::Join(request) => self.join(now, from, &request),
-            GroupRequest::Sync(request) => self.sync(now, from, request),
-            GroupRequest::Heartbeat(request) => self.heartbeat(now, from, &request),
-            GroupRequest::Leave(request) => self.leave(now, from, request),
-            GroupRequest::OffsetCommit(request) => self.commit(now, from, request),
-            GroupRequest::TxnOffsetCommit(request) => self.in_all(now, from, |groups, turn| {
-                GroupResponse::TxnOffsetCommit(commit::commit_in_transaction(groups, request, turn))
+            GroupRequest::Join(request) => self.join(now, reply_to, &request),
+            GroupRequest::Sync(request) => self.sync(now, reply_to, request),
+            GroupRequest::Heartbeat(request) => self.heartbeat(now, reply_to, &request),
+            GroupRequest::Leave(request) => self.leave(now, reply_to, request),
+            GroupRequest::OffsetCommit(request) => self.commit(now, reply_to, request),
+            GroupRequest::TxnOffsetCommit(request) => self.with_registry(now, reply_to, |groups, ctx| {
+                GroupResponse::TxnOffsetCommit(commit::commit_in_transaction(groups, request, ctx))
             }),
-            GroupRequest::OffsetFetch(request) => self.in_all(now, from, |groups, _| {
-                let wanted = fetch::Wanted { require_stable: request.require_stable, topics: &request.topics };
-                let fetch = |group| fetch::fetch(groups, group, wanted);
+            GroupRequest::OffsetFetch(request) => self.with_registry(now, reply_to, |groups, _| {
+                let options = fetch::FetchOptions { require_stable: request.require_stable, topics: &request.topics };
+                let fetch = |group| fetch::fetch(groups, group, options);
                 GroupResponse::OffsetFetch(request.groups.into_iter().map(fetch).collect())
             }),
-            GroupRequest::OffsetDelete(request) => self
-                .in_all(now, from, |groups, turn| GroupResponse::OffsetDelete(commit::delete(groups, request, turn))),
-            GroupRequest::ConsumerHeartbeat(request) => self.consumer_heartbeat(now, from, &request),
-            GroupRequest::ConsumerDescribe(group_ids) => self.in_all(now, from, |groups, turn| {
-                let describe = |group_id: &String| consumer::describe(groups, group_id, turn.config);
+            GroupRequest::OffsetDelete(request) => self.with_registry(now, reply_to, |groups, ctx| {
+                GroupResponse::OffsetDelete(commit::delete_offsets(groups, request, ctx))
+            }),
+            GroupRequest::ConsumerHeartbeat(request) => self.consumer_heartbeat(now, reply_to, &request),
+            GroupRequest::ConsumerDescribe(group_ids) => self.with_registry(now, reply_to, |groups, ctx| {
+                let describe = |group_id: &String| consumer::describe(groups, group_id, ctx.config);
                 GroupResponse::ConsumerDescribe(group_ids.iter().map(describe).collect())
             }),
             GroupRequest::Describe(group_ids) => {
                 let described = self.describe(&group_ids);
-                self.in_all(now, from, |_, _| GroupResponse::Describe(described))
+                self.with_registry(now, reply_to, |_, _| GroupResponse::Describe(described))
             }
             GroupRequest::List(request) => {
-                self.in_all(now, from, |groups, _| GroupResponse::List(describe::list(groups, &request)))
+                self.with_registry(now, reply_to, |groups, _| GroupResponse::List(describe::list(groups, &request)))
             }
-            GroupRequest::Totals => {
-                self.in_all(now, from, |groups, turn| GroupResponse::Totals(describe::count(groups), *turn.totals))
-            }
-            GroupRequest::DeleteGroups(group_ids) => self.in_all(now, from, |groups, turn| {
+            GroupRequest::Totals => self.with_registry(now, reply_to, |groups, ctx| {
+                GroupResponse::Totals(describe::count(groups), *ctx.totals)
+            }),
+            GroupRequest::DeleteGroups(group_ids) => self.with_registry(now, reply_to, |groups, ctx| {
                 let mut delete = |group_id: String| {
-                    let error = commit::delete_group(groups, &group_id, turn);
+                    let error = commit::delete_group(groups, &group_id, ctx);
                     (group_id, error)
                 };
                 GroupResponse::DeleteGroups(group_ids.into_iter().map(&mut delete).collect())
             }),
-            GroupRequest::TopicsDeleted(topics) => self.in_all(now, from, |groups, turn| {
-                commit::delete_topics(groups, &topics, turn);
+            GroupRequest::TopicsDeleted(topics) => self.with_registry(now, reply_to, |groups, ctx| {
+                commit::delete_topics(groups, &topics, ctx);
                 GroupResponse::TopicsDeleted
             }),
         }
@@ -462,13 +466,13 @@ impl Machine for GroupCoordinator {
     fn expire(&mut self, now: Now) -> Output<Self> {
         let mut all = Output::default();
         for group_id in self.groups.due(now.monotonic_ms) {
-            let expired = self.in_entry(now, &group_id, |entry, turn| match &mut entry.consumer {
+            let expired = self.with_group(now, &group_id, |entry, ctx| match &mut entry.consumer {
                 Some(group) => {
-                    if let Some(classic) = group.expire(turn) {
+                    if let Some(classic) = group.expire(ctx) {
                         entry.classic = classic;
                     }
                 }
-                None => entry.classic.expire(turn),
+                None => entry.classic.expire(ctx),
             });
             if let Some(out) = expired {
                 all.records.extend(out.records);
@@ -480,8 +484,8 @@ impl Machine for GroupCoordinator {
                 break;
             }
         }
-        let mut turn = Turn { now, config: &self.config, totals: &mut self.totals, out: &mut all };
-        self.sweep.step(&self.groups, &mut turn);
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut all };
+        self.sweep.step(&self.groups, &mut ctx);
         all
     }
 
@@ -496,12 +500,12 @@ impl Machine for GroupCoordinator {
                 self.groups.add_offset(&key.group_id, |offsets| offsets.commit(key, value.clone(), self.sequence));
             }
             GroupRecord::TxnOffsetCommit { producer_id, key, value: Some(value), .. } => {
-                self.apply_pending(*producer_id, key, value.clone());
+                self.apply_pending_offset(*producer_id, key, value.clone());
             }
             GroupRecord::OffsetCommit { key, value: None } | GroupRecord::TxnOffsetCommit { key, value: None, .. } => {
                 self.apply_tombstone(key);
             }
-            GroupRecord::TxnEnd { producer_id, committed } => self.apply_end(*producer_id, *committed),
+            GroupRecord::TxnEnd { producer_id, committed } => self.apply_txn_marker(*producer_id, *committed),
             GroupRecord::GroupMetadata { group_id, value } => self.apply_metadata(group_id, value.as_ref()),
             GroupRecord::Consumer { group_id, record } => self.apply_consumer(group_id, record),
         }
@@ -515,7 +519,7 @@ impl Machine for GroupCoordinator {
         self.groups.headroom = headroom;
     }
 
-    fn take_memory_refusal(&mut self) -> bool {
-        std::mem::take(&mut self.groups.has_memory_refusal)
+    fn take_memory_rejection(&mut self) -> bool {
+        std::mem::take(&mut self.groups.has_memory_rejection)
     }
 }

@@ -8,13 +8,13 @@ use super::footprint::{offset_bytes, topic_bytes};
 use super::record::{OffsetKey, OffsetValue};
 
 /// An offset and the log position of its commit.
-struct Committed {
+struct SequencedOffset {
     value: OffsetValue,
     sequence: u64,
 }
 
 /// Topic to partition to offset. No topic is empty.
-type Offsets = BTreeMap<String, BTreeMap<i32, Committed>>;
+type Offsets = BTreeMap<String, BTreeMap<i32, SequencedOffset>>;
 
 /// The offsets of one group.
 #[derive(Default)]
@@ -49,7 +49,7 @@ impl GroupOffsets {
     }
 
     /// Whether a transaction is open.
-    pub(crate) fn is_pending(&self) -> bool {
+    pub(crate) fn has_open_transaction(&self) -> bool {
         !self.pending.is_empty()
     }
 
@@ -79,19 +79,19 @@ impl GroupOffsets {
 
     /// Returns the partitions of a topic that have a committed or pending offset, except those with an offset for a
     /// recreated topic of the same name.
-    pub(crate) fn partitions_of(&self, topic: &str, topic_id: Uuid) -> BTreeSet<i32> {
+    pub(crate) fn topic_partitions(&self, topic: &str, topic_id: Uuid) -> BTreeSet<i32> {
         let offsets = || {
             let all = std::iter::once(&self.committed).chain(self.pending.values());
             all.filter_map(|offsets| offsets.get(topic)).flatten()
         };
-        let is_of_another = |value: &OffsetValue| !value.topic_id.is_zero() && value.topic_id != topic_id;
-        let newer = offsets().filter(|(_, committed)| is_of_another(&committed.value));
+        let is_other_topic = |value: &OffsetValue| !value.topic_id.is_zero() && value.topic_id != topic_id;
+        let newer = offsets().filter(|(_, committed)| is_other_topic(&committed.value));
         let newer: BTreeSet<i32> = newer.map(|(partition, _)| *partition).collect();
         offsets().map(|(partition, _)| *partition).filter(|partition| !newer.contains(partition)).collect()
     }
 
     /// Whether this producer's open transaction may change this offset.
-    pub(crate) fn is_pending_of(&self, producer_id: i64, topic: &str, partition: i32) -> bool {
+    pub(crate) fn has_pending_offset(&self, producer_id: i64, topic: &str, partition: i32) -> bool {
         let offsets = self.pending.get(&producer_id).and_then(|offsets| offsets.get(topic));
         offsets.is_some_and(|found| found.contains_key(&partition))
     }
@@ -108,14 +108,14 @@ impl GroupOffsets {
 
     /// Applies an offset commit record.
     pub(crate) fn commit(&mut self, key: &OffsetKey, value: OffsetValue, sequence: u64) {
-        let committed = Committed { value, sequence };
+        let committed = SequencedOffset { value, sequence };
         self.count += usize::from(put(&mut self.committed, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
     /// Applies a transactional offset commit record.
     pub(crate) fn commit_pending(&mut self, producer_id: i64, key: &OffsetKey, value: OffsetValue, sequence: u64) {
         let offsets = self.pending.entry(producer_id).or_default();
-        let committed = Committed { value, sequence };
+        let committed = SequencedOffset { value, sequence };
         self.pending_count += usize::from(put(offsets, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
@@ -145,7 +145,7 @@ impl GroupOffsets {
 }
 
 /// Returns whether the partition is new.
-fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: Committed, bytes: &mut usize) -> bool {
+fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: SequencedOffset, bytes: &mut usize) -> bool {
     *bytes += offset_bytes(&committed.value.metadata);
     match offsets.get_mut(topic) {
         Some(partitions) => {
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_counts_when_it_commits() {
+    fn transactional_offset_takes_effect_on_commit() {
         let mut offsets = GroupOffsets::default();
         offsets.commit(&key(), value(1), 1);
         offsets.commit_pending(7, &key(), value(2), 2);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_aborted_transaction_leaves_nothing() {
+    fn aborted_transaction_discards_pending_offsets() {
         let mut offsets = GroupOffsets::default();
         offsets.commit_pending(7, &key(), value(2), 1);
         assert!(!offsets.is_empty());
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn the_later_record_stands_however_transactions_end() {
+    fn later_commit_record_wins_regardless_of_marker_order() {
         let mut offsets = GroupOffsets::default();
         offsets.commit_pending(7, &key(), value(2), 1);
         offsets.commit(&key(), value(3), 2);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_has_the_name_since_keeps_its_offsets() {
+    fn recreated_topic_keeps_its_offsets() {
         let (old, new) = (Uuid([1; 16]), Uuid([2; 16]));
         let mut offsets = GroupOffsets::default();
         let of = |topic_id, partition| (OffsetKey { partition, ..key() }, OffsetValue { topic_id, ..value(1) });
@@ -235,12 +235,12 @@ mod tests {
         }
         let (key, value) = of(old, 3);
         offsets.commit_pending(7, &key, value, 9);
-        assert_eq!(offsets.partitions_of("t", old), [0, 1].into());
-        assert_eq!(offsets.partitions_of("t", new), [0, 2].into());
+        assert_eq!(offsets.topic_partitions("t", old), [0, 1].into());
+        assert_eq!(offsets.topic_partitions("t", new), [0, 2].into());
     }
 
     #[test]
-    fn a_tombstone_ends_pending_offsets_too() {
+    fn tombstone_also_removes_pending_offsets() {
         let mut offsets = GroupOffsets::default();
         offsets.commit(&key(), value(1), 1);
         offsets.commit_pending(7, &key(), value(2), 2);

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_read_as_they_were_written() {
+    fn records_round_trip() {
         let member = MemberMetadata {
             member_id: "m-1".into(),
             group_instance_id: Some("i".into()),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_kafkas() {
+    fn offset_commit_bytes_match_kafka() {
         let record = GroupRecord::OffsetCommit { key: key(), value: Some(value(None)) };
         let (key, value) = record.encode().unwrap();
         assert_eq!(key[..], *b"\0\x01\0\x01g\0\x01t\0\0\0\x03");
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_without_the_id_of_their_topic_are_read() {
+    fn offset_without_topic_id_is_decoded() {
         let (key, _) = GroupRecord::OffsetCommit { key: key(), value: None }.encode().unwrap();
         let stored = b"\0\x03\0\0\0\0\0\0\0\x07\xff\xff\xff\xff\0\x01m\0\0\0\0\0\0\0\x09";
         let Ok(GroupRecord::OffsetCommit { value: Some(read), .. }) = GroupRecord::decode(&key, Some(stored), None)
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_in_a_transaction_knows_its_producer() {
+    fn transactional_commit_is_decoded_with_its_producer() {
         let record =
             GroupRecord::TxnOffsetCommit { producer_id: 5, producer_epoch: 1, key: key(), value: Some(value(None)) };
         let (key, value) = record.encode().unwrap();
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_other_releases_are_told_apart() {
+    fn unsupported_and_malformed_records_are_unknown() {
         assert_eq!(GroupRecord::decode(b"\0\x0b\0\x01g", None, None), Err(UnknownRecord), "a share group");
         assert_eq!(GroupRecord::decode(b"\0", None, None), Err(UnknownRecord));
         assert_eq!(GroupRecord::decode(b"\0\x01\0\x01g", None, None), Err(UnknownRecord), "cut short");

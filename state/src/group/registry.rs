@@ -36,9 +36,9 @@ pub(crate) struct GroupEntry {
     /// Whether the group has had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
     /// deleted or the next expiration scan removes it.
     had_offsets: bool,
-    /// The group's key in `Registry::wakes`.
+    /// The group's key in `GroupRegistry::wakes`.
     indexed_wake_ms: Option<u64>,
-    /// The group's contribution to `Registry::member_count`.
+    /// The group's contribution to `GroupRegistry::member_count`.
     counted_members: usize,
     /// The size of the group apart from its offsets, when it was last measured.
     measured_bytes: usize,
@@ -65,8 +65,8 @@ impl GroupEntry {
     }
 
     /// Whether the group has neither members nor pending members.
-    pub(crate) fn is_deserted(&self) -> bool {
-        self.consumer.as_ref().map_or(self.classic.is_deserted(), |group| group.is_empty())
+    pub(crate) fn is_vacant(&self) -> bool {
+        self.consumer.as_ref().map_or(self.classic.is_vacant(), |group| group.is_empty())
     }
 
     /// Whether deleting the group needs tombstones besides those of its offsets.
@@ -75,7 +75,7 @@ impl GroupEntry {
     }
 
     /// Whether the members are consumers, whose subscriptions the coordinator can parse.
-    pub(crate) fn is_of_consumers(&self) -> bool {
+    pub(crate) fn has_consumer_members(&self) -> bool {
         self.consumer.is_some() || self.classic.uses_consumer_protocol()
     }
 
@@ -95,34 +95,34 @@ impl GroupEntry {
     /// Whether the group subscribes to `topic`, given [`GroupEntry::subscribed_topics`]. A consumer with an unparsable
     /// subscription is assumed to subscribe to every topic.
     pub(crate) fn is_subscribed(&self, subscribed: Option<&BTreeSet<String>>, topic: &str) -> bool {
-        subscribed.map_or_else(|| self.is_of_consumers(), |topics| topics.contains(topic))
+        subscribed.map_or_else(|| self.has_consumer_members(), |topics| topics.contains(topic))
     }
 
     /// Whether the group has no state left in memory or in the log.
-    fn is_forgotten(&self) -> bool {
-        let members_are = match &self.consumer {
-            Some(group) => group.is_forgotten(),
-            None => self.classic.is_deserted() && !self.classic.is_logged(),
+    fn has_no_state(&self) -> bool {
+        let has_no_members = match &self.consumer {
+            Some(group) => group.has_no_state(),
+            None => self.classic.is_vacant() && !self.classic.is_logged(),
         };
-        members_are && self.offsets.is_empty() && !self.had_offsets
+        has_no_members && self.offsets.is_empty() && !self.had_offsets
     }
 }
 
 /// All groups of one coordinator.
 ///
-/// Call [`Registry::settle`] after any change to a group, to update the index and the counts.
+/// Call [`GroupRegistry::refresh`] after any change to a group, to update the index and the counts.
 #[derive(Default)]
-pub(crate) struct Registry {
+pub(crate) struct GroupRegistry {
     groups: BTreeMap<Arc<str>, GroupEntry>,
     /// One entry for each group with a deadline, keyed by a time no later than its earliest deadline.
     wakes: BTreeSet<(u64, Arc<str>)>,
     member_count: usize,
     pub(crate) footprint: Footprint,
     pub(crate) headroom: Headroom,
-    pub(crate) has_memory_refusal: bool,
+    pub(crate) has_memory_rejection: bool,
 }
 
-impl Registry {
+impl GroupRegistry {
     pub(crate) fn len(&self) -> usize {
         self.groups.len()
     }
@@ -170,11 +170,11 @@ impl Registry {
                 },
             );
         }
-        self.groups.get_mut(group_id).expect("it was there, or has just been put there")
+        self.groups.get_mut(group_id).expect("the group exists or was just inserted")
     }
 
     /// Whether the group exists or the group limit allows another one.
-    pub(crate) fn has_room_for(&self, group_id: &str, config: &GroupConfig) -> bool {
+    pub(crate) fn has_capacity_for(&self, group_id: &str, config: &GroupConfig) -> bool {
         self.groups.len() < config.max_groups || self.groups.contains_key(group_id)
     }
 
@@ -195,14 +195,14 @@ impl Registry {
             None => (0, bytes + group_bytes(group_id)),
         };
         let fits = bytes <= available_bytes && old_bytes + bytes <= self.headroom.group_max_bytes;
-        self.has_memory_refusal |= !fits;
+        self.has_memory_rejection |= !fits;
         fits
     }
 
     /// Updates the index and the counts after a change, and removes the group if it has no state left.
-    pub(crate) fn settle(&mut self, group_id: &str) {
+    pub(crate) fn refresh(&mut self, group_id: &str) {
         let Some((id, entry)) = self.groups.get_key_value(group_id) else { return };
-        let (id, is_forgotten) = (Arc::clone(id), entry.is_forgotten());
+        let (id, has_no_state) = (Arc::clone(id), entry.has_no_state());
         let Some(entry) = self.groups.get_mut(group_id) else { return };
 
         let consumers = entry.consumer.as_ref().map_or(0, |group| group.member_count());
@@ -220,7 +220,7 @@ impl Registry {
         }
 
         let consumer_wake_ms = entry.consumer.as_ref().and_then(|group| group.wake_ms());
-        let wake_ms = entry.classic.wake_ms().into_iter().chain(consumer_wake_ms).min().filter(|_| !is_forgotten);
+        let wake_ms = entry.classic.wake_ms().into_iter().chain(consumer_wake_ms).min().filter(|_| !has_no_state);
         if wake_ms != entry.indexed_wake_ms {
             if let Some(old_ms) = entry.indexed_wake_ms.take() {
                 self.wakes.remove(&(old_ms, Arc::clone(&id)));
@@ -230,7 +230,7 @@ impl Registry {
             }
             entry.indexed_wake_ms = wake_ms;
         }
-        if is_forgotten {
+        if has_no_state {
             resize(&mut self.footprint, entry.bytes(), 0);
             self.groups.remove(group_id);
         }
@@ -251,24 +251,24 @@ impl Registry {
     }
 
     /// Applies a classic group's tombstone. Offsets have their own tombstones.
-    pub(crate) fn forget(&mut self, group_id: &str) {
+    pub(crate) fn apply_group_tombstone(&mut self, group_id: &str) {
         if let Some((id, _)) = self.groups.get_key_value(group_id) {
             let id = Arc::clone(id);
             let entry = self.get_or_create(group_id);
             entry.classic = ClassicGroup::new(id);
             entry.had_offsets = entry.offset_count() > 0;
-            self.settle(group_id);
+            self.refresh(group_id);
         }
     }
 
     /// Returns the group if it uses the consumer protocol.
-    pub(crate) fn consumer(&self, group_id: &str) -> Option<&ConsumerGroup> {
+    pub(crate) fn consumer_group(&self, group_id: &str) -> Option<&ConsumerGroup> {
         self.groups.get(group_id)?.consumer.as_deref()
     }
 
     /// Returns the group as a consumer protocol group, creating or converting it if needed. Used when applying such a
     /// group's record.
-    pub(crate) fn make_consumer(&mut self, group_id: &str) -> &mut ConsumerGroup {
+    pub(crate) fn get_or_create_consumer_group(&mut self, group_id: &str) -> &mut ConsumerGroup {
         let id: Arc<str> = Arc::from(group_id);
         let entry = self.get_or_create(group_id);
         if entry.consumer.is_none() {

@@ -191,7 +191,7 @@ pub struct OffsetCommitRequest {
     pub retention_time_ms: Option<i64>,
     /// Whether the client understands `GROUP_ID_NOT_FOUND` and `STALE_MEMBER_EPOCH` (version 9 and up). Older clients
     /// get `ILLEGAL_GENERATION` for an unknown group.
-    pub knows_group_id_not_found: bool,
+    pub supports_group_id_not_found: bool,
     /// The offsets to commit.
     pub topics: Vec<CommitTopic>,
 }
@@ -259,12 +259,12 @@ pub struct OffsetFetchGroup {
     /// The member epoch, or -1 if the group protocol is not used.
     pub member_epoch: i32,
     /// `None` requests all of the group's committed offsets.
-    pub topics: Option<Vec<PartitionsOfTopic>>,
+    pub topics: Option<Vec<TopicPartitionIndexes>>,
 }
 
 /// Partitions of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartitionsOfTopic {
+pub struct TopicPartitionIndexes {
     /// The topic's name.
     pub name: String,
     /// The topic ID, echoed in the response; zero in versions without one.
@@ -279,7 +279,7 @@ pub struct OffsetDeleteRequest {
     /// The group.
     pub group_id: String,
     /// The partitions whose offsets are deleted.
-    pub topics: Vec<PartitionsOfTopic>,
+    pub topics: Vec<TopicPartitionIndexes>,
 }
 
 /// ListGroups.

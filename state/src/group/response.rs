@@ -93,12 +93,12 @@ pub struct LeaveResponse {
     /// The request-level error.
     pub error: ErrorCode,
     /// One entry per member, in request order.
-    pub members: Vec<LeftMember>,
+    pub members: Vec<LeaveMemberResult>,
 }
 
 /// The LeaveGroup result for one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeftMember {
+pub struct LeaveMemberResult {
     /// As in the request.
     pub member_id: String,
     /// As in the request.

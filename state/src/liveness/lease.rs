@@ -8,18 +8,18 @@ use super::LivenessConfig;
 /// nor serves records as a leader. acks=all would be safe without the lease, but acks=1 writes would be lost.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lease {
-    until_ms: u64,
+    expires_ms: u64,
 }
 
 impl Lease {
     /// Extends the lease after the controller responded to a heartbeat sent at `sent_ms` and did not report the broker
     /// as fenced.
     pub fn renew(&mut self, sent_ms: u64, config: &LivenessConfig) {
-        self.until_ms = self.until_ms.max(sent_ms + config.session_timeout_ms);
+        self.expires_ms = self.expires_ms.max(sent_ms + config.session_timeout_ms);
     }
 
     /// Whether the lease is valid.
-    pub fn holds(&self, now_ms: u64) -> bool {
-        now_ms < self.until_ms
+    pub fn is_valid(&self, now_ms: u64) -> bool {
+        now_ms < self.expires_ms
     }
 }

@@ -7,7 +7,7 @@ mod lease;
 mod sessions;
 
 pub use lease::Lease;
-pub use sessions::{Heartbeat, Sessions, Standing, Wish};
+pub use sessions::{BrokerHeartbeatResponse, Heartbeat, Sessions, TargetState};
 
 /// The timeouts for detecting a failed broker.
 #[derive(Clone, Copy, Debug)]

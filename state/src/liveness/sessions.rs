@@ -6,42 +6,48 @@ use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
 use super::LivenessConfig;
-use crate::cluster::{BrokerRegistration, BrokerRun, Change, Command, Image, changes};
+use crate::cluster::{BrokerIncarnation, BrokerRegistration, Change, Command, Image, changes};
 
 /// The heartbeat that a broker sends every `broker.heartbeat.interval.ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     /// The sending broker's incarnation.
-    pub run: BrokerRun,
+    #[serde(rename = "run")]
+    pub incarnation: BrokerIncarnation,
     /// The last metadata log entry that the broker has applied.
     pub applied_index: u64,
     /// The broker's target state.
-    pub wish: Wish,
+    #[serde(rename = "wish")]
+    pub target_state: TargetState,
 }
 
 /// The state that a broker requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Wish {
+pub enum TargetState {
     /// Fenced, because its logs are not open yet or its disk is stalled.
-    Wait,
+    #[serde(rename = "Wait")]
+    Fenced,
     /// Unfenced and serving.
-    Serve,
+    #[serde(rename = "Serve")]
+    Active,
     /// Controlled shutdown: stop once its leaderships have moved.
-    Stop,
+    #[serde(rename = "Stop")]
+    Shutdown,
 }
 
 /// The controller's response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct BrokerHeartbeatResponse {
     /// Whether the broker has applied its own registration and every change that took a leadership from it.
     pub is_caught_up: bool,
     /// Whether the broker is fenced.
     pub is_fenced: bool,
     /// Whether the controlled shutdown is complete, so that the broker may stop.
-    pub may_stop: bool,
+    #[serde(rename = "may_stop")]
+    pub should_shut_down: bool,
 }
 
-impl Standing {
+impl BrokerHeartbeatResponse {
     /// Whether the broker's lease is extended. A broker with a stale image would use it for partitions that it has lost.
     pub fn renews_lease(&self) -> bool {
         self.is_caught_up && !self.is_fenced
@@ -54,14 +60,14 @@ struct Session {
     /// The log index at which the broker's registration or latest loss of a leadership was seen.
     required_index: u64,
     applied_index: u64,
-    wish: Wish,
-    heard_ms: u64,
+    target_state: TargetState,
+    last_heartbeat_ms: u64,
     /// When a connection to the broker broke, unless a heartbeat has arrived since.
     disconnected_ms: Option<u64>,
     /// Whether a connection to the broker was refused.
-    is_gone: bool,
+    is_connection_refused: bool,
     /// The log index at which the broker's controlled shutdown took effect.
-    stopped_index: Option<u64>,
+    shutdown_index: Option<u64>,
     /// When a command for this broker was last proposed, unless its registration has changed since.
     proposed_ms: Option<u64>,
 }
@@ -75,9 +81,9 @@ struct Session {
 pub struct Sessions {
     config: LivenessConfig,
     /// The caller's clock at the last call.
-    called_ms: u64,
+    last_call_ms: u64,
     /// The time for which this controller has been running, excluding pauses. All session times use this clock.
-    awake_ms: u64,
+    running_ms: u64,
     image: Image,
     sessions: BTreeMap<i32, Session>,
 }
@@ -88,8 +94,8 @@ impl Sessions {
     pub fn new(now_ms: u64, config: LivenessConfig, index: u64, image: &Image, replaced: Option<i32>) -> Sessions {
         let image = image.clone();
         let sessions = BTreeMap::new();
-        let mut all = Sessions { config, called_ms: now_ms, awake_ms: 0, image, sessions };
-        all.follow(now_ms, index, &all.image.clone());
+        let mut all = Sessions { config, last_call_ms: now_ms, running_ms: 0, image, sessions };
+        all.on_image(now_ms, index, &all.image.clone());
         if let Some(session) = replaced.and_then(|id| all.sessions.get_mut(&id)) {
             session.disconnected_ms = Some(0);
         }
@@ -97,30 +103,30 @@ impl Sessions {
     }
 
     /// Updates the sessions from the image as of log entry `index`.
-    pub fn follow(&mut self, now_ms: u64, index: u64, image: &Image) {
-        let awake_ms = self.pass(now_ms);
+    pub fn on_image(&mut self, now_ms: u64, index: u64, image: &Image) {
+        let running_ms = self.advance_clock(now_ms);
         // An unregistered broker gets an error on its next heartbeat.
         self.sessions.retain(|id, _| image.broker(*id).is_some());
         for broker in image.brokers() {
             let is_known = self.sessions.get(&broker.broker_id).is_some_and(|old| old.broker_epoch == broker.epoch);
             if !is_known {
-                self.sessions.insert(broker.broker_id, Session::new(awake_ms, index, broker));
+                self.sessions.insert(broker.broker_id, Session::new(running_ms, index, broker));
             }
             let Some(session) = self.sessions.get_mut(&broker.broker_id) else { continue };
             if broker.in_controlled_shutdown {
                 // Keep the first index. If it moved with every later entry, the broker could never stop.
-                session.stopped_index.get_or_insert(index);
+                session.shutdown_index.get_or_insert(index);
             }
             if self.image.broker(broker.broker_id) != Some(broker) {
                 session.proposed_ms = None;
             }
         }
-        self.note_lost_leaderships(index, image);
+        self.record_lost_leaderships(index, image);
         self.image = image.clone();
     }
 
     /// A broker whose leader epoch has ended in `image` must apply entry `index` before it gets another lease.
-    fn note_lost_leaderships(&mut self, index: u64, image: &Image) {
+    fn record_lost_leaderships(&mut self, index: u64, image: &Image) {
         for change in changes(&self.image, image) {
             let Change::TopicChanged { old, new } = change else { continue };
             for (before, after) in old.partitions.iter().zip(&new.partitions) {
@@ -137,57 +143,58 @@ impl Sessions {
     ///
     /// # Errors
     /// `STALE_BROKER_EPOCH` or `BROKER_ID_NOT_REGISTERED` if the broker has to register.
-    pub fn heard(&mut self, now_ms: u64, heartbeat: &Heartbeat) -> Result<Standing, ErrorCode> {
-        let awake_ms = self.pass(now_ms);
-        let BrokerRun { broker_id, broker_epoch } = heartbeat.run;
+    pub fn on_heartbeat(&mut self, now_ms: u64, heartbeat: &Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
+        let running_ms = self.advance_clock(now_ms);
+        let BrokerIncarnation { broker_id, broker_epoch } = heartbeat.incarnation;
         let session = self.sessions.get_mut(&broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
         if session.broker_epoch != broker_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        session.heard_ms = awake_ms;
+        session.last_heartbeat_ms = running_ms;
         session.disconnected_ms = None;
-        session.is_gone = false;
+        session.is_connection_refused = false;
         session.applied_index = session.applied_index.max(heartbeat.applied_index);
-        session.wish = heartbeat.wish;
+        session.target_state = heartbeat.target_state;
         let session = *session;
         let is_fenced = self.image.broker(broker_id).is_none_or(|broker| broker.fenced);
-        Ok(Standing {
+        Ok(BrokerHeartbeatResponse {
             is_caught_up: session.is_caught_up(),
             is_fenced,
-            may_stop: session.wish == Wish::Stop && (is_fenced || self.is_dispensable(broker_id, &session)),
+            should_shut_down: session.target_state == TargetState::Shutdown
+                && (is_fenced || self.is_shutdown_complete(broker_id, &session)),
         })
     }
 
     /// Records that a connection to a broker broke. The cause may be the network, a deliberate close or a crash. The
     /// caller should reconnect; a live broker will then send a heartbeat.
-    pub fn disconnected(&mut self, now_ms: u64, run: BrokerRun) {
-        let awake_ms = self.pass(now_ms);
-        if let Some(session) = self.session_of(run) {
-            session.disconnected_ms.get_or_insert(awake_ms);
+    pub fn on_disconnected(&mut self, now_ms: u64, incarnation: BrokerIncarnation) {
+        let running_ms = self.advance_clock(now_ms);
+        if let Some(session) = self.session_mut(incarnation) {
+            session.disconnected_ms.get_or_insert(running_ms);
         }
     }
 
     /// Records that the broker's host refused a connection, which means that its process is gone.
-    pub fn refused(&mut self, now_ms: u64, run: BrokerRun) {
-        self.pass(now_ms);
-        if let Some(session) = self.session_of(run) {
-            session.is_gone = true;
+    pub fn on_connection_refused(&mut self, now_ms: u64, incarnation: BrokerIncarnation) {
+        self.advance_clock(now_ms);
+        if let Some(session) = self.session_mut(incarnation) {
+            session.is_connection_refused = true;
         }
     }
 
     /// Returns the commands to propose. Call it after every liveness event, and otherwise once per heartbeat interval.
     /// Brokers that failed together are fenced by separate commands, each applied to the result of the previous one.
-    pub fn decide(&mut self, now_ms: u64) -> Vec<Command> {
-        let awake_ms = self.pass(now_ms);
+    pub fn poll_commands(&mut self, now_ms: u64) -> Vec<Command> {
+        let running_ms = self.advance_clock(now_ms);
         let (config, image) = (self.config, &self.image);
         let mut commands = Vec::new();
         for (broker_id, session) in &mut self.sessions {
             let Some(broker) = image.broker(*broker_id) else { continue };
-            if session.proposed_ms.is_some_and(|at_ms| awake_ms - at_ms < config.session_timeout_ms) {
+            if session.proposed_ms.is_some_and(|at_ms| running_ms - at_ms < config.session_timeout_ms) {
                 continue;
             }
-            if let Some(command) = session.next_command(awake_ms, config, broker) {
-                session.proposed_ms = Some(awake_ms);
+            if let Some(command) = session.next_command(running_ms, config, broker) {
+                session.proposed_ms = Some(running_ms);
                 commands.push(command);
             }
         }
@@ -196,54 +203,54 @@ impl Sessions {
 
     /// Returns the milliseconds since each broker's last heartbeat. Brokers that were already down when this
     /// controller took over are omitted.
-    pub fn silences(&self) -> BTreeMap<i32, u64> {
-        let is_known = |session: &Session| session.applied_index > 0 || session.wish != Wish::Wait;
+    pub fn heartbeat_ages_ms(&self) -> BTreeMap<i32, u64> {
+        let is_known = |session: &Session| session.applied_index > 0 || session.target_state != TargetState::Fenced;
         let known = self.sessions.iter().filter(|(_, session)| is_known(session));
-        known.map(|(id, session)| (*id, self.awake_ms.saturating_sub(session.heard_ms))).collect()
+        known.map(|(id, session)| (*id, self.running_ms.saturating_sub(session.last_heartbeat_ms))).collect()
     }
 
     /// Returns the highest log index that all active brokers have applied. Unresponsive brokers are ignored, because
     /// they would block the others until they are fenced.
-    pub fn served_index(&self) -> u64 {
-        let counts = |(id, session): &(&i32, &Session)| {
-            let silence_ms = self.awake_ms.saturating_sub(session.heard_ms);
-            let answers = !session.is_gone && session.disconnected_ms.is_none();
-            answers && silence_ms < self.config.suspicion_timeout_ms && self.image.is_active(**id)
+    pub fn min_applied_index(&self) -> u64 {
+        let is_responsive = |(id, session): &(&i32, &Session)| {
+            let age_ms = self.running_ms.saturating_sub(session.last_heartbeat_ms);
+            let is_connected = !session.is_connection_refused && session.disconnected_ms.is_none();
+            is_connected && age_ms < self.config.suspicion_timeout_ms && self.image.is_active(**id)
         };
-        self.sessions.iter().filter(counts).map(|(_, session)| session.applied_index).min().unwrap_or(u64::MAX)
+        self.sessions.iter().filter(is_responsive).map(|(_, session)| session.applied_index).min().unwrap_or(u64::MAX)
     }
 
-    fn session_of(&mut self, run: BrokerRun) -> Option<&mut Session> {
-        self.sessions.get_mut(&run.broker_id).filter(|session| session.broker_epoch == run.broker_epoch)
+    fn session_mut(&mut self, incarnation: BrokerIncarnation) -> Option<&mut Session> {
+        self.sessions.get_mut(&incarnation.broker_id).filter(|session| session.broker_epoch == incarnation.broker_epoch)
     }
 
     /// Whether the broker's leaderships have moved and every other active broker has applied that change.
-    fn is_dispensable(&self, broker_id: i32, session: &Session) -> bool {
-        let Some(stopped_index) = session.stopped_index else { return false };
-        let knows = |(id, other): (&i32, &Session)| {
-            *id == broker_id || !self.image.is_active(*id) || other.applied_index >= stopped_index
+    fn is_shutdown_complete(&self, broker_id: i32, session: &Session) -> bool {
+        let Some(shutdown_index) = session.shutdown_index else { return false };
+        let has_applied = |(id, other): (&i32, &Session)| {
+            *id == broker_id || !self.image.is_active(*id) || other.applied_index >= shutdown_index
         };
-        self.sessions.iter().all(knows)
+        self.sessions.iter().all(has_applied)
     }
 
-    fn pass(&mut self, now_ms: u64) -> u64 {
-        self.awake_ms += now_ms.saturating_sub(self.called_ms).min(self.config.heartbeat_interval_ms);
-        self.called_ms = self.called_ms.max(now_ms);
-        self.awake_ms
+    fn advance_clock(&mut self, now_ms: u64) -> u64 {
+        self.running_ms += now_ms.saturating_sub(self.last_call_ms).min(self.config.heartbeat_interval_ms);
+        self.last_call_ms = self.last_call_ms.max(now_ms);
+        self.running_ms
     }
 }
 
 impl Session {
-    fn new(awake_ms: u64, index: u64, broker: &BrokerRegistration) -> Session {
+    fn new(running_ms: u64, index: u64, broker: &BrokerRegistration) -> Session {
         Session {
             broker_epoch: broker.epoch,
             required_index: index,
             applied_index: 0,
-            wish: if broker.fenced { Wish::Wait } else { Wish::Serve },
-            heard_ms: awake_ms,
+            target_state: if broker.fenced { TargetState::Fenced } else { TargetState::Active },
+            last_heartbeat_ms: running_ms,
             disconnected_ms: None,
-            is_gone: false,
-            stopped_index: None,
+            is_connection_refused: false,
+            shutdown_index: None,
             proposed_ms: None,
         }
     }
@@ -253,22 +260,24 @@ impl Session {
         self.applied_index >= self.required_index
     }
 
-    fn is_silent(&self, awake_ms: u64, config: LivenessConfig) -> bool {
-        let is_dead = |since_ms: u64| awake_ms - since_ms >= config.suspicion_timeout_ms;
-        self.is_gone
-            || awake_ms - self.heard_ms >= config.session_timeout_ms
-            || self.disconnected_ms.is_some_and(is_dead)
+    fn is_unresponsive(&self, running_ms: u64, config: LivenessConfig) -> bool {
+        let has_timed_out = |since_ms: u64| running_ms - since_ms >= config.suspicion_timeout_ms;
+        self.is_connection_refused
+            || running_ms - self.last_heartbeat_ms >= config.session_timeout_ms
+            || self.disconnected_ms.is_some_and(has_timed_out)
     }
 
-    fn next_command(&self, awake_ms: u64, config: LivenessConfig, broker: &BrokerRegistration) -> Option<Command> {
-        let run = BrokerRun { broker_id: broker.broker_id, broker_epoch: broker.epoch };
-        let is_silent = self.is_silent(awake_ms, config);
-        match (broker.fenced, self.wish) {
-            (true, Wish::Serve) if !is_silent && self.is_caught_up() => Some(Command::UnfenceBroker(run)),
+    fn next_command(&self, running_ms: u64, config: LivenessConfig, broker: &BrokerRegistration) -> Option<Command> {
+        let incarnation = BrokerIncarnation { broker_id: broker.broker_id, broker_epoch: broker.epoch };
+        let is_unresponsive = self.is_unresponsive(running_ms, config);
+        match (broker.fenced, self.target_state) {
+            (true, TargetState::Active) if !is_unresponsive && self.is_caught_up() => {
+                Some(Command::UnfenceBroker(incarnation))
+            }
             (true, _) => None,
-            (false, Wish::Wait) => Some(Command::FenceBroker(run)),
-            (false, _) if is_silent => Some(Command::FenceBroker(run)),
-            (false, Wish::Stop) if !broker.in_controlled_shutdown => Some(Command::StopBroker(run)),
+            (false, TargetState::Fenced) => Some(Command::FenceBroker(incarnation)),
+            (false, _) if is_unresponsive => Some(Command::FenceBroker(incarnation)),
+            (false, TargetState::Shutdown) if !broker.in_controlled_shutdown => Some(Command::StopBroker(incarnation)),
             (false, _) => None,
         }
     }

@@ -1,6 +1,6 @@
 //! The partition metadata that a leader needs.
 
-use crate::cluster::{BrokerRun, Image, PartitionState, Topic};
+use crate::cluster::{BrokerIncarnation, Image, PartitionState, Topic};
 
 /// A partition's metadata from one image. Replica eligibility and broker epochs are looked up together, so they are
 /// consistent.
@@ -26,7 +26,7 @@ pub struct Assignment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Replica {
     /// The broker's incarnation; the epoch is -1 if it is not registered.
-    pub run: BrokerRun,
+    pub incarnation: BrokerIncarnation,
     /// Whether the broker is eligible for the ISR.
     pub is_active: bool,
 }
@@ -36,7 +36,7 @@ impl Assignment {
     pub fn new(image: &Image, topic: &Topic, partition: &PartitionState) -> Assignment {
         let replica = |id: &i32| {
             let broker_epoch = image.broker(*id).map_or(-1, |broker| broker.epoch);
-            Replica { run: BrokerRun { broker_id: *id, broker_epoch }, is_active: image.is_active(*id) }
+            Replica { incarnation: BrokerIncarnation { broker_id: *id, broker_epoch }, is_active: image.is_active(*id) }
         };
         let min_isr = partition.min_isr(image.min_insync_replicas(&topic.name));
         Assignment {

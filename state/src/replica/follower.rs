@@ -2,11 +2,11 @@
 
 use super::leader::FollowerFetch;
 use super::log_range::{EpochEnd, LogRange};
-use crate::cluster::{BrokerRun, Image, MetadataVersion, PartitionState};
+use crate::cluster::{BrokerIncarnation, Image, MetadataVersion, PartitionState};
 
 /// The leader's response to a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaderAnswer {
+pub enum LeaderResponse {
     /// A successful fetch, possibly without records.
     Records {
         /// The leader's log start offset.
@@ -30,7 +30,7 @@ pub enum LeaderAnswer {
 pub enum FollowerStep {
     /// No action: the log has changed since the fetch, or the response has no new information.
     Nothing,
-    /// Append the records, except batches with an epoch above `epoch_max`. A leader whose log is truncated during the
+    /// Append the records, except batches with an epoch above `max_epoch`. A leader whose log is truncated during the
     /// read can return such batches.
     ///
     /// The log's epoch cache may hold a later epoch that started at the log end and wrote nothing. That entry must be
@@ -38,18 +38,18 @@ pub enum FollowerStep {
     /// followers would truncate them.
     Append {
         /// The leader epoch of the fetch.
-        epoch_max: i32,
+        max_epoch: i32,
     },
     /// Truncate the log to this offset.
     TruncateTo(i64),
     /// Discard the whole log and restart it at this offset.
-    BeginAt(i64),
+    ResetTo(i64),
     /// Keep the log and report the leader to the controller: it lacks the records from this offset on, which are or may be
     /// committed.
     Dispute(i64),
 }
 
-/// Which records a follower refuses to truncate.
+/// Which records a follower must not truncate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TruncationGuard {
     /// No records: metadata version 1 neither records unclean elections nor accepts disputes.
@@ -123,44 +123,46 @@ impl PartitionFollower {
     }
 
     /// Builds the next fetch request.
-    pub fn fetch(&self, replica: BrokerRun, log: LogRange) -> FollowerFetch {
+    pub fn fetch(&self, replica: BrokerIncarnation, log: LogRange) -> FollowerFetch {
         FollowerFetch { replica, leader_epoch: self.leader_epoch, offset: log.end, last_epoch: log.last_epoch }
     }
 
-    /// Decides how to handle the response to `asked`, given the current `log`. `end_of_epoch` queries the local log.
-    pub fn answered(
+    /// Decides how to handle the response to `request`, given the current `log`. `end_of_epoch` queries the local log.
+    pub fn on_response(
         &mut self,
-        asked: &FollowerFetch,
-        answer: LeaderAnswer,
+        request: &FollowerFetch,
+        response: LeaderResponse,
         log: LogRange,
         end_of_epoch: impl FnOnce(i32) -> EpochEnd,
     ) -> FollowerStep {
-        if *asked != self.fetch(asked.replica, log) {
+        if *request != self.fetch(request.replica, log) {
             return FollowerStep::Nothing;
         }
-        match answer {
-            LeaderAnswer::Records { log_start, high_watermark } => {
+        match response {
+            LeaderResponse::Records { log_start, high_watermark } => {
                 self.leader_log_start = log_start;
                 // A new leader's high watermark may lag, but committed records stay committed.
                 self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
-                FollowerStep::Append { epoch_max: self.leader_epoch }
+                FollowerStep::Append { max_epoch: self.leader_epoch }
             }
             // If this log contains that epoch, it matches up to the smaller end offset. Otherwise everything after the
             // preceding epoch has diverged, and the next fetch shows whether more has.
-            LeaderAnswer::Diverging(theirs) => self.truncate(theirs.end.min(end_of_epoch(theirs.epoch).end), log),
-            LeaderAnswer::OutOfRange { log_end, .. } if log_end < log.end => self.truncate(log_end, log),
-            LeaderAnswer::OutOfRange { log_start, .. } if log_start > log.end => FollowerStep::BeginAt(log_start),
-            LeaderAnswer::OutOfRange { .. } => FollowerStep::Nothing,
+            LeaderResponse::Diverging(leader_epoch_end) => {
+                self.truncate(leader_epoch_end.end.min(end_of_epoch(leader_epoch_end.epoch).end), log)
+            }
+            LeaderResponse::OutOfRange { log_end, .. } if log_end < log.end => self.truncate(log_end, log),
+            LeaderResponse::OutOfRange { log_start, .. } if log_start > log.end => FollowerStep::ResetTo(log_start),
+            LeaderResponse::OutOfRange { .. } => FollowerStep::Nothing,
         }
     }
 
     /// The leader lacks the records from `offset` on.
     fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
         // An epoch above the leader's is a damaged one, and does not show that the log follows the last unclean election.
-        let follows = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
+        let is_after = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
         let protected_end = match self.guard {
             TruncationGuard::Off => 0,
-            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if !follows(epoch) => 0,
+            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if !is_after(epoch) => 0,
             TruncationGuard::Committed { .. } => self.high_watermark(log),
             TruncationGuard::All => log.end,
         };
@@ -168,6 +170,6 @@ impl PartitionFollower {
             return FollowerStep::Dispute(offset);
         }
         self.limit_high_watermark(offset);
-        if offset < log.start { FollowerStep::BeginAt(offset) } else { FollowerStep::TruncateTo(offset) }
+        if offset < log.start { FollowerStep::ResetTo(offset) } else { FollowerStep::TruncateTo(offset) }
     }
 }

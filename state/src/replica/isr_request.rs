@@ -5,10 +5,10 @@ use protocol::ErrorCode;
 use crate::cluster::IsrChange;
 
 /// The backoff after an inconclusive response.
-const RETRY_MS: u64 = 50;
+const RETRY_BACKOFF_MS: u64 = 50;
 /// The time to wait for a metadata update that resolves the proposal. It normally arrives much sooner, and a resend is
 /// harmless.
-const METADATA_MS: u64 = 2_000;
+const METADATA_WAIT_MS: u64 = 2_000;
 
 /// At most one proposal is in flight. It is resent unchanged until it is resolved, either by metadata with a newer
 /// partition epoch or by a rejection that proves it can never be accepted.
@@ -16,40 +16,40 @@ const METADATA_MS: u64 = 2_000;
 pub(super) struct IsrRequest {
     change: Option<IsrChange>,
     /// The brokers that are in the ISR if any attempt has been or will be accepted.
-    possible: Vec<i32>,
-    is_under_way: bool,
+    maximal_isr: Vec<i32>,
+    is_in_flight: bool,
     /// Whether an earlier attempt has an unknown outcome. It may still arrive after later attempts.
-    is_astray: bool,
+    has_unknown_outcome: bool,
     next_try_ms: u64,
 }
 
 impl IsrRequest {
     /// Whether a proposal is unresolved.
-    pub(super) fn is_open(&self) -> bool {
+    pub(super) fn is_pending(&self) -> bool {
         self.change.is_some()
     }
 
     /// Whether the broker may already be in the ISR without the leader knowing.
     pub(super) fn may_include(&self, broker_id: i32) -> bool {
-        self.possible.contains(&broker_id)
+        self.maximal_isr.contains(&broker_id)
     }
 
     /// Returns the proposal to send now, if any.
-    pub(super) fn next(&mut self, now_ms: u64, wanted: impl FnOnce() -> Option<IsrChange>) -> Option<IsrChange> {
-        if self.is_under_way || now_ms < self.next_try_ms {
+    pub(super) fn next(&mut self, now_ms: u64, desired: impl FnOnce() -> Option<IsrChange>) -> Option<IsrChange> {
+        if self.is_in_flight || now_ms < self.next_try_ms {
             return None;
         }
         if self.change.is_none() {
-            let change = wanted()?;
-            self.possible = change.isr.iter().map(|run| run.broker_id).collect();
+            let change = desired()?;
+            self.maximal_isr = change.isr.iter().map(|run| run.broker_id).collect();
             self.change = Some(change);
         }
-        self.is_under_way = true;
+        self.is_in_flight = true;
         self.change.clone()
     }
 
     /// Handles the response to the last attempt. `unchanged` builds a proposal for the current ISR.
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &mut self,
         now_ms: u64,
         partition_epoch: i32,
@@ -57,11 +57,11 @@ impl IsrRequest {
         unchanged: impl FnOnce() -> IsrChange,
     ) {
         let is_current = self.change.as_ref().is_some_and(|change| change.partition_epoch == partition_epoch);
-        if !self.is_under_way || !is_current {
+        if !self.is_in_flight || !is_current {
             return;
         }
-        self.is_under_way = false;
-        self.next_try_ms = now_ms + RETRY_MS;
+        self.is_in_flight = false;
+        self.next_try_ms = now_ms + RETRY_BACKOFF_MS;
         match outcome {
             Ok(())
             | Err(
@@ -71,15 +71,15 @@ impl IsrRequest {
                 | ErrorCode::INVALID_REQUEST
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            ) => self.next_try_ms = now_ms + METADATA_MS,
+            ) => self.next_try_ms = now_ms + METADATA_WAIT_MS,
             // A delayed attempt could still be accepted once the replica is eligible again. Fence it with a proposal
             // that only bumps the partition epoch.
-            Err(ErrorCode::INELIGIBLE_REPLICA) if self.is_astray => self.change = Some(unchanged()),
+            Err(ErrorCode::INELIGIBLE_REPLICA) if self.has_unknown_outcome => self.change = Some(unchanged()),
             Err(ErrorCode::INELIGIBLE_REPLICA) => {
                 self.change = None;
-                self.possible.clear();
+                self.maximal_isr.clear();
             }
-            Err(_) => self.is_astray = true,
+            Err(_) => self.has_unknown_outcome = true,
         }
     }
 }

@@ -5,7 +5,7 @@ use protocol::ErrorCode;
 use super::assignment::{Assignment, Replica};
 use super::isr_request::IsrRequest;
 use super::log_range::{EpochEnd, LogRange, check_leader_epoch};
-use crate::cluster::{BrokerRun, IsrChange};
+use crate::cluster::{BrokerIncarnation, IsrChange};
 
 /// The leader's settings.
 #[derive(Clone, Copy, Debug)]
@@ -13,14 +13,14 @@ pub struct LeaderConfig {
     /// The node.id of this broker.
     pub broker_id: i32,
     /// `replica.lag.time.max.ms`: a follower that has not caught up for this long is removed from the ISR.
-    pub lag_max_ms: u64,
+    pub max_lag_ms: u64,
 }
 
 /// A follower's fetch request for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerFetch {
     /// The follower's broker ID and epoch.
-    pub replica: BrokerRun,
+    pub replica: BrokerIncarnation,
     /// The leader epoch that the follower knows.
     pub leader_epoch: i32,
     /// The fetch offset, which acknowledges all records below it.
@@ -31,13 +31,13 @@ pub struct FollowerFetch {
 
 /// The leader's decision on a follower's fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FetchVerdict {
+pub enum FetchDecision {
     /// Return the records from the fetch offset up to the log end.
     Read,
     /// Return no records: the follower's log diverges at or before this epoch's end offset.
     Diverging(EpochEnd),
     /// An error.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 /// A leader's state for one leader epoch.
@@ -53,32 +53,32 @@ pub struct PartitionLeader {
     epoch_start: i64,
     log: LogRange,
     high_watermark: i64,
-    followers: Vec<Progress>,
-    request: IsrRequest,
+    followers: Vec<FollowerProgress>,
+    isr_request: IsrRequest,
 }
 
 /// A follower's replication progress.
 #[derive(Clone, Debug)]
-struct Progress {
+struct FollowerProgress {
     replica: Replica,
-    fetched: Option<Fetched>,
+    last_fetch: Option<LastFetch>,
     /// When the follower was last caught up with the leader's log end.
     caught_up_ms: Option<u64>,
     /// When the follower left the ISR while alive and without this leader proposing it. Its disk may have failed.
-    gave_up_ms: Option<u64>,
+    left_isr_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Fetched {
+struct LastFetch {
     broker_epoch: i64,
     offset: i64,
     at_ms: u64,
     leader_end: i64,
 }
 
-impl Progress {
+impl FollowerProgress {
     fn is_caught_up(&self, log_end: i64, since_ms: u64) -> bool {
-        let is_at_end = self.fetched.is_some_and(|fetched| fetched.offset >= log_end);
+        let is_at_end = self.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= log_end);
         is_at_end || self.caught_up_ms.is_some_and(|caught_up_ms| caught_up_ms >= since_ms)
     }
 
@@ -86,12 +86,13 @@ impl Progress {
     /// follower that gave up the partition must fetch again first, or wait out the lag time if it has nothing to
     /// fetch.
     fn is_eligible(&self, since_ms: u64) -> bool {
-        let run = self.replica.run;
-        let follows = |fetched: Fetched| {
-            let goes_on = self.gave_up_ms.is_none_or(|gave_up_ms| fetched.at_ms > gave_up_ms || gave_up_ms < since_ms);
-            fetched.broker_epoch == run.broker_epoch && goes_on
+        let incarnation = self.replica.incarnation;
+        let is_fetching = |last_fetch: LastFetch| {
+            let has_resumed =
+                self.left_isr_ms.is_none_or(|left_isr_ms| last_fetch.at_ms > left_isr_ms || left_isr_ms < since_ms);
+            last_fetch.broker_epoch == incarnation.broker_epoch && has_resumed
         };
-        self.replica.is_active && self.fetched.is_some_and(follows)
+        self.replica.is_active && self.last_fetch.is_some_and(is_fetching)
     }
 }
 
@@ -111,10 +112,10 @@ impl PartitionLeader {
             epoch_start: log.end,
             high_watermark: high_watermark.clamp(log.start, log.end),
             log,
-            request: IsrRequest::default(),
+            isr_request: IsrRequest::default(),
             assignment: Assignment { isr: Vec::new(), ..assignment.clone() },
         };
-        leader.follow(now_ms, assignment);
+        leader.update_assignment(now_ms, assignment);
         leader
     }
 
@@ -130,83 +131,86 @@ impl PartitionLeader {
 
     /// Applies new metadata about the partition or its brokers. Stale metadata is ignored, as is a different leader
     /// epoch, which needs a new [`PartitionLeader`].
-    pub fn follow(&mut self, now_ms: u64, assignment: Assignment) {
+    pub fn update_assignment(&mut self, now_ms: u64, assignment: Assignment) {
         let old = &self.assignment;
         if assignment.leader_epoch != old.leader_epoch || assignment.partition_epoch < old.partition_epoch {
             return;
         }
-        let is_ours = self.request.is_open();
+        let has_pending_proposal = self.isr_request.is_pending();
         if assignment.partition_epoch > old.partition_epoch {
-            self.request = IsrRequest::default();
+            self.isr_request = IsrRequest::default();
         }
-        let others = assignment.replicas.iter().filter(|replica| replica.run.broker_id != self.config.broker_id);
+        let others =
+            assignment.replicas.iter().filter(|replica| replica.incarnation.broker_id != self.config.broker_id);
         let followers = others.map(|replica| {
-            let id = replica.run.broker_id;
-            let known = self.followers.iter().find(|follower| follower.replica.run.broker_id == id);
-            let (fetched, caught_up_ms) = known.map_or((None, None), |known| (known.fetched, known.caught_up_ms));
+            let id = replica.incarnation.broker_id;
+            let previous = self.followers.iter().find(|follower| follower.replica.incarnation.broker_id == id);
+            let (on_fetch, caught_up_ms) =
+                previous.map_or((None, None), |previous| (previous.last_fetch, previous.caught_up_ms));
             let leaves = old.isr.contains(&id) && !assignment.isr.contains(&id);
-            let gave_up_ms = match leaves && replica.is_active && !is_ours {
+            let left_isr_ms = match leaves && replica.is_active && !has_pending_proposal {
                 true => Some(now_ms),
-                false => known.and_then(|known| known.gave_up_ms),
+                false => previous.and_then(|previous| previous.left_isr_ms),
             };
             // A new ISR member gets the full lag time to catch up.
             let joins = assignment.isr.contains(&id) && !old.isr.contains(&id);
             let caught_up_ms = if joins { Some(now_ms) } else { caught_up_ms };
-            Progress { replica: *replica, fetched, caught_up_ms, gave_up_ms }
+            FollowerProgress { replica: *replica, last_fetch: on_fetch, caught_up_ms, left_isr_ms }
         });
         self.followers = followers.collect();
         self.assignment = assignment;
-        self.advance(now_ms);
+        self.advance_high_watermark(now_ms);
     }
 
     /// Updates the local log's offsets after an append, a flush or a change of the log start offset.
-    pub fn grown(&mut self, now_ms: u64, log: LogRange) {
+    pub fn on_log_changed(&mut self, now_ms: u64, log: LogRange) {
         // An incremental fetch session does not name an idle partition, so no fetch has refreshed `caught_up_ms`. An
         // ISR member at the old log end was caught up until this moment: its lag starts now.
         for follower in &mut self.followers {
-            let was_at_end = follower.fetched.is_some_and(|fetched| fetched.offset >= self.log.end);
-            if was_at_end && self.assignment.isr.contains(&follower.replica.run.broker_id) {
+            let was_at_end = follower.last_fetch.is_some_and(|on_fetch| on_fetch.offset >= self.log.end);
+            if was_at_end && self.assignment.isr.contains(&follower.replica.incarnation.broker_id) {
                 follower.caught_up_ms = follower.caught_up_ms.max(Some(now_ms));
             }
         }
         self.log = log;
-        self.advance(now_ms);
+        self.advance_high_watermark(now_ms);
     }
 
     /// Validates a follower's fetch and records its progress. Call it when the fetch arrives, not when a delayed fetch
     /// is re-evaluated. `end_of_epoch` queries the log.
-    pub fn fetched(
+    pub fn on_fetch(
         &mut self,
         now_ms: u64,
         fetch: &FollowerFetch,
         end_of_epoch: impl FnOnce(i32) -> EpochEnd,
-    ) -> FetchVerdict {
+    ) -> FetchDecision {
         if let Err(error) = check_leader_epoch(fetch.leader_epoch, self.assignment.leader_epoch) {
-            return FetchVerdict::Refused(error);
+            return FetchDecision::Rejected(error);
         }
         let id = fetch.replica.broker_id;
-        let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.run.broker_id == id) else {
+        let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == id)
+        else {
             // The leader or the follower has stale metadata.
-            return FetchVerdict::Refused(ErrorCode::UNKNOWN_LEADER_EPOCH);
+            return FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH);
         };
-        let seen = follower.fetched.map_or(-1, |fetched| fetched.broker_epoch);
-        if fetch.replica.broker_epoch < follower.replica.run.broker_epoch.max(seen) {
+        let seen = follower.last_fetch.map_or(-1, |on_fetch| on_fetch.broker_epoch);
+        if fetch.replica.broker_epoch < follower.replica.incarnation.broker_epoch.max(seen) {
             // The fetch is from an old incarnation, whose records the new one may have lost.
-            return FetchVerdict::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            return FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         if fetch.offset < self.log.start {
-            return FetchVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE);
+            return FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
         if fetch.last_epoch >= 0 {
-            let ours = end_of_epoch(fetch.last_epoch);
-            if ours.epoch < fetch.last_epoch || ours.end < fetch.offset {
-                return FetchVerdict::Diverging(ours);
+            let local_epoch_end = end_of_epoch(fetch.last_epoch);
+            if local_epoch_end.epoch < fetch.last_epoch || local_epoch_end.end < fetch.offset {
+                return FetchDecision::Diverging(local_epoch_end);
             }
         } else if fetch.offset > self.log.end {
-            return FetchVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE);
+            return FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
         let leader_end = self.log.end;
-        let caught_up_ms = match follower.fetched {
+        let caught_up_ms = match follower.last_fetch {
             _ if fetch.offset >= leader_end => Some(now_ms),
             // The follower has reached the log end as of its previous fetch. Under steady load it never gets closer.
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
@@ -215,23 +219,26 @@ impl PartitionLeader {
         follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
         let broker_epoch = fetch.replica.broker_epoch;
         // The offset may decrease if the follower has lost records.
-        follower.fetched = Some(Fetched { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
-        self.advance(now_ms);
-        FetchVerdict::Read
+        follower.last_fetch = Some(LastFetch { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
+        self.advance_high_watermark(now_ms);
+        FetchDecision::Read
     }
 
     /// Whether the follower repeats its previous fetch offset although records were available, which means that it did
-    /// not append them. Call before [`PartitionLeader::fetched`].
-    pub fn is_repeated(&self, fetch: &FollowerFetch) -> bool {
-        let follower = self.followers.iter().find(|follower| follower.replica.run.broker_id == fetch.replica.broker_id);
-        let before = follower.and_then(|follower| follower.fetched);
+    /// not append them. Call before [`PartitionLeader::on_fetch`].
+    pub fn is_repeated_fetch(&self, fetch: &FollowerFetch) -> bool {
+        let follower =
+            self.followers.iter().find(|follower| follower.replica.incarnation.broker_id == fetch.replica.broker_id);
+        let before = follower.and_then(|follower| follower.last_fetch);
         before.is_some_and(|before| before.offset == fetch.offset && before.offset < before.leader_end)
     }
 
     /// Returns the in-sync followers that have all records below `offset`, each with its log end offset.
-    pub fn holders(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
-        let in_sync = move |follower: &&Progress| self.assignment.isr.contains(&follower.replica.run.broker_id);
-        let end_of = |follower: &Progress| Some((follower.replica.run.broker_id, follower.fetched?.offset));
+    pub fn followers_reaching(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
+        let in_sync =
+            move |follower: &&FollowerProgress| self.assignment.isr.contains(&follower.replica.incarnation.broker_id);
+        let end_of =
+            |follower: &FollowerProgress| Some((follower.replica.incarnation.broker_id, follower.last_fetch?.offset));
         self.followers.iter().filter(in_sync).filter_map(end_of).filter(move |(_, end)| *end >= offset)
     }
 
@@ -248,7 +255,7 @@ impl PartitionLeader {
     ///
     /// The epoch is checked because another leader may have written to the same offsets since. A duplicate batch waits
     /// just like the original.
-    pub fn outcome(&self, leader_epoch: i32, end: i64) -> Option<Result<(), ErrorCode>> {
+    pub fn acks_all_result(&self, leader_epoch: i32, end: i64) -> Option<Result<(), ErrorCode>> {
         if leader_epoch != self.assignment.leader_epoch {
             return Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
@@ -258,33 +265,34 @@ impl PartitionLeader {
         Some(if self.is_below_min_isr() { Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) } else { Ok(()) })
     }
 
-    /// Returns the ISR change to propose now, if any. The caller must then call [`PartitionLeader::isr_answered`],
+    /// Returns the ISR change to propose now, if any. The caller must then call [`PartitionLeader::on_isr_response`],
     /// even if no response arrives.
     pub fn next_isr_change(&mut self, now_ms: u64) -> Option<IsrChange> {
-        let mut request = std::mem::take(&mut self.request);
-        let next = request.next(now_ms, || self.wanted_isr(now_ms));
-        self.request = request;
+        let mut isr_request = std::mem::take(&mut self.isr_request);
+        let next = isr_request.next(now_ms, || self.desired_isr(now_ms));
+        self.isr_request = isr_request;
         if next.is_some() {
             // A proposed member counts toward the high watermark from now on.
-            self.advance(now_ms);
+            self.advance_high_watermark(now_ms);
         }
         next
     }
 
     /// Handles the result of the proposal based on `partition_epoch`. Pass `REQUEST_TIMED_OUT` for any unknown
     /// outcome.
-    pub fn isr_answered(&mut self, now_ms: u64, partition_epoch: i32, outcome: Result<(), ErrorCode>) {
-        let mut request = std::mem::take(&mut self.request);
+    pub fn on_isr_response(&mut self, now_ms: u64, partition_epoch: i32, outcome: Result<(), ErrorCode>) {
+        let mut isr_request = std::mem::take(&mut self.isr_request);
         let unchanged = || self.isr_change(|id| self.assignment.isr.contains(&id));
-        request.answered(now_ms, partition_epoch, outcome, unchanged);
-        self.request = request;
-        self.advance(now_ms);
+        isr_request.on_response(now_ms, partition_epoch, outcome, unchanged);
+        self.isr_request = isr_request;
+        self.advance_high_watermark(now_ms);
     }
 
-    fn wanted_isr(&self, now_ms: u64) -> Option<IsrChange> {
-        let since_ms = now_ms.saturating_sub(self.config.lag_max_ms);
-        let is_wanted = |id: i32| {
-            let Some(follower) = self.followers.iter().find(|follower| follower.replica.run.broker_id == id) else {
+    fn desired_isr(&self, now_ms: u64) -> Option<IsrChange> {
+        let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);
+        let belongs_in_isr = |id: i32| {
+            let Some(follower) = self.followers.iter().find(|follower| follower.replica.incarnation.broker_id == id)
+            else {
                 return true;
             };
             if self.assignment.isr.contains(&id) {
@@ -292,21 +300,21 @@ impl PartitionLeader {
             }
             // The follower must also reach the start of this epoch. Otherwise it could become leader without records
             // that are committed but still above this leader's high watermark.
-            let least = self.high_watermark.max(self.epoch_start);
-            follower.is_eligible(since_ms) && follower.fetched.is_some_and(|fetched| fetched.offset >= least)
+            let min_offset = self.high_watermark.max(self.epoch_start);
+            follower.is_eligible(since_ms) && follower.last_fetch.is_some_and(|on_fetch| on_fetch.offset >= min_offset)
         };
-        let change = self.isr_change(is_wanted);
+        let change = self.isr_change(belongs_in_isr);
         let is_same = change.isr.len() == self.assignment.isr.len()
-            && change.isr.iter().all(|run| self.assignment.isr.contains(&run.broker_id));
+            && change.isr.iter().all(|incarnation| self.assignment.isr.contains(&incarnation.broker_id));
         (!is_same || self.assignment.is_recovering || self.assignment.awaits_confirmation).then_some(change)
     }
 
     fn isr_change(&self, is_member: impl Fn(i32) -> bool) -> IsrChange {
-        let members = self.assignment.replicas.iter().filter(|replica| is_member(replica.run.broker_id));
+        let members = self.assignment.replicas.iter().filter(|replica| is_member(replica.incarnation.broker_id));
         IsrChange {
             leader_epoch: self.assignment.leader_epoch,
             partition_epoch: self.assignment.partition_epoch,
-            isr: members.map(|replica| replica.run).collect(),
+            isr: members.map(|replica| replica.incarnation).collect(),
         }
     }
 
@@ -315,22 +323,22 @@ impl PartitionLeader {
     }
 
     /// Advances the high watermark to the offset reached by all replicas that are, or may be, in the ISR.
-    fn advance(&mut self, now_ms: u64) {
+    fn advance_high_watermark(&mut self, now_ms: u64) {
         if self.is_below_min_isr() || self.assignment.awaits_confirmation {
             // Replicas that left the ISR remain eligible leaders only while nothing is committed without them.
             return;
         }
-        let since_ms = now_ms.saturating_sub(self.config.lag_max_ms);
-        let is_waited_for = |follower: &&Progress| {
-            let id = follower.replica.run.broker_id;
+        let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);
+        let is_waited_for = |follower: &&FollowerProgress| {
+            let id = follower.replica.incarnation.broker_id;
             self.assignment.isr.contains(&id)
-                || self.request.may_include(id)
+                || self.isr_request.may_include(id)
                 // Also wait for a caught-up follower outside the ISR, or it could never reach the high watermark and
                 // join.
                 || (follower.is_eligible(since_ms) && follower.is_caught_up(self.log.end, since_ms))
         };
         let offsets = self.followers.iter().filter(is_waited_for);
-        let committed = offsets.map(|follower| follower.fetched.map_or(0, |fetched| fetched.offset));
-        self.high_watermark = committed.fold(self.log.kept, i64::min).max(self.high_watermark);
+        let committed = offsets.map(|follower| follower.last_fetch.map_or(0, |on_fetch| on_fetch.offset));
+        self.high_watermark = committed.fold(self.log.acked_end, i64::min).max(self.high_watermark);
     }
 }

@@ -16,7 +16,7 @@ pub struct LogRange {
     pub end: i64,
     /// The offset up to which this replica acknowledges records: the flushed offset or the log end, depending on the
     /// topic's durability setting.
-    pub kept: i64,
+    pub acked_end: i64,
     /// The leader epoch of the last record, or -1 if there is none. Together with `end` it identifies the log's
     /// content.
     pub last_epoch: i32,
@@ -68,11 +68,11 @@ pub struct EpochEnd {
 ///
 /// # Errors
 /// `FENCED_LEADER_EPOCH` if the requester has stale metadata; `UNKNOWN_LEADER_EPOCH` if this broker does.
-pub fn check_leader_epoch(asked: i32, current: i32) -> Result<(), ErrorCode> {
-    match asked {
+pub fn check_leader_epoch(requested: i32, current: i32) -> Result<(), ErrorCode> {
+    match requested {
         -1 => Ok(()),
-        _ if asked < current => Err(ErrorCode::FENCED_LEADER_EPOCH),
-        _ if asked > current => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+        _ if requested < current => Err(ErrorCode::FENCED_LEADER_EPOCH),
+        _ if requested > current => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
         _ => Ok(()),
     }
 }

@@ -14,6 +14,6 @@ mod leader;
 mod log_range;
 
 pub use assignment::{Assignment, Replica};
-pub use follower::{FollowerStep, LeaderAnswer, PartitionFollower, TruncationGuard};
-pub use leader::{FetchVerdict, FollowerFetch, LeaderConfig, PartitionLeader};
+pub use follower::{FollowerStep, LeaderResponse, PartitionFollower, TruncationGuard};
+pub use leader::{FetchDecision, FollowerFetch, LeaderConfig, PartitionLeader};
 pub use log_range::{EpochEnd, LogRange, check_leader_epoch};

@@ -6,23 +6,23 @@
 use protocol::ErrorCode;
 
 use super::metadata::{NO_PRODUCER_ID, TransactionMetadata, TransactionState};
-use super::{EndTxnRequest, Refusal, TransactionVersion};
+use super::{EndTxnRequest, Rejection, TransactionVersion};
 
 /// The outcome of EndTxn.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum EndTxnOutcome {
     /// The transaction moves to this prepared state.
     Prepared(TransactionMetadata),
     /// The request is a retry for a transaction that has already completed.
-    Repeated,
+    Retry,
 }
 
 /// Validates an EndTxn request and computes its outcome.
-pub(super) fn end(
+pub(super) fn end_txn(
     current: Option<&TransactionMetadata>,
     request: &EndTxnRequest,
     wall_ms: i64,
-) -> Result<End, Refusal> {
+) -> Result<EndTxnOutcome, Rejection> {
     if request.transactional_id.is_empty() {
         return Err(ErrorCode::INVALID_REQUEST.into());
     }
@@ -33,7 +33,11 @@ pub(super) fn end(
     }
 }
 
-fn end_with_same_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wall_ms: i64) -> Result<End, Refusal> {
+fn end_with_same_epoch(
+    current: &TransactionMetadata,
+    request: &EndTxnRequest,
+    wall_ms: i64,
+) -> Result<EndTxnOutcome, Rejection> {
     if current.producer_id != request.producer_id {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING.into());
     }
@@ -45,14 +49,18 @@ fn end_with_same_epoch(current: &TransactionMetadata, request: &EndTxnRequest, w
             Err(ErrorCode::CONCURRENT_TRANSACTIONS.into())
         }
         (TransactionState::Ongoing, committed) => {
-            Ok(End::Prepared(current.prepared(committed, TransactionVersion::V0, NO_PRODUCER_ID, wall_ms)))
+            Ok(EndTxnOutcome::Prepared(current.prepared(committed, TransactionVersion::V0, NO_PRODUCER_ID, wall_ms)))
         }
-        (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) => Ok(End::Repeated),
+        (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) => Ok(EndTxnOutcome::Retry),
         _ => Err(ErrorCode::INVALID_TXN_STATE.into()),
     }
 }
 
-fn end_with_new_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wall_ms: i64) -> Result<End, Refusal> {
+fn end_with_new_epoch(
+    current: &TransactionMetadata,
+    request: &EndTxnRequest,
+    wall_ms: i64,
+) -> Result<EndTxnOutcome, Rejection> {
     // Check this before the producer ID, which may be about to be rotated.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS.into());
@@ -60,30 +68,29 @@ fn end_with_new_epoch(current: &TransactionMetadata, request: &EndTxnRequest, wa
     let is_before_rotation = current.previous_producer_id == request.producer_id
         && request.producer_epoch == i16::MAX - 1
         && current.producer_epoch == 0;
-    let is_repetition =
-        is_before_rotation || i32::from(current.producer_epoch) == i32::from(request.producer_epoch) + 1;
-    let is_now = current.producer_epoch == request.producer_epoch;
-    let may_repeat = matches!(current.state, TransactionState::CompleteCommit | TransactionState::CompleteAbort);
+    let is_retry = is_before_rotation || i32::from(current.producer_epoch) == i32::from(request.producer_epoch) + 1;
+    let is_current_epoch = current.producer_epoch == request.producer_epoch;
+    let may_be_retry = matches!(current.state, TransactionState::CompleteCommit | TransactionState::CompleteAbort);
 
     if current.producer_id != request.producer_id && !is_before_rotation {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING.into());
     }
-    let is_theirs = is_now || (may_repeat && is_repetition);
-    if !is_theirs {
+    let is_valid_epoch = is_current_epoch || (may_be_retry && is_retry);
+    if !is_valid_epoch {
         return Err(ErrorCode::PRODUCER_FENCED.into());
     }
     match (current.state, request.committed) {
         (TransactionState::Ongoing, _) => {}
-        (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) if is_repetition => {
-            return Ok(End::Repeated);
+        (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) if is_retry => {
+            return Ok(EndTxnOutcome::Retry);
         }
         // Allow an abort without a transaction, because the producer cannot know whether its first batch started one.
         (TransactionState::Empty | TransactionState::CompleteAbort, false) => {}
-        (TransactionState::CompleteCommit, false) if !is_repetition => {}
+        (TransactionState::CompleteCommit, false) if !is_retry => {}
         _ => return Err(ErrorCode::INVALID_TXN_STATE.into()),
     }
     let next_producer_id = next_producer_id(current, request.client_transaction_version, request.fresh_producer_id)?;
-    Ok(End::Prepared(current.prepared(
+    Ok(EndTxnOutcome::Prepared(current.prepared(
         request.committed,
         request.client_transaction_version,
         next_producer_id,
@@ -97,7 +104,7 @@ pub(super) fn fence(
     version: TransactionVersion,
     fresh_producer_id: Option<i64>,
     wall_ms: i64,
-) -> Result<TransactionMetadata, Refusal> {
+) -> Result<TransactionMetadata, Rejection> {
     let next_producer_id = next_producer_id(current, version, fresh_producer_id)?;
     Ok(current.fenced(version, next_producer_id, wall_ms))
 }
@@ -107,9 +114,9 @@ fn next_producer_id(
     current: &TransactionMetadata,
     version: TransactionVersion,
     fresh_producer_id: Option<i64>,
-) -> Result<i64, Refusal> {
+) -> Result<i64, Rejection> {
     match version.bumps_epoch() && current.is_epoch_exhausted() {
-        true => fresh_producer_id.ok_or(Refusal::NeedsProducerId),
+        true => fresh_producer_id.ok_or(Rejection::NeedsProducerId),
         false => Ok(NO_PRODUCER_ID),
     }
 }

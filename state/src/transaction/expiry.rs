@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::config::{SWEEP_IDS_PER_STEP, TransactionConfig};
 use super::metadata::TransactionMetadata;
 use super::record::TransactionRecord;
-use super::registry::Registry;
+use super::registry::TransactionRegistry;
 use crate::machine::Now;
 
 /// The periodic scan for expired IDs. It runs in bounded steps so that it does not delay requests.
@@ -29,7 +29,12 @@ impl Sweep {
 
     /// Runs one step if it is due and returns its tombstones. If the scan is incomplete, the next step is due
     /// immediately.
-    pub(crate) fn step(&mut self, registry: &Registry, config: &TransactionConfig, now: Now) -> Vec<TransactionRecord> {
+    pub(crate) fn step(
+        &mut self,
+        registry: &TransactionRegistry,
+        config: &TransactionConfig,
+        now: Now,
+    ) -> Vec<TransactionRecord> {
         let mut tombstones = Vec::new();
         if self.next_ms.is_none_or(|next_ms| next_ms > now.monotonic_ms) {
             return tombstones;

@@ -6,11 +6,11 @@ use protocol::ErrorCode;
 
 use super::config::{MAX_TRANSACTIONAL_ID_BYTES, TransactionConfig};
 use super::metadata::{NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TransactionMetadata, TransactionState, is_epoch_exhausted};
-use super::{InitProducerIdRequest, Refusal};
+use super::{InitProducerIdRequest, Rejection};
 
 /// The outcome of InitProducerId.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Init {
+pub(super) enum InitOutcome {
     /// The producer gets the ID and epoch in this metadata.
     Granted(TransactionMetadata),
     /// An ongoing transaction must be aborted first, and the producer must retry.
@@ -33,17 +33,17 @@ pub(super) fn validate(request: &InitProducerIdRequest, config: &TransactionConf
 
 /// Initializes an unknown transactional ID. A producer that sends an epoch is accepted, because its ID may have
 /// expired.
-pub(super) fn create(request: &InitProducerIdRequest, wall_ms: i64) -> Result<Init, Refusal> {
-    let producer_id = request.fresh_producer_id.ok_or(Refusal::NeedsProducerId)?;
-    Ok(Init::Granted(TransactionMetadata::new(producer_id, request.timeout_ms, wall_ms)))
+pub(super) fn create(request: &InitProducerIdRequest, wall_ms: i64) -> Result<InitOutcome, Rejection> {
+    let producer_id = request.fresh_producer_id.ok_or(Rejection::NeedsProducerId)?;
+    Ok(InitOutcome::Granted(TransactionMetadata::new(producer_id, request.timeout_ms, wall_ms)))
 }
 
 /// Reinitializes an existing transactional ID.
-pub(super) fn go_on(
+pub(super) fn reinitialize(
     current: &TransactionMetadata,
     request: &InitProducerIdRequest,
     wall_ms: i64,
-) -> Result<Init, Refusal> {
+) -> Result<InitOutcome, Rejection> {
     let expected = (request.producer_id != NO_PRODUCER_ID).then_some((request.producer_id, request.producer_epoch));
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS.into());
@@ -52,15 +52,20 @@ pub(super) fn go_on(
         return Err(ErrorCode::PRODUCER_FENCED.into());
     }
     if current.state == TransactionState::Ongoing {
-        return Ok(Init::Fence);
+        return Ok(InitOutcome::Fence);
     }
     let timeout_ms = request.timeout_ms;
     let Some((_, expected_epoch)) = expected else {
         if current.is_epoch_exhausted() {
-            let producer_id = request.fresh_producer_id.ok_or(Refusal::NeedsProducerId)?;
-            return Ok(Init::Granted(current.with_producer_id(producer_id, NO_PRODUCER_EPOCH, timeout_ms, wall_ms)));
+            let producer_id = request.fresh_producer_id.ok_or(Rejection::NeedsProducerId)?;
+            return Ok(InitOutcome::Granted(current.with_producer_id(
+                producer_id,
+                NO_PRODUCER_EPOCH,
+                timeout_ms,
+                wall_ms,
+            )));
         }
-        return Ok(Init::Granted(current.with_epoch(
+        return Ok(InitOutcome::Granted(current.with_epoch(
             current.producer_epoch + 1,
             NO_PRODUCER_EPOCH,
             timeout_ms,
@@ -70,13 +75,13 @@ pub(super) fn go_on(
     if expected_epoch == current.producer_epoch {
         let last_epoch = current.producer_epoch;
         if current.is_epoch_exhausted() {
-            let producer_id = request.fresh_producer_id.ok_or(Refusal::NeedsProducerId)?;
-            return Ok(Init::Granted(current.with_producer_id(producer_id, last_epoch, timeout_ms, wall_ms)));
+            let producer_id = request.fresh_producer_id.ok_or(Rejection::NeedsProducerId)?;
+            return Ok(InitOutcome::Granted(current.with_producer_id(producer_id, last_epoch, timeout_ms, wall_ms)));
         }
-        Ok(Init::Granted(current.with_epoch(last_epoch + 1, last_epoch, timeout_ms, wall_ms)))
+        Ok(InitOutcome::Granted(current.with_epoch(last_epoch + 1, last_epoch, timeout_ms, wall_ms)))
     } else if expected_epoch == current.last_producer_epoch {
         // A retry after a lost response. If another instance had initialized since, the last epoch would be unset.
-        Ok(Init::Granted(current.with_epoch(current.producer_epoch, expected_epoch, timeout_ms, wall_ms)))
+        Ok(InitOutcome::Granted(current.with_epoch(current.producer_epoch, expected_epoch, timeout_ms, wall_ms)))
     } else {
         Err(ErrorCode::PRODUCER_FENCED.into())
     }

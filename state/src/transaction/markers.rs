@@ -8,70 +8,70 @@ use protocol::ErrorCode;
 
 use super::config::{MARKER_RETRY_MAX_MS, MARKER_RETRY_MIN_MS};
 use super::metadata::{Partitions, TransactionMetadata, TransactionState};
-use super::registry::Open;
+use super::registry::OpenTransaction;
 use super::{MarkerAttempt, MarkerResult, Markers, MarkersWritten};
 
 /// The meaning of one partition's marker result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum MarkerOutcome {
     /// The marker is written or is not needed.
     Done,
     /// The write must be retried.
-    Again,
+    Retry,
     /// A newer coordinator has taken over and will write the marker.
     Superseded,
 }
 
-fn verdict(result: MarkerResult) -> Verdict {
-    let MarkerResult::Answered(error) = result else { return Verdict::Done };
+fn classify(result: MarkerResult) -> MarkerOutcome {
+    let MarkerResult::Response(error) = result else { return MarkerOutcome::Done };
     match error {
-        ErrorCode::NONE => Verdict::Done,
+        ErrorCode::NONE => MarkerOutcome::Done,
         // The partition has no open records of this transaction: either the producer cannot have written any, or a
         // later epoch has already ended the transaction there.
         ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
         | ErrorCode::UNSUPPORTED_VERSION
-        | ErrorCode::INVALID_PRODUCER_EPOCH => Verdict::Done,
-        ErrorCode::TRANSACTION_COORDINATOR_FENCED => Verdict::Superseded,
-        _ => Verdict::Again,
+        | ErrorCode::INVALID_PRODUCER_EPOCH => MarkerOutcome::Done,
+        ErrorCode::TRANSACTION_COORDINATOR_FENCED => MarkerOutcome::Superseded,
+        _ => MarkerOutcome::Retry,
     }
 }
 
 /// The state of a transaction's marker writes after a result.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum MarkerProgress {
     /// The result belongs to an older attempt.
     Stale,
     /// All markers are written.
     Complete,
     /// Retry after this backoff.
-    AgainInMs(u64),
+    RetryAfterMs(u64),
     /// A newer coordinator has taken over and will finish the writes.
     Superseded,
 }
 
 /// Processes the result of an attempt.
-pub(super) fn take(open: &mut Open, answer: &MarkersWritten) -> Progress {
-    if open.attempt != Some(answer.attempt) {
-        return Progress::Stale;
+pub(super) fn apply_results(open: &mut OpenTransaction, written: &MarkersWritten) -> MarkerProgress {
+    if open.attempt != Some(written.attempt) {
+        return MarkerProgress::Stale;
     }
     open.attempt = None;
     let mut superseded = false;
-    for (topic, partition, result) in &answer.results {
-        match verdict(*result) {
-            Verdict::Done => remove(&mut open.unwritten, topic, *partition),
-            Verdict::Superseded => superseded = true,
-            Verdict::Again => {}
+    for (topic, partition, result) in &written.results {
+        match classify(*result) {
+            MarkerOutcome::Done => remove(&mut open.unwritten, topic, *partition),
+            MarkerOutcome::Superseded => superseded = true,
+            MarkerOutcome::Retry => {}
         }
     }
     if open.unwritten.is_empty() {
-        return Progress::Complete;
+        return MarkerProgress::Complete;
     }
     if superseded {
-        return Progress::Superseded;
+        return MarkerProgress::Superseded;
     }
-    let pause_ms = MARKER_RETRY_MIN_MS.saturating_mul(1 << open.failures.min(16)).min(MARKER_RETRY_MAX_MS);
+    let backoff_ms = MARKER_RETRY_MIN_MS.saturating_mul(1 << open.failures.min(16)).min(MARKER_RETRY_MAX_MS);
     open.failures = open.failures.saturating_add(1);
-    Progress::AgainInMs(pause_ms)
+    MarkerProgress::RetryAfterMs(backoff_ms)
 }
 
 fn remove(partitions: &mut Partitions, topic: &str, partition: i32) {
@@ -84,7 +84,7 @@ fn remove(partitions: &mut Partitions, topic: &str, partition: i32) {
 }
 
 /// Builds the marker write for the remaining partitions.
-pub(super) fn order(
+pub(super) fn build_markers(
     transactional_id: &str,
     prepared: &TransactionMetadata,
     unwritten: &Partitions,

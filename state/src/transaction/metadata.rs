@@ -136,7 +136,7 @@ impl TransactionMetadata {
         TransactionMetadata {
             producer_epoch: epoch,
             last_producer_epoch: last_epoch,
-            ..self.emptied(timeout_ms, wall_ms)
+            ..self.reset_to_empty(timeout_ms, wall_ms)
         }
     }
 
@@ -151,7 +151,7 @@ impl TransactionMetadata {
         TransactionMetadata { producer_id, ..self.with_epoch(0, last_epoch, timeout_ms, wall_ms) }
     }
 
-    fn emptied(&self, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
+    fn reset_to_empty(&self, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
         TransactionMetadata {
             previous_producer_id: self.producer_id,
             timeout_ms,
@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn states_have_their_numbers_and_names() {
+    fn state_codes_and_names_round_trip() {
         for (number, state) in TransactionState::ALL.into_iter().enumerate() {
             assert_eq!(state as usize, number);
             assert_eq!(TransactionState::from_name(state.name()), Some(state));
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_keeps_its_beginning_and_gathers_partitions() {
+    fn adding_partitions_keeps_the_start_timestamp() {
         let added = |index| Partitions::from([("t".to_owned(), BTreeSet::from([index]))]);
         let empty = TransactionMetadata::new(7, 1_000, 100);
         let begun = empty.with_partitions(&added(1), TransactionVersion::V0, 200);

@@ -47,25 +47,25 @@ pub use request::*;
 pub use response::*;
 pub use version::TransactionVersion;
 
-use crate::machine::{Footprint, Headroom, Machine, Now, Output, Reply, ReplyTo, When};
+use crate::machine::{Footprint, Headroom, Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use config::DUE_PER_STEP;
-use end::End;
+use end::EndTxnOutcome;
 use expiry::Sweep;
-use init::Init;
-use markers::Progress;
-use registry::{Registry, id_bytes, partitions_bytes};
+use init::InitOutcome;
+use markers::MarkerProgress;
+use registry::{TransactionRegistry, id_bytes, partitions_bytes};
 
 /// The reason a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Refusal {
+enum Rejection {
     Error(ErrorCode),
     /// The request must be retried with an unused producer ID.
     NeedsProducerId,
 }
 
-impl From<ErrorCode> for Refusal {
-    fn from(error: ErrorCode) -> Refusal {
-        Refusal::Error(error)
+impl From<ErrorCode> for Rejection {
+    fn from(error: ErrorCode) -> Rejection {
+        Rejection::Error(error)
     }
 }
 
@@ -75,7 +75,7 @@ pub struct TransactionCoordinator {
     config: TransactionConfig,
     /// The partition's leader epoch, which identifies this coordinator.
     coordinator_epoch: i32,
-    registry: Registry,
+    registry: TransactionRegistry,
     /// The most recent marker write attempt.
     last_attempt: MarkerAttempt,
     /// An unused producer ID for coordinator-initiated aborts. Client requests carry their own.
@@ -85,16 +85,16 @@ pub struct TransactionCoordinator {
     sweep: Sweep,
     totals: TransactionTotals,
     headroom: Headroom,
-    has_memory_refusal: bool,
+    has_memory_rejection: bool,
 }
 
 impl TransactionCoordinator {
     /// Creates an empty coordinator. Load the log into it, then call [`TransactionCoordinator::on_loaded`].
     ///
-    /// `coordinator_epoch` is the partition's leader epoch. `load` must be unique among this process's machines for
+    /// `coordinator_epoch` is the partition's leader epoch. `load_id` must be unique among this process's machines for
     /// the partition; it distinguishes their marker write attempts.
-    pub fn new(config: TransactionConfig, coordinator_epoch: i32, load: u64) -> TransactionCoordinator {
-        let last_attempt = MarkerAttempt { load, number: 0 };
+    pub fn new(config: TransactionConfig, coordinator_epoch: i32, load_id: u64) -> TransactionCoordinator {
+        let last_attempt = MarkerAttempt { load_id, number: 0 };
         TransactionCoordinator { config, coordinator_epoch, last_attempt, ..TransactionCoordinator::default() }
     }
 
@@ -114,12 +114,12 @@ impl TransactionCoordinator {
                 TransactionState::Ongoing => {
                     let end_ms = metadata.start_timestamp_ms.saturating_add(metadata.timeout_ms.into());
                     let left_ms = end_ms.saturating_sub(now.wall_ms).clamp(0, metadata.timeout_ms.max(0).into());
-                    self.abort_check_after(now, left_ms.unsigned_abs())
+                    self.next_timeout_check_ms(now, left_ms.unsigned_abs())
                 }
                 _ => now.monotonic_ms,
             };
             let unwritten = metadata.partitions.clone();
-            if let Some(open) = self.registry.open(&transactional_id) {
+            if let Some(open) = self.registry.open_transaction_mut(&transactional_id) {
                 open.unwritten = unwritten;
             }
             self.registry.wake_at(&transactional_id, Some(wake_ms));
@@ -148,11 +148,11 @@ impl TransactionCoordinator {
     }
 
     /// Returns the time of the first timeout check that is more than `ms` from now.
-    fn abort_check_after(&self, now: Now, ms: u64) -> u64 {
+    fn next_timeout_check_ms(&self, now: Now, ms: u64) -> u64 {
         let interval_ms = self.config.abort_timed_out_interval_ms.max(1);
         let deadline_ms = now.monotonic_ms.saturating_add(ms);
-        let looks = deadline_ms.saturating_sub(self.loaded_ms) / interval_ms + 1;
-        self.loaded_ms.saturating_add(looks.saturating_mul(interval_ms))
+        let checks = deadline_ms.saturating_sub(self.loaded_ms) / interval_ms + 1;
+        self.loaded_ms.saturating_add(checks.saturating_mul(interval_ms))
     }
 
     fn init_producer_id(
@@ -160,27 +160,27 @@ impl TransactionCoordinator {
         now: Now,
         request: &InitProducerIdRequest,
         out: &mut Output<Self>,
-    ) -> Result<ProducerResponse, Refusal> {
+    ) -> Result<ProducerResponse, Rejection> {
         init::validate(request, &self.config)?;
         let id = &request.transactional_id;
-        let decided = match self.registry.metadata(id) {
-            Some(current) => init::go_on(current, request, now.wall_ms)?,
+        let outcome = match self.registry.metadata(id) {
+            Some(current) => init::reinitialize(current, request, now.wall_ms)?,
             None if self.registry.counts().transactional_ids >= self.config.max_transactional_ids => {
                 return Err(ErrorCode::POLICY_VIOLATION.into());
             }
             None if id_bytes(id) > self.headroom.new_bytes => {
-                self.has_memory_refusal = true;
+                self.has_memory_rejection = true;
                 return Err(ErrorCode::POLICY_VIOLATION.into());
             }
             None => init::create(request, now.wall_ms)?,
         };
-        match decided {
-            Init::Granted(value) => {
+        match outcome {
+            InitOutcome::Granted(value) => {
                 let granted = ProducerResponse::new(value.producer_id, value.producer_epoch);
                 out.records.push(TransactionRecord { transactional_id: id.clone(), value: Some(value) });
                 Ok(granted)
             }
-            Init::Fence => {
+            InitOutcome::Fence => {
                 self.abort(now, id, request.fresh_producer_id, out)?;
                 Err(ErrorCode::CONCURRENT_TRANSACTIONS.into())
             }
@@ -194,7 +194,7 @@ impl TransactionCoordinator {
         transactional_id: &str,
         fresh_producer_id: Option<i64>,
         out: &mut Output<Self>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let Some(current) = self.registry.metadata(transactional_id) else { return Ok(()) };
         let version = self.config.transaction_version;
         let prepared = end::fence(current, version, fresh_producer_id, now.wall_ms)?;
@@ -214,11 +214,11 @@ impl TransactionCoordinator {
         let Some(value) = partitions::add(current, request, &self.config, now.wall_ms)? else { return Ok(()) };
         let old_bytes = current.map_or(0, |current| partitions_bytes(&current.partitions));
         if partitions_bytes(&value.partitions).saturating_sub(old_bytes) > self.headroom.existing_bytes {
-            self.has_memory_refusal = true;
+            self.has_memory_rejection = true;
             return Err(ErrorCode::POLICY_VIOLATION);
         }
         if begins {
-            let wake_ms = self.abort_check_after(now, value.timeout_ms.max(0).unsigned_abs().into());
+            let wake_ms = self.next_timeout_check_ms(now, value.timeout_ms.max(0).unsigned_abs().into());
             self.registry.wake_at(id, Some(wake_ms));
         }
         out.records.push(TransactionRecord { transactional_id: id.clone(), value: Some(value) });
@@ -230,16 +230,16 @@ impl TransactionCoordinator {
         now: Now,
         request: &EndTxnRequest,
         out: &mut Output<Self>,
-    ) -> Result<ProducerResponse, Refusal> {
+    ) -> Result<ProducerResponse, Rejection> {
         let current = self.registry.metadata(&request.transactional_id);
-        let ended = match (end::end(current, request, now.wall_ms)?, current) {
-            (End::Prepared(prepared), _) => {
+        let ended = match (end::end_txn(current, request, now.wall_ms)?, current) {
+            (EndTxnOutcome::Prepared(prepared), _) => {
                 let ended = prepared.completed(now.wall_ms);
                 self.prepare(now, &request.transactional_id, prepared, out);
                 ProducerResponse::new(ended.producer_id, ended.producer_epoch)
             }
-            (End::Repeated, Some(current)) => ProducerResponse::new(current.producer_id, current.producer_epoch),
-            (End::Repeated, None) => return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING.into()),
+            (EndTxnOutcome::Retry, Some(current)) => ProducerResponse::new(current.producer_id, current.producer_epoch),
+            (EndTxnOutcome::Retry, None) => return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING.into()),
         };
         Ok(ended)
     }
@@ -250,18 +250,18 @@ impl TransactionCoordinator {
             TransactionState::PrepareCommit => self.totals.commits += 1,
             _ => self.totals.aborts += 1,
         }
-        if let Some(open) = self.registry.open(transactional_id) {
+        if let Some(open) = self.registry.open_transaction_mut(transactional_id) {
             open.unwritten = prepared.partitions.clone();
             open.failures = 0;
         }
         let value = Some(prepared.clone());
         out.records.push(TransactionRecord { transactional_id: transactional_id.to_owned(), value });
-        self.tell_partitions(now, transactional_id, &prepared, out);
+        self.write_markers(now, transactional_id, &prepared, out);
     }
 
     /// Requests markers for the partitions that still need one, or completes the transaction if there are none. With
     /// KIP-890 an abort may have no partitions at all.
-    fn tell_partitions(
+    fn write_markers(
         &mut self,
         now: Now,
         transactional_id: &str,
@@ -269,32 +269,37 @@ impl TransactionCoordinator {
         out: &mut Output<Self>,
     ) {
         self.registry.wake_at(transactional_id, None);
-        let Some(open) = self.registry.open(transactional_id) else { return };
+        let Some(open) = self.registry.open_transaction_mut(transactional_id) else { return };
         if open.unwritten.is_empty() {
             let value = Some(prepared.completed(now.wall_ms));
             out.records.push(TransactionRecord { transactional_id: transactional_id.to_owned(), value });
             return;
         }
         self.last_attempt.number += 1;
-        self.totals.marker_orders += 1;
+        self.totals.marker_attempts += 1;
         self.totals.marker_retries += u64::from(open.failures > 0);
         open.attempt = Some(self.last_attempt);
-        let order =
-            markers::order(transactional_id, prepared, &open.unwritten, self.last_attempt, self.coordinator_epoch);
-        out.effects.push(TransactionEffect::WriteMarkers(order));
+        let markers = markers::build_markers(
+            transactional_id,
+            prepared,
+            &open.unwritten,
+            self.last_attempt,
+            self.coordinator_epoch,
+        );
+        out.effects.push(TransactionEffect::WriteMarkers(markers));
     }
 
-    fn markers_written(&mut self, now: Now, answer: &MarkersWritten, out: &mut Output<Self>) {
-        let id = answer.transactional_id.as_str();
+    fn on_markers_written(&mut self, now: Now, written: &MarkersWritten, out: &mut Output<Self>) {
+        let id = written.transactional_id.as_str();
         let Some(prepared) = self.registry.metadata(id).filter(|current| current.state.is_prepared()) else { return };
         let completed = prepared.completed(now.wall_ms);
-        let Some(open) = self.registry.open(id) else { return };
-        match markers::take(open, answer) {
-            Progress::Stale | Progress::Superseded => {}
-            Progress::AgainInMs(pause_ms) => {
-                self.registry.wake_at(id, Some(now.monotonic_ms.saturating_add(pause_ms)));
+        let Some(open) = self.registry.open_transaction_mut(id) else { return };
+        match markers::apply_results(open, written) {
+            MarkerProgress::Stale | MarkerProgress::Superseded => {}
+            MarkerProgress::RetryAfterMs(backoff_ms) => {
+                self.registry.wake_at(id, Some(now.monotonic_ms.saturating_add(backoff_ms)));
             }
-            Progress::Complete => {
+            MarkerProgress::Complete => {
                 out.records.push(TransactionRecord { transactional_id: id.to_owned(), value: Some(completed) });
             }
         }
@@ -305,15 +310,15 @@ impl TransactionCoordinator {
         let Some(current) = self.registry.metadata(transactional_id) else { return };
         if current.state.is_prepared() {
             let prepared = current.clone();
-            return self.tell_partitions(now, transactional_id, &prepared, out);
+            return self.write_markers(now, transactional_id, &prepared, out);
         }
-        let needed_id = current.is_epoch_exhausted() && self.config.transaction_version.bumps_epoch();
-        let fresh_producer_id = if needed_id { self.fresh_producer_id.take() } else { None };
+        let needs_new_id = current.is_epoch_exhausted() && self.config.transaction_version.bumps_epoch();
+        let fresh_producer_id = if needs_new_id { self.fresh_producer_id.take() } else { None };
         match self.abort(now, transactional_id, fresh_producer_id, out) {
             Ok(()) => self.totals.timeouts += 1,
             Err(_) => {
                 // Retry at the next timeout check, when the requested producer ID should have arrived.
-                let wake_ms = self.abort_check_after(now, 0);
+                let wake_ms = self.next_timeout_check_ms(now, 0);
                 self.registry.wake_at(transactional_id, Some(wake_ms));
                 if !out.effects.contains(&TransactionEffect::ProducerIdNeeded) {
                     out.effects.push(TransactionEffect::ProducerIdNeeded);
@@ -334,12 +339,12 @@ impl Machine for TransactionCoordinator {
         let response = match request {
             TransactionRequest::InitProducerId(request) => {
                 let result = self.init_producer_id(now, &request, &mut out);
-                producer_response(result, request.knows_producer_fenced, TransactionResponse::InitProducerId)
+                producer_response(result, request.supports_producer_fenced, TransactionResponse::InitProducerId)
             }
             TransactionRequest::AddPartitions(request) => {
                 let result = self.add_partitions(now, &request, &mut out);
                 let error = result.err().unwrap_or(ErrorCode::NONE);
-                TransactionResponse::AddPartitions(known(error, request.knows_producer_fenced))
+                TransactionResponse::AddPartitions(downgrade_error(error, request.supports_producer_fenced))
             }
             TransactionRequest::VerifyPartitions(request) => {
                 let current = self.registry.metadata(&request.transactional_id);
@@ -347,23 +352,23 @@ impl Machine for TransactionCoordinator {
             }
             TransactionRequest::EndTxn(request) => {
                 let result = self.end_txn(now, &request, &mut out);
-                producer_response(result, request.knows_producer_fenced, TransactionResponse::EndTxn)
+                producer_response(result, request.supports_producer_fenced, TransactionResponse::EndTxn)
             }
-            TransactionRequest::MarkersWritten(answer) => {
-                self.markers_written(now, &answer, &mut out);
-                TransactionResponse::Taken
+            TransactionRequest::MarkersWritten(written) => {
+                self.on_markers_written(now, &written, &mut out);
+                TransactionResponse::Acknowledged
             }
             TransactionRequest::ProducerId(producer_id) => {
                 self.fresh_producer_id = Some(producer_id);
-                TransactionResponse::Taken
+                TransactionResponse::Acknowledged
             }
             TransactionRequest::Describe(ids) => TransactionResponse::Describe(self.describe(&ids)),
             TransactionRequest::List(request) => {
                 TransactionResponse::List(describe::list(&self.registry, &request, now.wall_ms))
             }
-            TransactionRequest::Count => TransactionResponse::Counted(self.counts(), self.totals()),
+            TransactionRequest::Count => TransactionResponse::Count(self.counts(), self.totals()),
         };
-        out.replies.push(Reply { to, response, when: When::Committed });
+        out.replies.push(Reply { to, response, when: SendWhen::Committed });
         out
     }
 
@@ -394,27 +399,29 @@ impl Machine for TransactionCoordinator {
         self.headroom = headroom;
     }
 
-    fn take_memory_refusal(&mut self) -> bool {
-        std::mem::take(&mut self.has_memory_refusal)
+    fn take_memory_rejection(&mut self) -> bool {
+        std::mem::take(&mut self.has_memory_rejection)
     }
 }
 
 fn producer_response(
-    result: Result<ProducerResponse, Refusal>,
-    knows_producer_fenced: bool,
+    result: Result<ProducerResponse, Rejection>,
+    supports_producer_fenced: bool,
     response: fn(ProducerResponse) -> TransactionResponse,
 ) -> TransactionResponse {
     match result {
         Ok(granted) => response(granted),
-        Err(Refusal::NeedsProducerId) => TransactionResponse::ProducerIdNeeded,
-        Err(Refusal::Error(error)) => response(ProducerResponse::failed(known(error, knows_producer_fenced))),
+        Err(Rejection::NeedsProducerId) => TransactionResponse::ProducerIdNeeded,
+        Err(Rejection::Error(error)) => {
+            response(ProducerResponse::failed(downgrade_error(error, supports_producer_fenced)))
+        }
     }
 }
 
 /// Maps `PRODUCER_FENCED` (KIP-588) to `INVALID_PRODUCER_EPOCH` for older clients.
-fn known(error: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
+fn downgrade_error(error: ErrorCode, supports_producer_fenced: bool) -> ErrorCode {
     match error {
-        ErrorCode::PRODUCER_FENCED if !knows_producer_fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::PRODUCER_FENCED if !supports_producer_fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
         error => error,
     }
 }

@@ -40,18 +40,18 @@ pub(super) fn verify(
     request: AddPartitionsRequest,
 ) -> Vec<(String, Vec<(i32, ErrorCode)>)> {
     let checked = verify_producer(current, &request);
-    let verdict = |topic: &str, partition: i32| match checked {
+    let partition_error = |topic: &str, partition: i32| match checked {
         Err(error) => error,
         Ok(current) if current.partitions.get(topic).is_some_and(|indexes| indexes.contains(&partition)) => {
             ErrorCode::NONE
         }
         Ok(_) => ErrorCode::TRANSACTION_ABORTABLE,
     };
-    let of_topic = |(topic, indexes): (String, std::collections::BTreeSet<i32>)| {
-        let verdicts = indexes.into_iter().map(|partition| (partition, verdict(&topic, partition))).collect();
-        (topic, verdicts)
+    let verify_topic = |(topic, indexes): (String, std::collections::BTreeSet<i32>)| {
+        let errors = indexes.into_iter().map(|partition| (partition, partition_error(&topic, partition))).collect();
+        (topic, errors)
     };
-    request.partitions.into_iter().map(of_topic).collect()
+    request.partitions.into_iter().map(verify_topic).collect()
 }
 
 fn verify_producer<'a>(

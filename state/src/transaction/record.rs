@@ -27,7 +27,8 @@ impl TransactionRecord {
     /// `transaction.version`.
     pub fn encode(&self, version: TransactionVersion) -> (Bytes, Option<Bytes>) {
         let key = TransactionLogKey { transactional_id: self.transactional_id.clone() };
-        let value = self.value.as_ref().map(|value| internal::encode(&write(value), version.log_value_version()));
+        let value =
+            self.value.as_ref().map(|value| internal::encode(&to_log_value(value), version.log_value_version()));
         (internal::encode(&key, KEY_VERSION), value)
     }
 
@@ -37,18 +38,20 @@ impl TransactionRecord {
     /// [`UnknownRecord`] for record types and states of other releases, and for malformed bytes.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<TransactionRecord, UnknownRecord> {
         let key: TransactionLogKey = read(key)?;
-        let value = value.map(|value| read(value).and_then(metadata)).transpose()?;
+        let value = value.map(|value| read(value).and_then(from_log_value)).transpose()?;
         Ok(TransactionRecord { transactional_id: key.transactional_id, value })
     }
 
     /// An upper bound on the encoded size, for checking in advance that the log will accept the record.
     pub fn size_bytes(&self) -> usize {
-        self.transactional_id.len() + self.value.as_ref().map_or(0, |value| partitions_bytes(&value.partitions)) + FIXED
+        self.transactional_id.len()
+            + self.value.as_ref().map_or(0, |value| partitions_bytes(&value.partitions))
+            + FIXED_BYTES
     }
 }
 
 /// An upper bound on a record's fixed-size fields and framing, in bytes.
-const FIXED: usize = 192;
+const FIXED_BYTES: usize = 192;
 
 fn partitions_bytes(partitions: &Partitions) -> usize {
     partitions.iter().map(|(topic, indexes)| topic.len() + 4 * indexes.len() + 16).sum()
@@ -58,8 +61,8 @@ fn read<V: internal::Versioned>(bytes: &[u8]) -> Result<V, UnknownRecord> {
     internal::decode(Bytes::copy_from_slice(bytes)).map_err(|_| UnknownRecord)
 }
 
-fn write(value: &TransactionMetadata) -> TransactionLogValue {
-    let of_topic = |(topic, indexes): (&String, &std::collections::BTreeSet<i32>)| PartitionsSchema {
+fn to_log_value(value: &TransactionMetadata) -> TransactionLogValue {
+    let topic_schema = |(topic, indexes): (&String, &std::collections::BTreeSet<i32>)| PartitionsSchema {
         topic: topic.clone(),
         partition_ids: indexes.iter().copied().collect(),
     };
@@ -71,7 +74,7 @@ fn write(value: &TransactionMetadata) -> TransactionLogValue {
         producer_epoch: value.producer_epoch,
         transaction_timeout_ms: value.timeout_ms,
         transaction_status: value.state as i8,
-        transaction_partitions: has_partitions.then(|| value.partitions.iter().map(of_topic).collect()),
+        transaction_partitions: has_partitions.then(|| value.partitions.iter().map(topic_schema).collect()),
         transaction_last_update_timestamp_ms: value.last_update_timestamp_ms,
         transaction_start_timestamp_ms: value.start_timestamp_ms,
         client_transaction_version: value.client_transaction_version.0,
@@ -79,7 +82,7 @@ fn write(value: &TransactionMetadata) -> TransactionLogValue {
     }
 }
 
-fn metadata(value: TransactionLogValue) -> Result<TransactionMetadata, UnknownRecord> {
+fn from_log_value(value: TransactionLogValue) -> Result<TransactionMetadata, UnknownRecord> {
     let number = usize::try_from(value.transaction_status).map_err(|_| UnknownRecord)?;
     let state = *TransactionState::ALL.get(number).ok_or(UnknownRecord)?;
     if matches!(state, TransactionState::Dead | TransactionState::PrepareEpochFence) {
@@ -122,17 +125,17 @@ mod tests {
         TransactionRecord { transactional_id: "id".into(), value }
     }
 
-    fn read_again(record: &TransactionRecord, version: TransactionVersion) -> TransactionRecord {
+    fn round_trip(record: &TransactionRecord, version: TransactionVersion) -> TransactionRecord {
         let (key, value) = record.encode(version);
         TransactionRecord::decode(&key, value.as_deref()).unwrap()
     }
 
     #[test]
-    fn records_are_read_as_they_were_written() {
+    fn records_round_trip() {
         let ended = ongoing().prepared(true, TransactionVersion::V2, 6, 11);
         for value in [None, Some(TransactionMetadata::new(5, 60_000, 9)), Some(ongoing()), Some(ended)] {
             let record = record(value);
-            let mut read = read_again(&record, TransactionVersion::V2);
+            let mut read = round_trip(&record, TransactionVersion::V2);
             if let (Some(read), Some(value)) = (&mut read.value, &record.value) {
                 assert_eq!(read.last_producer_epoch, NO_PRODUCER_EPOCH, "not in the log");
                 read.last_producer_epoch = value.last_producer_epoch;
@@ -142,15 +145,15 @@ mod tests {
     }
 
     #[test]
-    fn version_0_knows_one_producer_id() {
+    fn version_0_drops_previous_and_next_producer_ids() {
         let ended = ongoing().prepared(true, TransactionVersion::V2, 6, 11);
-        let read = read_again(&record(Some(ended)), TransactionVersion::V0).value.unwrap();
+        let read = round_trip(&record(Some(ended)), TransactionVersion::V0).value.unwrap();
         assert_eq!((read.producer_id, read.previous_producer_id, read.next_producer_id), (5, -1, -1));
         assert_eq!(read.client_transaction_version, TransactionVersion::V0);
     }
 
     #[test]
-    fn the_bytes_are_kafkas() {
+    fn record_bytes_match_kafka() {
         let (key, value) = record(Some(TransactionMetadata::new(5, 60_000, 9))).encode(TransactionVersion::V0);
         assert_eq!(key[..], *b"\0\0\0\x02id");
         let empty = b"\0\0\0\0\0\0\0\0\0\x05\0\0\0\0\xea\x60\0\xff\xff\xff\xff\0\0\0\0\0\0\0\x09\xff\xff\xff\xff\xff\xff\xff\xff";
@@ -165,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_other_releases_are_told_apart() {
+    fn unsupported_and_malformed_records_are_unknown() {
         let (key, value) = record(Some(ongoing())).encode(TransactionVersion::V2);
         let value = value.unwrap();
         assert_eq!(TransactionRecord::decode(b"\0\x01\0\x02id", Some(&value)), Err(UnknownRecord));
@@ -178,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_not_larger_than_was_said() {
+    fn size_bytes_is_an_upper_bound() {
         let partitions = (0..50).map(|topic| (format!("topic-{topic}"), (0..100).collect())).collect();
         let large = ongoing().with_partitions(&partitions, TransactionVersion::V2, 12);
         for version in [TransactionVersion::V0, TransactionVersion::V2] {
             let record = record(Some(large.clone()));
             let (key, value) = record.encode(version);
-            let (size, said) = (key.len() + value.unwrap().len(), record.size_bytes());
-            assert!(size <= said && said <= size + 2_000, "{size} bytes, said {said}");
+            let (size, estimate) = (key.len() + value.unwrap().len(), record.size_bytes());
+            assert!(size <= estimate && estimate <= size + 2_000, "{size} bytes, said {estimate}");
         }
     }
 }

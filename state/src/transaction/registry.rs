@@ -23,16 +23,16 @@ pub(crate) fn partitions_bytes(partitions: &Partitions) -> usize {
 
 /// The state of one transactional ID. There may be very many idle IDs, so the state of an open transaction is boxed
 /// separately.
-pub(crate) struct Entry {
+pub(crate) struct TransactionEntry {
     /// The logged state.
     pub(crate) metadata: TransactionMetadata,
-    /// Present while a transaction is open. Created on demand by [`Registry::open`], also after loading.
-    pub(crate) open: Option<Box<Open>>,
+    /// Present while a transaction is open. Created on demand by [`TransactionRegistry::open_transaction_mut`], also after loading.
+    pub(crate) open: Option<Box<OpenTransaction>>,
 }
 
 /// The in-memory state of an open transaction.
 #[derive(Default)]
-pub(crate) struct Open {
+pub(crate) struct OpenTransaction {
     /// The monotonic time of the next timeout check or marker retry.
     wake_ms: Option<u64>,
     /// The marker write attempt in flight.
@@ -45,16 +45,16 @@ pub(crate) struct Open {
 
 /// All ids of one coordinator.
 #[derive(Default)]
-pub(crate) struct Registry {
+pub(crate) struct TransactionRegistry {
     /// Boxed, because nodes of the map may be half empty.
-    entries: BTreeMap<Arc<str>, Box<Entry>>,
+    entries: BTreeMap<Arc<str>, Box<TransactionEntry>>,
     /// One for each entry with a `wake_ms`.
     wakes: BTreeSet<(u64, Arc<str>)>,
     counts: TransactionCounts,
     footprint: Footprint,
 }
 
-impl Registry {
+impl TransactionRegistry {
     pub(crate) fn counts(&self) -> TransactionCounts {
         TransactionCounts { transactional_ids: self.entries.len(), ..self.counts }
     }
@@ -63,7 +63,7 @@ impl Registry {
         self.footprint
     }
 
-    pub(crate) fn get(&self, transactional_id: &str) -> Option<&Entry> {
+    pub(crate) fn get(&self, transactional_id: &str) -> Option<&TransactionEntry> {
         self.entries.get(transactional_id).map(|entry| &**entry)
     }
 
@@ -71,18 +71,18 @@ impl Registry {
         self.entries.get(transactional_id).map(|entry| &entry.metadata)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Entry)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &TransactionEntry)> {
         self.entries.iter().map(|(id, entry)| (id, &**entry))
     }
 
     /// Iterates over the IDs from `start` (inclusive), in order.
-    pub(crate) fn iter_from(&self, start: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &Entry)> {
+    pub(crate) fn iter_from(&self, start: Option<&Arc<str>>) -> impl Iterator<Item = (&Arc<str>, &TransactionEntry)> {
         let start = start.map_or(Bound::Unbounded, |id| Bound::Included(Arc::clone(id)));
         self.entries.range((start, Bound::Unbounded)).map(|(id, entry)| (id, &**entry))
     }
 
     /// Returns the open transaction's state, creating it if needed. `None` for an unknown ID.
-    pub(crate) fn open(&mut self, transactional_id: &str) -> Option<&mut Open> {
+    pub(crate) fn open_transaction_mut(&mut self, transactional_id: &str) -> Option<&mut OpenTransaction> {
         self.entries.get_mut(transactional_id).map(|entry| &mut **entry.open.get_or_insert_default())
     }
 
@@ -90,8 +90,8 @@ impl Registry {
     pub(crate) fn wake_at(&mut self, transactional_id: &str, wake_ms: Option<u64>) {
         let Some((id, _)) = self.entries.get_key_value(transactional_id) else { return };
         let id = Arc::clone(id);
-        let Some(open) = self.open(transactional_id) else { return };
-        let before = std::mem::replace(&mut open.wake_ms, wake_ms);
+        let Some(open_transaction_mut) = self.open_transaction_mut(transactional_id) else { return };
+        let before = std::mem::replace(&mut open_transaction_mut.wake_ms, wake_ms);
         if let Some(before) = before {
             self.wakes.remove(&(before, Arc::clone(&id)));
         }
@@ -128,7 +128,7 @@ impl Registry {
         match self.entries.get_mut(id) {
             Some(entry) => entry.metadata = value.clone(),
             None => {
-                self.entries.insert(Arc::from(id), Box::new(Entry { metadata: value.clone(), open: None }));
+                self.entries.insert(Arc::from(id), Box::new(TransactionEntry { metadata: value.clone(), open: None }));
             }
         }
         if !value.state.is_open() && self.get(id).is_some_and(|entry| entry.open.is_some()) {

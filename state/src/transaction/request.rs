@@ -45,7 +45,7 @@ pub struct InitProducerIdRequest {
     /// [`super::TransactionResponse::ProducerIdNeeded`].
     pub fresh_producer_id: Option<i64>,
     /// True from version 4. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
-    pub knows_producer_fenced: bool,
+    pub supports_producer_fenced: bool,
 }
 
 /// AddPartitionsToTxn for one transaction.
@@ -62,7 +62,7 @@ pub struct AddPartitionsRequest {
     /// V2 where the partitions come with Produce v12 or TxnOffsetCommit v5 and above, V0 from older clients.
     pub client_transaction_version: TransactionVersion,
     /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
-    pub knows_producer_fenced: bool,
+    pub supports_producer_fenced: bool,
 }
 
 /// EndTxn.
@@ -81,7 +81,7 @@ pub struct EndTxnRequest {
     /// As in [`InitProducerIdRequest`].
     pub fresh_producer_id: Option<i64>,
     /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
-    pub knows_producer_fenced: bool,
+    pub supports_producer_fenced: bool,
 }
 
 /// Identifies a marker write attempt, so that the result of an older attempt is not applied to the current
@@ -89,7 +89,7 @@ pub struct EndTxnRequest {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkerAttempt {
     /// Identifies the coordinator instance that made the attempt.
-    pub load: u64,
+    pub load_id: u64,
     /// The sequence number within that instance.
     pub number: u64,
 }
@@ -109,7 +109,7 @@ pub struct MarkersWritten {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerResult {
     /// The error code from the partition's leader.
-    Answered(ErrorCode),
+    Response(ErrorCode),
     /// The partition was deleted according to the cluster metadata, not merely unknown to one broker.
     PartitionDeleted,
 }

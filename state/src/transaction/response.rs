@@ -20,13 +20,13 @@ pub enum TransactionResponse {
     /// InitProducerId or EndTxn needs an unused producer ID. Nothing has changed, and the caller must retry with one.
     ProducerIdNeeded,
     /// Acknowledges MarkersWritten and ProducerId.
-    Taken,
+    Acknowledged,
     /// The response to Describe, in request order.
     Describe(Vec<DescribedTransaction>),
     /// The response to List, in ID order.
     List(Vec<ListedTransaction>),
     /// The response to Count: the current counts and the cumulative counters since loading.
-    Counted(TransactionCounts, TransactionTotals),
+    Count(TransactionCounts, TransactionTotals),
 }
 
 /// The producer ID and epoch that a producer must use next.
@@ -151,7 +151,7 @@ pub struct TransactionTotals {
     /// Aborts caused by the transaction timeout.
     pub timeouts: u64,
     /// Marker write attempts.
-    pub marker_orders: u64,
+    pub marker_attempts: u64,
     /// Marker write attempts that were retries.
     pub marker_retries: u64,
     /// Transactional IDs that expired.
@@ -164,7 +164,7 @@ impl TransactionTotals {
         self.commits += other.commits;
         self.aborts += other.aborts;
         self.timeouts += other.timeouts;
-        self.marker_orders += other.marker_orders;
+        self.marker_attempts += other.marker_attempts;
         self.marker_retries += other.marker_retries;
         self.expirations += other.expirations;
     }

@@ -7,18 +7,18 @@ use state::cluster::{
     CLIENT_METRICS_MAX, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
 };
 
-use crate::{cluster_of, create, only, topic, update};
+use crate::{cluster_with_brokers, create, single_result, topic, update};
 
 #[test]
-fn configs_are_set_listed_and_taken_back() {
-    let mut image = cluster_of(1);
+fn configs_can_be_set_appended_subtracted_and_deleted() {
+    let mut image = cluster_with_brokers(1);
     create(&mut image, topic("t", 1, &[&[0]])).unwrap();
     let resource = ConfigResource::Topic("t".to_owned());
     let policy = |image: &Image| image.config(&resource, "cleanup.policy").map(str::to_owned);
     let items = |list: &[&str]| list.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
     let default = || "delete".to_owned();
     let mut step = |operation| {
-        assert_eq!(only(image.apply(&update(resource.clone(), &[("cleanup.policy", operation)]))), Ok(()));
+        assert_eq!(single_result(image.apply(&update(resource.clone(), &[("cleanup.policy", operation)]))), Ok(()));
         policy(&image)
     };
     let append = |list| ConfigOperation::Append { items: items(list), default: default() };
@@ -33,7 +33,7 @@ fn configs_are_set_listed_and_taken_back() {
     let alteration = ConfigAlteration { resource: resource.clone(), change: ConfigChange::Replace(replace.clone()) };
     assert_eq!(image.altered_configs(&alteration).unwrap(), replace);
     assert_eq!(policy(&image).as_deref(), Some("compact"), "asking changes nothing");
-    assert_eq!(only(image.apply(&Command::AlterConfigs(vec![alteration]))), Ok(()));
+    assert_eq!(single_result(image.apply(&Command::AlterConfigs(vec![alteration]))), Ok(()));
     assert_eq!(**image.configs(&resource).unwrap(), replace);
 
     let set = [("k", ConfigOperation::Set("v".to_owned()))];
@@ -47,26 +47,34 @@ fn configs_are_set_listed_and_taken_back() {
         (ConfigResource::ClientMetrics(String::new()), Err(ErrorCode::INVALID_REQUEST)),
         (ConfigResource::ClientMetrics("m".to_owned()), Ok(())),
     ] {
-        assert_eq!(only(image.apply(&update(resource.clone(), &set))), expected, "{resource}");
+        assert_eq!(single_result(image.apply(&update(resource.clone(), &set))), expected, "{resource}");
     }
 }
 
 #[test]
-fn subscriptions_to_clients_metrics_are_listed_and_limited() {
-    let mut image = cluster_of(1);
+fn client_metrics_subscriptions_are_listed_and_limited() {
+    let mut image = cluster_with_brokers(1);
     let set = [("interval.ms", ConfigOperation::Set("100".to_owned()))];
-    let of = |name: String| ConfigResource::ClientMetrics(name);
-    only(image.apply(&update(ConfigResource::Group("g".to_owned()), &set))).unwrap();
+    let subscription = |name: String| ConfigResource::ClientMetrics(name);
+    single_result(image.apply(&update(ConfigResource::Group("g".to_owned()), &set))).unwrap();
     for number in 0..CLIENT_METRICS_MAX {
-        assert_eq!(only(image.apply(&update(of(format!("{number:03}")), &set))), Ok(()));
+        assert_eq!(single_result(image.apply(&update(subscription(format!("{number:03}")), &set))), Ok(()));
     }
-    let one_more = only(image.apply(&update(of("more".to_owned()), &set)));
+    let one_more = single_result(image.apply(&update(subscription("more".to_owned()), &set)));
     assert_eq!(one_more, Err(ErrorCode::POLICY_VIOLATION));
     let delete = [("interval.ms", ConfigOperation::Delete)];
-    assert_eq!(only(image.apply(&update(of("absent".to_owned()), &delete))), Ok(()), "nothing becomes more");
-    assert_eq!(only(image.apply(&update(of("007".to_owned()), &set))), Ok(()), "one that is there may change");
-    assert_eq!(only(image.apply(&update(of("007".to_owned()), &delete))), Ok(()));
-    assert_eq!(only(image.apply(&update(of("more".to_owned()), &set))), Ok(()));
+    assert_eq!(
+        single_result(image.apply(&update(subscription("absent".to_owned()), &delete))),
+        Ok(()),
+        "nothing becomes more"
+    );
+    assert_eq!(
+        single_result(image.apply(&update(subscription("007".to_owned()), &set))),
+        Ok(()),
+        "one that is there may change"
+    );
+    assert_eq!(single_result(image.apply(&update(subscription("007".to_owned()), &delete))), Ok(()));
+    assert_eq!(single_result(image.apply(&update(subscription("more".to_owned()), &set))), Ok(()));
     let names: Vec<_> = image.client_metrics().map(|(name, _)| name.to_owned()).collect();
     assert_eq!(names.len(), CLIENT_METRICS_MAX);
     assert!(names.is_sorted() && names.contains(&"more".to_owned()) && !names.contains(&"007".to_owned()));

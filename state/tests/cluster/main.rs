@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{
-    Applied, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, NO_LEADER, NewTopic,
-    ProducerIdBlock, QuotaValue, Refusal, RegisterBroker,
+    ApiError, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
+    NO_LEADER, NewTopic, ProducerIdBlock, QuotaValue, RegisterBroker,
 };
 
 use quotas::quotas;
@@ -35,11 +35,11 @@ fn registration(broker_id: i32, incarnation: u8, replaces_epoch: i64) -> Registe
     }
 }
 
-fn register(image: &mut Image, broker: RegisterBroker) -> Result<i64, Refusal> {
+fn register(image: &mut Image, broker: RegisterBroker) -> Result<i64, ApiError> {
     image.apply(&Command::RegisterBroker(broker)).into_broker_epoch()
 }
 
-fn cluster_of(brokers: i32) -> Image {
+fn cluster_with_brokers(brokers: i32) -> Image {
     let mut image = Image::default();
     for id in 0..brokers {
         register(&mut image, registration(id, 1, -1)).unwrap();
@@ -53,17 +53,17 @@ fn topic(name: &str, id: u8, assignments: &[&[i32]]) -> NewTopic {
 }
 
 fn create(image: &mut Image, new: NewTopic) -> Result<(), ErrorCode> {
-    only(image.apply(&Command::CreateTopics(vec![new])))
+    single_result(image.apply(&Command::CreateTopics(vec![new])))
 }
 
-fn only(applied: Applied) -> Result<(), ErrorCode> {
-    let mut items = applied.into_items();
+fn single_result(result: CommandResult) -> Result<(), ErrorCode> {
+    let mut items = result.into_items();
     assert_eq!(items.len(), 1);
-    items.remove(0).map_err(|refusal| refusal.error)
+    items.remove(0).map_err(|error| error.error)
 }
 
-fn error<T>(result: Result<T, Refusal>) -> ErrorCode {
-    result.err().map_or(ErrorCode::NONE, |refusal| refusal.error)
+fn error<T>(result: Result<T, ApiError>) -> ErrorCode {
+    result.err().map_or(ErrorCode::NONE, |error| error.error)
 }
 
 fn update(resource: ConfigResource, operations: &[(&str, ConfigOperation)]) -> Command {
@@ -75,7 +75,7 @@ fn update(resource: ConfigResource, operations: &[(&str, ConfigOperation)]) -> C
 fn rebuilt(image: &Image) -> Image {
     let mut rebuilt = Image::default();
     for record in image.records() {
-        rebuilt.add(record).unwrap();
+        rebuilt.add_record(record).unwrap();
     }
     rebuilt
 }
@@ -84,9 +84,9 @@ fn rebuilt(image: &Image) -> Image {
 fn a_cluster_is_created_once() {
     let create = |id: &str| Command::ClusterCreated { cluster_id: id.to_owned(), features: BTreeMap::new() };
     let mut image = Image::default();
-    assert_eq!(only(image.apply(&create("one"))), Ok(()));
-    assert_eq!(only(image.apply(&create("one"))), Ok(()));
-    assert_eq!(only(image.apply(&create("two"))), Err(ErrorCode::INCONSISTENT_CLUSTER_ID));
+    assert_eq!(single_result(image.apply(&create("one"))), Ok(()));
+    assert_eq!(single_result(image.apply(&create("one"))), Ok(()));
+    assert_eq!(single_result(image.apply(&create("two"))), Err(ErrorCode::INCONSISTENT_CLUSTER_ID));
     assert_eq!(image.cluster_id(), Some("one"));
 }
 
@@ -108,8 +108,8 @@ fn a_registration_is_fenced_by_the_next() {
 }
 
 #[test]
-fn a_broker_that_starts_again_leads_with_a_new_epoch() {
-    let mut image = cluster_of(2);
+fn restarted_broker_leads_with_a_new_epoch() {
+    let mut image = cluster_with_brokers(2);
     create(&mut image, topic("t", 1, &[&[0, 1], &[1, 0]])).unwrap();
     register(&mut image, registration(0, 2, 0)).unwrap();
     let state = |image: &Image| -> Vec<(i32, i32, i32)> {
@@ -135,7 +135,7 @@ fn a_broker_that_starts_again_leads_with_a_new_epoch() {
 
 /// Every later release must be able to read today's logs and snapshots.
 #[test]
-fn the_written_forms_do_not_change() {
+fn serialized_commands_and_records_are_stable() {
     let command = Command::CreateTopics(vec![NewTopic {
         configs: BTreeMap::from([("k".to_owned(), "v".to_owned())]),
         ..topic("t", 1, &[&[1, 2]])
@@ -154,10 +154,10 @@ fn the_written_forms_do_not_change() {
         r#""changes":{"producer_byte_rate":null,"request_percentage":"0.1"}}]}"#,
     );
     assert_eq!(serde_json::to_string(&Command::AlterClientQuotas(vec![alteration])).unwrap(), text);
-    let endless = QuotaValue(f64::INFINITY);
-    let read: QuotaValue = serde_json::from_str(&serde_json::to_string(&endless).unwrap()).unwrap();
-    assert_eq!(read, endless);
-    let mut image = cluster_of(1);
+    let infinite = QuotaValue(f64::INFINITY);
+    let read: QuotaValue = serde_json::from_str(&serde_json::to_string(&infinite).unwrap()).unwrap();
+    assert_eq!(read, infinite);
+    let mut image = cluster_with_brokers(1);
     create(&mut image, topic("t", 1, &[&[0]])).unwrap();
     let text = concat!(
         r#"[{"Cluster":{"cluster_id":null,"features":{},"controller_id":null,"controller_epoch":0,"#,
@@ -171,9 +171,9 @@ fn the_written_forms_do_not_change() {
 }
 
 #[test]
-fn records_that_contradict_each_other_are_refused() {
-    let mut image = cluster_of(1);
+fn conflicting_snapshot_records_are_rejected() {
+    let mut image = cluster_with_brokers(1);
     create(&mut image, topic("t", 1, &[&[0]])).unwrap();
-    let twice = image.records().last().unwrap();
-    assert!(image.add(twice).is_err());
+    let duplicate = image.records().last().unwrap();
+    assert!(image.add_record(duplicate).is_err());
 }

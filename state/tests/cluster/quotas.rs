@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::ErrorCode;
 use state::cluster::{Command, Image, QUOTA_ENTITIES_MAX, QuotaAlteration, QuotaEntity, QuotaValue};
 
-use crate::{error, only, rebuilt};
+use crate::{error, rebuilt, single_result};
 
 fn quota_entity(parts: &[(&str, Option<&str>)]) -> QuotaEntity {
     QuotaEntity(parts.iter().map(|(kind, name)| ((*kind).to_owned(), name.map(str::to_owned))).collect())
@@ -19,7 +19,7 @@ pub(crate) fn quotas(parts: &[(&str, Option<&str>)], changes: &[(&str, Option<f6
 #[test]
 fn quotas_are_set_and_removed_key_by_key() {
     let mut image = Image::default();
-    let mut alter = |alteration| only(image.apply(&Command::AlterClientQuotas(vec![alteration])));
+    let mut alter = |alteration| single_result(image.apply(&Command::AlterClientQuotas(vec![alteration])));
     let client = &[("client-id", Some("c"))];
     alter(quotas(client, &[("producer_byte_rate", Some(10.0)), ("request_percentage", Some(0.5))])).unwrap();
     alter(quotas(client, &[("producer_byte_rate", None), ("no_such_key", None)])).unwrap();
@@ -33,12 +33,12 @@ fn quotas_are_set_and_removed_key_by_key() {
         (quota_entity(&[("user", None), ("client-id", Some("c"))]), set("consumer_byte_rate", 5.0)),
     ];
     assert_eq!(found, expected);
-    assert!(!image.has_quotas_of(&Image::default()) && image.has_quotas_of(&image.clone()));
+    assert!(!image.has_same_quotas(&Image::default()) && image.has_same_quotas(&image.clone()));
     assert_eq!(rebuilt(&image), image);
 }
 
 #[test]
-fn quotas_that_cannot_be_are_refused() {
+fn invalid_quotas_are_rejected() {
     let image = Image::default();
     let client = &[("client-id", Some("c"))];
     let address = &[("ip", Some("10.0.0.1"))];
@@ -58,20 +58,21 @@ fn quotas_that_cannot_be_are_refused() {
         (client, "request_percentage", f64::NEG_INFINITY),
         (address, "connection_creation_rate", 3e9),
     ] {
-        let refused = image.check_quotas(&quotas(parts, &[(key, Some(value))]));
-        assert_eq!(error(refused), ErrorCode::INVALID_REQUEST, "{parts:?} {key}={value}");
+        let rejected = image.check_quotas(&quotas(parts, &[(key, Some(value))]));
+        assert_eq!(error(rejected), ErrorCode::INVALID_REQUEST, "{parts:?} {key}={value}");
     }
     image.check_quotas(&quotas(client, &[("request_percentage", Some(0.01))])).unwrap();
     image.check_quotas(&quotas(address, &[("connection_creation_rate", Some(7.0))])).unwrap();
 }
 
 #[test]
-fn entities_with_quotas_have_a_bound() {
+fn quota_entities_have_a_limit() {
     let mut image = Image::default();
-    let of = |number: usize| quotas(&[("user", Some(&number.to_string()))], &[("producer_byte_rate", Some(1.0))]);
-    let all = (0..=QUOTA_ENTITIES_MAX).map(of).collect();
+    let user_quota =
+        |number: usize| quotas(&[("user", Some(&number.to_string()))], &[("producer_byte_rate", Some(1.0))]);
+    let all = (0..=QUOTA_ENTITIES_MAX).map(user_quota).collect();
     let outcomes = image.apply(&Command::AlterClientQuotas(all)).into_items();
     assert!(outcomes[..QUOTA_ENTITIES_MAX].iter().all(Result::is_ok));
     assert_eq!(error(outcomes[QUOTA_ENTITIES_MAX].clone()), ErrorCode::POLICY_VIOLATION);
-    assert!(image.check_quotas(&of(0)).is_ok(), "who has some may change them");
+    assert!(image.check_quotas(&user_quota(0)).is_ok(), "who has some may change them");
 }

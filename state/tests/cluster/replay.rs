@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::Uuid;
 use state::acl::{Operation, PatternType, Permission, ResourceType};
 use state::cluster::{
-    AclBinding, AclFilter, AlterPartition, BrokerRun, Change, Command, ConfigOperation, ConfigResource,
-    DelegationToken, ElectionKind, Image, IsrChange, MorePartitions, NO_LEADER, NewTopic, PartitionId, Reassignment,
+    AclBinding, AclFilter, AlterPartition, BrokerIncarnation, Change, Command, ConfigOperation, ConfigResource,
+    DelegationToken, ElectionKind, Image, IsrChange, NO_LEADER, NewPartitions, NewTopic, PartitionId, Reassignment,
     Record, RegisterBroker, ScramAlteration, StoredScram, changes,
 };
 
@@ -27,9 +27,9 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
     let epoch = image.broker(broker_id).map_or(-1, |broker| broker.epoch) - i64::from(random.u8(0..5) == 0);
     match random.u8(0..18) {
         16 | 17 => random_access_command(random),
-        12 => Command::FenceBroker(BrokerRun { broker_id, broker_epoch: epoch }),
-        13 => Command::UnfenceBroker(BrokerRun { broker_id, broker_epoch: epoch }),
-        14 if random.u8(0..8) == 0 => Command::StopBroker(BrokerRun { broker_id, broker_epoch: epoch }),
+        12 => Command::FenceBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
+        13 => Command::UnfenceBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
+        14 if random.u8(0..8) == 0 => Command::StopBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
         14 | 15 => random_partition_command(random, image),
         0 => {
             let min_insync_replicas = random.bool().then(|| random.i32(1..4));
@@ -66,7 +66,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
             id[0] = random.u8(0..200);
             let count = random.i32(1..5);
             let assignments = vec![vec![random.i32(0..4)]; random.usize(1..3)];
-            Command::CreatePartitions(vec![MorePartitions { topic_id: Uuid(id), count, assignments }])
+            Command::CreatePartitions(vec![NewPartitions { topic_id: Uuid(id), count, assignments }])
         }
         9 => update(resource(random), &[("k", ConfigOperation::Set(step.to_string()))]),
         10 => update(resource(random), &[("k", ConfigOperation::Delete)]),
@@ -113,9 +113,10 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
     let Some(topic) = random.choice(image.topics().collect::<Vec<_>>()) else { return Command::DeleteTopics(vec![]) };
     let index = random.usize(0..topic.partitions.len());
     let (state, partition) = (&topic.partitions[index], PartitionId { topic_id: topic.id, partition: index as i32 });
-    let run = |id: i32| BrokerRun { broker_id: id, broker_epoch: image.broker(id).map_or(-1, |broker| broker.epoch) };
+    let incarnation =
+        |id: i32| BrokerIncarnation { broker_id: id, broker_epoch: image.broker(id).map_or(-1, |broker| broker.epoch) };
     match random.u8(0..6) {
-        5 => Command::GiveUpPartitions { replica: run(random.i32(0..4)), partitions: vec![partition] },
+        5 => Command::GiveUpPartitions { replica: incarnation(random.i32(0..4)), partitions: vec![partition] },
         0 => {
             let kind = if random.bool() { ElectionKind::Preferred } else { ElectionKind::Unclean };
             Command::ElectLeaders { kind, partitions: vec![partition] }
@@ -127,10 +128,10 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
         }
         _ => {
             let isr = state.replicas.iter().filter(|id| **id == state.leader || random.u8(0..4) > 0);
-            let isr = isr.map(|id| run(*id)).collect();
+            let isr = isr.map(|id| incarnation(*id)).collect();
             let change = IsrChange { leader_epoch: state.leader_epoch, partition_epoch: state.partition_epoch, isr };
             let partitions = vec![AlterPartition { partition, change }];
-            Command::AlterPartitions { leader: run(state.leader), partitions }
+            Command::AlterPartitions { leader: incarnation(state.leader), partitions }
         }
     }
 }
@@ -146,9 +147,9 @@ fn check_invariants(image: &Image, at: &str) {
     for topic in image.topics() {
         assert_eq!(image.topic_by_id(topic.id), Some(topic), "{at}");
         for partition in &topic.partitions {
-            let led = partition.leader == NO_LEADER
+            let has_valid_leader = partition.leader == NO_LEADER
                 || (partition.isr.contains(&partition.leader) && image.is_active(partition.leader));
-            assert!(led, "{at}: {partition:?}");
+            assert!(has_valid_leader, "{at}: {partition:?}");
             assert!(partition.isr.iter().all(|id| image.is_active(*id)), "{at}: {partition:?}");
             let members: Vec<i32> = [&partition.isr[..], &partition.elr, &partition.last_known_elr].concat();
             assert!(members.iter().all(|id| partition.replicas.contains(id)), "{at}: {partition:?}");
@@ -168,12 +169,12 @@ fn check_invariants(image: &Image, at: &str) {
 }
 
 /// Updates `known` from `changes`, as a reconciler would.
-fn follow(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, at: &str) {
+fn apply_changes(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, at: &str) {
     for change in changes(old, new) {
         match change {
             Change::TopicDeleted(topic) => {
-                let gone = known.remove(&*topic.name);
-                assert_eq!(gone.map(|(id, _)| id), Some(topic.id), "{at}");
+                let removed = known.remove(&*topic.name);
+                assert_eq!(removed.map(|(id, _)| id), Some(topic.id), "{at}");
             }
             Change::TopicCreated(topic) => {
                 let before = known.insert(topic.name.to_string(), (topic.id, topic.partition_count()));
@@ -199,35 +200,35 @@ fn follow(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, a
 /// Two replicas apply the same log; one is rebuilt from snapshots and parses commands from text. After every command
 /// their images and results must be equal, and a reconciler that follows the changes must know every topic.
 #[test]
-fn every_replica_of_a_log_comes_to_the_same_image() {
+fn replaying_the_same_log_yields_the_same_image() {
     for seed in 0..60 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let (mut one, mut other) = (Image::default(), Image::default());
+        let (mut first, mut other) = (Image::default(), Image::default());
         let (mut seen, mut known) = (Image::default(), BTreeMap::new());
         let mut next_id = 0;
         for step in 0..400 {
             let at = format!("seed {seed} step {step}");
-            let command = random_command(&mut random, &one, step);
+            let command = random_command(&mut random, &first, step);
             let text = serde_json::to_string(&command).unwrap();
             let read: Command = serde_json::from_str(&text).unwrap();
             assert_eq!(read, command, "{at}");
-            let (outcome, same) = (one.apply(&command), other.apply(&read));
+            let (outcome, same) = (first.apply(&command), other.apply(&read));
             assert_eq!(outcome, same, "{at}");
             if let Ok(block) = outcome.into_producer_ids() {
                 assert_eq!(block.first, next_id, "{at}: ids came twice, or were lost");
                 next_id += i64::from(block.count);
             }
             if random.u8(0..20) == 0 {
-                check_invariants(&one, &at);
-                follow(&mut known, &seen, &one, &at);
-                seen = one.clone();
+                check_invariants(&first, &at);
+                apply_changes(&mut known, &seen, &first, &at);
+                seen = first.clone();
                 other = rebuilt(&other);
-                assert_eq!(other, one, "{at}");
+                assert_eq!(other, first, "{at}");
                 let text = |image: &Image| serde_json::to_string(&image.records().collect::<Vec<Record>>()).unwrap();
-                assert_eq!(text(&one), text(&other), "{at}");
+                assert_eq!(text(&first), text(&other), "{at}");
             }
         }
-        let access = (one.acl_count(), one.all_scram_credentials().count(), one.tokens().count());
-        assert!(one.topic_count() > 5 && next_id > 0 && access > (0, 0, 0), "seed {seed}: nothing happened");
+        let access = (first.acl_count(), first.all_scram_credentials().count(), first.tokens().count());
+        assert!(first.topic_count() > 5 && next_id > 0 && access > (0, 0, 0), "seed {seed}: nothing happened");
     }
 }

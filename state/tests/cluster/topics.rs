@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
 use state::cluster::{
-    Command, ConfigResource, MAX_PARTITIONS_PER_COMMAND, MorePartitions, NewTopic, place_more_partitions,
+    Command, ConfigResource, MAX_PARTITIONS_PER_COMMAND, NewPartitions, NewTopic, place_new_partitions,
 };
 
-use crate::{cluster_of, create, error, only, topic, uuid};
+use crate::{cluster_with_brokers, create, error, single_result, topic, uuid};
 
 #[test]
-fn topics_are_created_on_their_preconditions() {
-    let mut image = cluster_of(3);
+fn topic_creation_checks_its_preconditions() {
+    let mut image = cluster_with_brokers(3);
     assert_eq!(create(&mut image, topic("a.b", 1, &[&[0, 1], &[1, 2]])), Ok(()));
     let found = image.topic("a.b").unwrap();
     assert_eq!((found.partition_count(), image.partition_count()), (2, 2));
@@ -19,7 +19,7 @@ fn topics_are_created_on_their_preconditions() {
 
     assert_eq!(create(&mut image, topic("a.b", 1, &[&[0]])), Ok(()), "the same proposal again is no error");
     assert_eq!(image.topic("a.b").unwrap().partition_count(), 2, "and changes nothing");
-    let refused: [(NewTopic, ErrorCode); 11] = [
+    let rejected: [(NewTopic, ErrorCode); 11] = [
         (topic("a.b", 2, &[&[0]]), ErrorCode::TOPIC_ALREADY_EXISTS),
         (topic("a_b", 2, &[&[0]]), ErrorCode::INVALID_TOPIC_EXCEPTION),
         (topic("a/b", 2, &[&[0]]), ErrorCode::INVALID_TOPIC_EXCEPTION),
@@ -33,7 +33,7 @@ fn topics_are_created_on_their_preconditions() {
         (topic("c", 2, &vec![&[0][..]; MAX_PARTITIONS_PER_COMMAND + 1]), ErrorCode::POLICY_VIOLATION),
     ];
     let before = image.clone();
-    for (new, expected) in refused {
+    for (new, expected) in rejected {
         let name = new.name.clone();
         assert_eq!(create(&mut image, new), Err(expected), "{name}");
     }
@@ -41,8 +41,8 @@ fn topics_are_created_on_their_preconditions() {
 }
 
 #[test]
-fn each_item_of_a_command_stands_alone() {
-    let mut image = cluster_of(1);
+fn command_items_succeed_or_fail_independently() {
+    let mut image = cluster_with_brokers(1);
     let many = vec![&[0][..]; MAX_PARTITIONS_PER_COMMAND - 1];
     let command = Command::CreateTopics(vec![
         topic("ok", 1, &many),
@@ -57,49 +57,49 @@ fn each_item_of_a_command_stands_alone() {
 }
 
 #[test]
-fn a_deleted_topic_takes_its_configs_and_frees_its_name() {
-    let mut image = cluster_of(1);
+fn deleting_a_topic_removes_its_configs_and_frees_its_name() {
+    let mut image = cluster_with_brokers(1);
     let configs = BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())]);
     create(&mut image, NewTopic { configs, ..topic("a.b", 1, &[&[0]]) }).unwrap();
     assert_eq!(image.config(&ConfigResource::Topic("a.b".to_owned()), "retention.ms"), Some("1"));
-    assert_eq!(only(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Ok(()));
-    assert_eq!(only(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Err(ErrorCode::UNKNOWN_TOPIC_ID));
+    assert_eq!(single_result(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Ok(()));
+    assert_eq!(single_result(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Err(ErrorCode::UNKNOWN_TOPIC_ID));
     assert_eq!((image.topic_configs("a.b"), image.topic_count(), image.partition_count()), (None, 0, 0));
     assert_eq!(create(&mut image, topic("a_b", 2, &[&[0]])), Ok(()), "nothing to collide with any more");
 }
 
 #[test]
 fn partitions_are_only_ever_added() {
-    let mut image = cluster_of(2);
+    let mut image = cluster_with_brokers(2);
     create(&mut image, topic("t", 1, &[&[0]])).unwrap();
-    let more = |count, assignments: &[&[i32]]| {
+    let add_partitions = |count, assignments: &[&[i32]]| {
         let assignments = assignments.iter().map(|replicas| replicas.to_vec()).collect();
-        Command::CreatePartitions(vec![MorePartitions { topic_id: uuid(1), count, assignments }])
+        Command::CreatePartitions(vec![NewPartitions { topic_id: uuid(1), count, assignments }])
     };
-    assert_eq!(only(image.apply(&more(3, &[&[1], &[0]]))), Ok(()));
+    assert_eq!(single_result(image.apply(&add_partitions(3, &[&[1], &[0]]))), Ok(()));
     assert_eq!(image.topic("t").unwrap().partition(1).unwrap().replicas, [1]);
     assert_eq!(image.partition_count(), 3);
     for (command, expected) in [
-        (more(3, &[]), ErrorCode::INVALID_PARTITIONS),
-        (more(2, &[]), ErrorCode::INVALID_PARTITIONS),
-        (more(-1, &[]), ErrorCode::INVALID_PARTITIONS),
-        (more(5, &[&[0]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
-        (more(4, &[&[0, 1]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
-        (more(4, &[&[7]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (add_partitions(3, &[]), ErrorCode::INVALID_PARTITIONS),
+        (add_partitions(2, &[]), ErrorCode::INVALID_PARTITIONS),
+        (add_partitions(-1, &[]), ErrorCode::INVALID_PARTITIONS),
+        (add_partitions(5, &[&[0]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (add_partitions(4, &[&[0, 1]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
+        (add_partitions(4, &[&[7]]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
     ] {
-        assert_eq!(only(image.apply(&command)), Err(expected), "{command:?}");
+        assert_eq!(single_result(image.apply(&command)), Err(expected), "{command:?}");
     }
-    let unknown = MorePartitions { topic_id: uuid(9), count: 2, assignments: vec![vec![0]] };
-    let outcome = only(image.apply(&Command::CreatePartitions(vec![unknown])));
+    let unknown = NewPartitions { topic_id: uuid(9), count: 2, assignments: vec![vec![0]] };
+    let outcome = single_result(image.apply(&Command::CreatePartitions(vec![unknown])));
     assert_eq!(outcome, Err(ErrorCode::UNKNOWN_TOPIC_ID));
 }
 
 #[test]
-fn topics_that_say_where_groups_and_transactions_are_kept_do_not_grow() {
-    let mut image = cluster_of(1);
+fn partitions_cannot_be_added_to_internal_topics() {
+    let mut image = cluster_with_brokers(1);
     for (id, name) in [(1, "__consumer_offsets"), (2, "__transaction_state")] {
         create(&mut image, topic(name, id, &[&[0]])).unwrap();
-        let grown = place_more_partitions(&image, image.topic(name).unwrap(), 2, None, 1);
+        let grown = place_new_partitions(&image, image.topic(name).unwrap(), 2, None, 1);
         assert_eq!(grown.unwrap_err().error, ErrorCode::INVALID_PARTITIONS, "{name}");
     }
 }

@@ -18,7 +18,7 @@ use state::group::{
 };
 use state::machine::Now;
 
-use crate::client::{owned_partitions, topics_of};
+use crate::client::{owned_partitions, subscribed_topics};
 
 /// The request that triggered a call, or `None` for a timer.
 pub(crate) type Cause = Option<GroupRequest>;
@@ -57,16 +57,16 @@ pub(crate) struct Checker {
     /// Maps (group, incarnation, generation, partition) to the owner.
     owners: BTreeMap<(String, usize, i32, String), String>,
     /// The latest generation that the current machine returned from JoinGroup, by group and incarnation.
-    joined: BTreeMap<(String, usize), i32>,
+    check_join: BTreeMap<(String, usize), i32>,
     /// The latest generation returned from SyncGroup, by group and incarnation. It is logged, so it survives reloads.
-    synced: BTreeMap<(String, usize), i32>,
+    check_sync: BTreeMap<(String, usize), i32>,
     pub(crate) offsets_seen: u64,
     pub(crate) assignments: u64,
 }
 
 impl Checker {
     /// A record was appended at `position`.
-    pub(crate) fn appended(
+    pub(crate) fn on_append(
         &mut self,
         position: usize,
         record: &GroupRecord,
@@ -128,16 +128,16 @@ impl Checker {
 
     /// Checks that a deleted offset was either requested to be deleted or had expired.
     fn check_tombstone(&self, key: &OffsetKey, now: Now, cause: &Cause, machine: &GroupCoordinator) {
-        let is_read = || {
+        let is_subscribed = || {
             let group = machine.describe(std::slice::from_ref(&key.group_id)).remove(0);
             let is_stable = group.state == ClassicGroupState::Stable;
-            is_stable && group.members.iter().any(|member| topics_of(&member.metadata).contains(&key.topic))
+            is_stable && group.members.iter().any(|member| subscribed_topics(&member.metadata).contains(&key.topic))
         };
         match cause {
             Some(GroupRequest::DeleteGroups(ids)) => assert!(ids.contains(&key.group_id)),
             Some(GroupRequest::TopicsDeleted(topics)) => assert!(topics.iter().any(|(name, _)| *name == key.topic)),
             Some(GroupRequest::OffsetDelete(request)) => {
-                assert!(request.group_id == key.group_id && !is_read(), "{key:?} is read");
+                assert!(request.group_id == key.group_id && !is_subscribed(), "{key:?} is read");
             }
             Some(request) => panic!("{key:?} was deleted by {request:?}"),
             None => {
@@ -147,7 +147,7 @@ impl Checker {
                 let since_ms = empty_since_ms.unwrap_or(value.commit_timestamp_ms);
                 let due_ms = value.expire_timestamp_ms.unwrap_or(since_ms + crate::world::RETENTION_MS);
                 assert!(now.wall_ms >= due_ms, "{key:?} expired {} ms early", due_ms - now.wall_ms);
-                assert!(!is_read(), "{key:?} expired under a reader");
+                assert!(!is_subscribed(), "{key:?} expired under a reader");
             }
         }
     }
@@ -158,39 +158,50 @@ impl Checker {
     }
 
     /// Handles a failover that truncated the log to `length`.
-    pub(crate) fn truncated(&mut self, length: usize) {
+    pub(crate) fn on_truncate(&mut self, length: usize) {
         self.commits.retain(|commit| commit.position < length);
         self.tombstones.retain(|(position, _)| *position < length);
         self.markers.retain(|(position, _, _)| *position < length);
         self.group_tombstones.retain(|(position, _)| *position < length);
         self.generations.retain(|generation| generation.position < length);
-        self.joined.clear();
+        self.check_join.clear();
     }
 
     /// Checks a JoinGroup response. The log has `length` records, all applied.
-    pub(crate) fn joined(&mut self, group_id: &str, response: &JoinResponse, length: usize) {
+    pub(crate) fn check_join(&mut self, group_id: &str, response: &JoinResponse, length: usize) {
         if response.error.is_error() {
             return;
         }
         let key = (group_id.to_owned(), self.incarnation(group_id, length));
-        let last = self.joined.insert(key, response.generation_id).unwrap_or(0);
+        let last = self.check_join.insert(key, response.generation_id).unwrap_or(0);
         let next = response.generation_id;
         assert!(next >= last && next > 0, "{group_id}: generation {next} joined after {last}");
     }
 
     /// Checks the JoinGroup responses that one call produced for one group.
-    pub(crate) fn joined_together(&self, responses: &[&JoinResponse]) {
+    pub(crate) fn check_join_batch(&self, responses: &[&JoinResponse]) {
         let Some(leader) = responses.iter().find(|response| response.leader == response.member_id) else { return };
         for response in responses.iter().filter(|response| response.generation_id == leader.generation_id) {
-            let knows = leader.members.iter().any(|member| member.member_id == response.member_id);
-            assert!(knows, "the leader of generation {} does not know {}", leader.generation_id, response.member_id);
+            let is_listed = leader.members.iter().any(|member| member.member_id == response.member_id);
+            assert!(
+                is_listed,
+                "the leader of generation {} does not know {}",
+                leader.generation_id, response.member_id
+            );
         }
     }
 
     /// Checks a SyncGroup response that is about to be sent.
-    pub(crate) fn synced(&mut self, group_id: &str, owner: &str, generation: i32, assignment: &[u8], length: usize) {
+    pub(crate) fn check_sync(
+        &mut self,
+        group_id: &str,
+        owner: &str,
+        generation: i32,
+        assignment: &[u8],
+        length: usize,
+    ) {
         let incarnation = self.incarnation(group_id, length);
-        let last = self.synced.insert((group_id.to_owned(), incarnation), generation).unwrap_or(0);
+        let last = self.check_sync.insert((group_id.to_owned(), incarnation), generation).unwrap_or(0);
         assert!(generation >= last, "{group_id}: generation {generation} synced after {last}");
         for partition in owned_partitions(assignment) {
             self.assignments += 1;
@@ -207,7 +218,7 @@ impl Checker {
     }
 
     /// Checks an OffsetFetch response. The first `committed` records of the log are committed.
-    pub(crate) fn fetched(&mut self, group: &FetchedGroup, committed: usize) {
+    pub(crate) fn check_fetch(&mut self, group: &FetchedGroup, committed: usize) {
         for topic in &group.topics {
             for partition in &topic.partitions {
                 let key = OffsetKey {
@@ -227,21 +238,21 @@ impl Checker {
 
     fn check_offset(&mut self, key: &OffsetKey, offset: i64, committed: usize) {
         let deleted = self.tombstones.iter().filter(|(_, at)| at == key).map(|(position, _)| *position).max();
-        let floor = self.commits.iter().filter(|commit| {
+        let min_position = self.commits.iter().filter(|commit| {
             commit.key == *key
                 && deleted.is_none_or(|deleted| commit.position > deleted)
                 && self.acknowledged.contains(&commit.value.offset)
                 && self.is_final(commit, committed)
         });
-        let floor = floor.map(|commit| commit.position).max();
+        let min_position = min_position.map(|commit| commit.position).max();
         if offset == -1 {
-            assert_eq!(floor, None, "{key:?} lost its offset");
+            assert_eq!(min_position, None, "{key:?} lost its offset");
             return;
         }
         self.offsets_seen += 1;
         let seen = self.commits.iter().rfind(|commit| commit.key == *key && commit.value.offset == offset);
         let seen = seen.unwrap_or_else(|| panic!("{key:?} has an offset that nobody committed: {offset}"));
-        assert!(floor.is_none_or(|floor| seen.position >= floor), "{key:?} went back to {offset}");
+        assert!(min_position.is_none_or(|min_position| seen.position >= min_position), "{key:?} went back to {offset}");
         assert!(deleted.is_none_or(|deleted| seen.position > deleted), "{key:?} came back from the dead");
     }
 
@@ -254,7 +265,7 @@ impl Checker {
     }
 
     /// Checks that no member ID or instance ID appears twice in a group.
-    pub(crate) fn members(machine: &GroupCoordinator, group_ids: &[String]) {
+    pub(crate) fn check_unique_members(machine: &GroupCoordinator, group_ids: &[String]) {
         for group in machine.describe(group_ids) {
             let mut ids = BTreeSet::new();
             let mut instances = BTreeSet::new();

@@ -16,7 +16,7 @@ pub(crate) const HEARTBEAT_MS: u64 = 2_500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// Needs to send JoinGroup.
-    Out,
+    Unjoined,
     /// Has joined and needs to send SyncGroup.
     Joined,
     /// Has its assignment.
@@ -27,7 +27,7 @@ pub(crate) struct Client {
     pub(crate) group_id: String,
     pub(crate) instance: Option<String>,
     /// Joins with versions below 4: no KIP-394.
-    pub(crate) is_old: bool,
+    pub(crate) is_legacy: bool,
     /// Joins with version 9.
     pub(crate) skips_assignment: bool,
     pub(crate) topics: Vec<&'static str>,
@@ -41,9 +41,9 @@ pub(crate) struct Client {
     pub(crate) generation_id: i32,
     pub(crate) owned: Vec<String>,
     /// The assignment to send as the leader.
-    plan: Vec<(String, Bytes)>,
+    assignments: Vec<(String, Bytes)>,
     /// The request in flight and its timeout.
-    pub(crate) asked: Option<(u64, u64)>,
+    pub(crate) in_flight: Option<(u64, u64)>,
     pub(crate) next_heartbeat_ms: u64,
     pub(crate) next_try_ms: u64,
     pub(crate) fenced: u64,
@@ -54,19 +54,19 @@ impl Client {
         Client {
             group_id: group_id.to_owned(),
             instance: rng.bool().then(|| format!("instance-{}", rng.u8(0..3))),
-            is_old: rng.u8(0..4) == 0,
+            is_legacy: rng.u8(0..4) == 0,
             skips_assignment: rng.bool(),
-            topics: some_topics(rng),
+            topics: random_topics(rng),
             joined_topics: Vec::new(),
             session_timeout_ms: rng.i32(6_000..10_000),
             rebalance_timeout_ms: rng.i32(4_000..12_000),
             is_running: rng.bool(),
-            phase: Phase::Out,
+            phase: Phase::Unjoined,
             member_id: String::new(),
             generation_id: -1,
             owned: Vec::new(),
-            plan: Vec::new(),
-            asked: None,
+            assignments: Vec::new(),
+            in_flight: None,
             next_heartbeat_ms: 0,
             next_try_ms: 0,
             fenced: 0,
@@ -76,36 +76,36 @@ impl Client {
     /// Simulates a crash, which loses all of the client's state.
     pub(crate) fn crash(&mut self) {
         self.is_running = false;
-        self.forget();
-        self.asked = None;
+        self.reset_membership();
+        self.in_flight = None;
     }
 
-    fn forget(&mut self) {
-        self.phase = Phase::Out;
+    fn reset_membership(&mut self) {
+        self.phase = Phase::Unjoined;
         self.member_id.clear();
         self.generation_id = -1;
         self.owned.clear();
     }
 
-    fn join_again(&mut self) {
-        self.phase = Phase::Out;
+    fn require_rejoin(&mut self) {
+        self.phase = Phase::Unjoined;
         self.owned.clear();
     }
 
     /// Whether the subscription has changed since the last join.
-    pub(crate) fn wants_other_topics(&self) -> bool {
+    pub(crate) fn has_subscription_changed(&self) -> bool {
         self.joined_topics != self.topics
     }
 
     pub(crate) fn join(&mut self, fresh: u64) -> GroupRequest {
         self.joined_topics.clone_from(&self.topics);
-        self.join_again();
+        self.require_rejoin();
         let metadata = subscription(&self.topics);
-        let fresh_of = self.instance.clone().unwrap_or_else(|| "client".to_owned());
+        let id_prefix = self.instance.clone().unwrap_or_else(|| "client".to_owned());
         GroupRequest::Join(JoinRequest {
             group_id: self.group_id.clone(),
             member_id: self.member_id.clone(),
-            fresh_member_id: format!("{fresh_of}-{fresh}"),
+            fresh_member_id: format!("{id_prefix}-{fresh}"),
             group_instance_id: self.instance.clone(),
             client_id: "client".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
@@ -113,7 +113,7 @@ impl Client {
             rebalance_timeout_ms: self.rebalance_timeout_ms,
             protocol_type: "consumer".to_owned(),
             protocols: vec![("sticky".to_owned(), metadata.clone()), ("range".to_owned(), metadata)],
-            require_known_member_id: !self.is_old,
+            require_known_member_id: !self.is_legacy,
             supports_skipping_assignment: self.skips_assignment,
             reason: None,
             topics: Topics::default(),
@@ -128,7 +128,7 @@ impl Client {
             group_instance_id: self.instance.clone(),
             protocol_type: Some("consumer".to_owned()),
             protocol_name: Some("sticky".to_owned()),
-            assignments: self.plan.clone(),
+            assignments: self.assignments.clone(),
             topics: Topics::default(),
         })
     }
@@ -163,49 +163,49 @@ impl Client {
     }
 
     /// Handles the response to the request in flight. `None` means that the coordinator has moved.
-    pub(crate) fn hear(&mut self, response: Option<&GroupResponse>, now_ms: u64) {
-        self.asked = None;
+    pub(crate) fn on_response(&mut self, response: Option<&GroupResponse>, now_ms: u64) {
+        self.in_flight = None;
         self.next_try_ms = now_ms + 100;
         match response {
             None => {}
-            Some(GroupResponse::Join(response)) => self.hear_join(response),
+            Some(GroupResponse::Join(response)) => self.on_join_response(response),
             Some(GroupResponse::Sync(response)) if response.error.is_none() => {
                 self.phase = Phase::Stable;
                 self.owned = owned_partitions(&response.assignment);
                 self.next_heartbeat_ms = now_ms + HEARTBEAT_MS;
             }
-            Some(GroupResponse::Sync(response)) => self.hear_error(response.error),
+            Some(GroupResponse::Sync(response)) => self.on_error(response.error),
             Some(GroupResponse::Heartbeat(error)) => {
                 self.next_heartbeat_ms = now_ms + HEARTBEAT_MS;
-                self.hear_error(*error);
+                self.on_error(*error);
             }
-            Some(GroupResponse::OffsetCommit(topics)) => self.hear_error(topics[0].partitions[0].1),
+            Some(GroupResponse::OffsetCommit(topics)) => self.on_error(topics[0].partitions[0].1),
             Some(other) => panic!("not asked for: {other:?}"),
         }
     }
 
-    fn hear_join(&mut self, response: &JoinResponse) {
+    fn on_join_response(&mut self, response: &JoinResponse) {
         if response.error == ErrorCode::MEMBER_ID_REQUIRED {
             self.member_id.clone_from(&response.member_id);
         } else if response.error.is_error() {
-            self.hear_error(response.error);
+            self.on_error(response.error);
         } else {
             assert_eq!(response.protocol_name.as_deref(), Some("sticky"));
             self.member_id.clone_from(&response.member_id);
             self.generation_id = response.generation_id;
             self.phase = Phase::Joined;
             let leads = response.leader == response.member_id && !response.skip_assignment;
-            self.plan = if leads { assign(response) } else { Vec::new() };
+            self.assignments = if leads { assign(response) } else { Vec::new() };
         }
     }
 
-    fn hear_error(&mut self, error: ErrorCode) {
+    fn on_error(&mut self, error: ErrorCode) {
         match error {
             ErrorCode::NONE => {}
-            ErrorCode::UNKNOWN_MEMBER_ID => self.forget(),
-            ErrorCode::REBALANCE_IN_PROGRESS => self.join_again(),
+            ErrorCode::UNKNOWN_MEMBER_ID => self.reset_membership(),
+            ErrorCode::REBALANCE_IN_PROGRESS => self.require_rejoin(),
             ErrorCode::ILLEGAL_GENERATION => {
-                self.join_again();
+                self.require_rejoin();
                 self.generation_id = -1;
             }
             ErrorCode::FENCED_INSTANCE_ID => {
@@ -217,7 +217,7 @@ impl Client {
     }
 }
 
-pub(crate) fn some_topics(rng: &mut fastrand::Rng) -> Vec<&'static str> {
+pub(crate) fn random_topics(rng: &mut fastrand::Rng) -> Vec<&'static str> {
     let mut topics: Vec<&str> = TOPICS.into_iter().filter(|_| rng.bool()).collect();
     if topics.is_empty() {
         topics.push(TOPICS[rng.usize(0..TOPICS.len())]);
@@ -243,22 +243,23 @@ pub(crate) fn commit(
         group_id: group_id.to_owned(),
         committer,
         retention_time_ms: None,
-        knows_group_id_not_found: false,
+        supports_group_id_not_found: false,
         topics: vec![CommitTopic { name: topic.to_owned(), topic_id: Uuid::ZERO, partitions }],
     })
 }
 
 /// Assigns each topic's partitions round-robin to its subscribers.
 fn assign(response: &JoinResponse) -> Vec<(String, Bytes)> {
-    let mut plan: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    let mut assignments: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for topic in TOPICS {
-        let readers = response.members.iter().filter(|member| topics_of(&member.metadata).iter().any(|t| t == topic));
-        let readers: Vec<&str> = readers.map(|member| member.member_id.as_str()).collect();
-        for (partition, reader) in (0..PARTITIONS).zip(readers.iter().cycle()) {
-            plan.entry(reader).or_default().push(format!("{topic}:{partition}"));
+        let subscribers =
+            response.members.iter().filter(|member| subscribed_topics(&member.metadata).iter().any(|t| t == topic));
+        let subscribers: Vec<&str> = subscribers.map(|member| member.member_id.as_str()).collect();
+        for (partition, subscriber) in (0..PARTITIONS).zip(subscribers.iter().cycle()) {
+            assignments.entry(subscriber).or_default().push(format!("{topic}:{partition}"));
         }
     }
-    plan.into_iter().map(|(member_id, owned)| (member_id.to_owned(), Bytes::from(owned.join(",")))).collect()
+    assignments.into_iter().map(|(member_id, owned)| (member_id.to_owned(), Bytes::from(owned.join(",")))).collect()
 }
 
 /// The partitions in an assignment, as `topic:partition`.
@@ -278,7 +279,7 @@ fn subscription(topics: &[&str]) -> Bytes {
 }
 
 /// The topics in a subscription.
-pub(crate) fn topics_of(metadata: &[u8]) -> Vec<String> {
+pub(crate) fn subscribed_topics(metadata: &[u8]) -> Vec<String> {
     let count = metadata.get(5).copied().unwrap_or(0);
     let mut rest = metadata.get(6..).unwrap_or_default();
     let mut topics = Vec::new();

@@ -17,14 +17,14 @@ mod world;
 use seeds::Simulation;
 use world::{Outcome, World};
 
-const SIMULATION: Simulation = Simulation { variables: "GROUP_SIM", test: "group_simulation", runs: 5_000 };
+const SIMULATION: Simulation = Simulation { env_prefix: "GROUP_SIM", test: "group_simulation", runs: 5_000 };
 
 fn run(seed: u64) -> Outcome {
     World::new(seed).run()
 }
 
 #[test]
-fn random_schedules_keep_every_promise() {
+fn random_schedules_preserve_all_invariants() {
     let outcomes = SIMULATION.outcomes(run);
     let runs = outcomes.len() as u64;
     let mut total = Outcome::default();

@@ -18,7 +18,7 @@ pub(crate) fn id(topic: usize) -> Uuid {
 
 /// A client's rebalance protocol.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Speaks {
+pub(crate) enum RebalanceProtocol {
     Consumer,
     /// Classic, and revokes all partitions before it rejoins.
     Eager,
@@ -29,68 +29,68 @@ pub(crate) enum Speaks {
 /// The phase of a classic client.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Phase {
-    Out,
+    Unjoined,
     Joining(u64),
     Syncing(u64),
-    In,
+    Stable,
 }
 
 pub(crate) struct Client {
-    pub(crate) speaks: Speaks,
+    pub(crate) protocol: RebalanceProtocol,
     pub(crate) name: String,
     /// Empty until a classic client receives its ID.
     pub(crate) member_id: String,
     /// The member epoch or generation ID; 0 while not a member.
     pub(crate) epoch: i32,
-    pub(crate) reads: BTreeSet<(usize, i32)>,
+    pub(crate) owned_partitions: BTreeSet<(usize, i32)>,
     pub(crate) phase: Phase,
-    says_everything: bool,
+    needs_full_request: bool,
     /// The assignment that the client has computed as the leader and not sent yet.
-    plan: Vec<(String, Bytes)>,
+    assignments: Vec<(String, Bytes)>,
 }
 
 impl Client {
-    pub(crate) fn new(speaks: Speaks, name: String) -> Client {
-        let member_id = if speaks == Speaks::Consumer { name.clone() } else { String::new() };
+    pub(crate) fn new(protocol: RebalanceProtocol, name: String) -> Client {
+        let member_id = if protocol == RebalanceProtocol::Consumer { name.clone() } else { String::new() };
         Client {
-            speaks,
+            protocol,
             name,
             member_id,
             epoch: 0,
-            reads: BTreeSet::new(),
-            phase: Phase::Out,
-            says_everything: true,
-            plan: Vec::new(),
+            owned_partitions: BTreeSet::new(),
+            phase: Phase::Unjoined,
+            needs_full_request: true,
+            assignments: Vec::new(),
         }
     }
 
     pub(crate) fn is_consumer(&self) -> bool {
-        self.speaks == Speaks::Consumer
+        self.protocol == RebalanceProtocol::Consumer
     }
 
     /// Handles the loss of membership.
-    pub(crate) fn is_out(&mut self) {
-        self.reads.clear();
+    pub(crate) fn on_membership_lost(&mut self) {
+        self.owned_partitions.clear();
         self.epoch = 0;
-        self.phase = Phase::Out;
-        self.says_everything = true;
+        self.phase = Phase::Unjoined;
+        self.needs_full_request = true;
         if !self.is_consumer() {
             self.member_id.clear();
         }
     }
 
     /// Handles a request that got no response.
-    pub(crate) fn heard_nothing(&mut self) {
-        self.says_everything = true;
+    pub(crate) fn on_no_response(&mut self) {
+        self.needs_full_request = true;
         if matches!(self.phase, Phase::Joining(_) | Phase::Syncing(_)) {
-            self.phase = Phase::Out;
+            self.phase = Phase::Unjoined;
         }
     }
 
     pub(crate) fn consumer_heartbeat(&self, epoch: i32, topics: &Topics) -> ConsumerHeartbeatRequest {
-        let full = self.says_everything || epoch == 0;
+        let full = self.needs_full_request || epoch == 0;
         let mut owned = BTreeMap::<Uuid, Vec<i32>>::new();
-        for (topic, partition) in &self.reads {
+        for (topic, partition) in &self.owned_partitions {
             owned.entry(id(*topic)).or_default().push(*partition);
         }
         ConsumerHeartbeatRequest {
@@ -114,34 +114,34 @@ impl Client {
     }
 
     /// Handles a heartbeat response and returns whether it revokes partitions.
-    pub(crate) fn consumer_answer(&mut self, answer: ConsumerHeartbeatResponse) -> bool {
-        match answer.error {
+    pub(crate) fn on_heartbeat_response(&mut self, response: ConsumerHeartbeatResponse) -> bool {
+        match response.error {
             ErrorCode::NONE => {}
             ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::GROUP_ID_NOT_FOUND => {
-                self.is_out();
+                self.on_membership_lost();
                 return false;
             }
-            other => panic!("{other:?} {:?}", answer.error_message),
+            other => panic!("{other:?} {:?}", response.error_message),
         }
-        self.epoch = answer.member_epoch;
-        self.says_everything = false;
-        let Some(assignment) = answer.assignment else { return false };
+        self.epoch = response.member_epoch;
+        self.needs_full_request = false;
+        let Some(assignment) = response.assignment else { return false };
         let topic = |wanted: &Uuid| (0..TOPICS.len()).find(|topic| id(*topic) == *wanted).unwrap();
         let assigned = assignment.iter().flat_map(|(id, partitions)| partitions.iter().map(move |p| (topic(id), *p)));
         let assigned: BTreeSet<(usize, i32)> = assigned.collect();
-        let gives_back = !self.reads.is_subset(&assigned);
-        self.says_everything = gives_back;
-        self.reads = assigned;
-        gives_back
+        let revokes = !self.owned_partitions.is_subset(&assigned);
+        self.needs_full_request = revokes;
+        self.owned_partitions = assigned;
+        revokes
     }
 
     pub(crate) fn join(&mut self, fresh: u64, topics: &Topics) -> GroupRequest {
-        if self.speaks == Speaks::Eager {
-            self.reads.clear();
+        if self.protocol == RebalanceProtocol::Eager {
+            self.owned_partitions.clear();
         }
         let subscription = ConsumerProtocolSubscription {
             topics: TOPICS.map(str::to_owned).to_vec(),
-            owned_partitions: named(&self.reads),
+            owned_partitions: with_topic_names(&self.owned_partitions),
             generation_id: self.epoch,
             ..Default::default()
         };
@@ -163,19 +163,20 @@ impl Client {
         })
     }
 
-    pub(crate) fn joined(&mut self, answer: JoinResponse, counts: [i32; 2]) {
-        self.phase = Phase::Out;
-        match answer.error {
+    pub(crate) fn on_join_response(&mut self, response: JoinResponse, counts: [i32; 2]) {
+        self.phase = Phase::Unjoined;
+        match response.error {
             ErrorCode::NONE => {}
-            ErrorCode::MEMBER_ID_REQUIRED => return self.member_id = answer.member_id,
+            ErrorCode::MEMBER_ID_REQUIRED => return self.member_id = response.member_id,
             ErrorCode::REBALANCE_IN_PROGRESS => return,
-            ErrorCode::UNKNOWN_MEMBER_ID => return self.is_out(),
+            ErrorCode::UNKNOWN_MEMBER_ID => return self.on_membership_lost(),
             other => panic!("{other:?}"),
         }
-        self.member_id = answer.member_id;
-        self.epoch = answer.generation_id;
+        self.member_id = response.member_id;
+        self.epoch = response.generation_id;
         self.phase = Phase::Syncing(0);
-        self.plan = if answer.leader == self.member_id { plan(&answer.members, counts) } else { Vec::new() };
+        self.assignments =
+            if response.leader == self.member_id { compute_assignments(&response.members, counts) } else { Vec::new() };
     }
 
     pub(crate) fn sync(&mut self, topics: &Topics) -> GroupRequest {
@@ -186,29 +187,29 @@ impl Client {
             group_instance_id: None,
             protocol_type: Some("consumer".into()),
             protocol_name: Some("only".into()),
-            assignments: std::mem::take(&mut self.plan),
+            assignments: std::mem::take(&mut self.assignments),
             topics: topics.clone(),
         })
     }
 
     /// Handles a SyncGroup response and returns whether it revokes partitions.
-    pub(crate) fn synced(&mut self, answer: SyncResponse) -> bool {
-        self.phase = Phase::Out;
-        if answer.error.is_error() {
-            self.refused(answer.error);
+    pub(crate) fn on_sync_response(&mut self, response: SyncResponse) -> bool {
+        self.phase = Phase::Unjoined;
+        if response.error.is_error() {
+            self.on_error(response.error);
             return false;
         }
-        let assigned = if answer.assignment.is_empty() {
+        let assigned = if response.assignment.is_empty() {
             BTreeSet::new()
         } else {
-            let read: ConsumerProtocolAssignment = internal::decode(answer.assignment).unwrap();
-            unnamed(&read.assigned_partitions)
+            let read: ConsumerProtocolAssignment = internal::decode(response.assignment).unwrap();
+            with_topic_indexes(&read.assigned_partitions)
         };
-        let gives_back = !self.reads.is_subset(&assigned);
-        self.reads = assigned;
+        let revokes = !self.owned_partitions.is_subset(&assigned);
+        self.owned_partitions = assigned;
         // A client that revoked partitions rejoins immediately.
-        self.phase = if gives_back { Phase::Out } else { Phase::In };
-        gives_back
+        self.phase = if revokes { Phase::Unjoined } else { Phase::Stable };
+        revokes
     }
 
     pub(crate) fn classic_heartbeat(&self) -> GroupRequest {
@@ -220,53 +221,53 @@ impl Client {
         })
     }
 
-    pub(crate) fn refused(&mut self, error: ErrorCode) {
+    pub(crate) fn on_error(&mut self, error: ErrorCode) {
         match error {
-            ErrorCode::REBALANCE_IN_PROGRESS => self.phase = Phase::Out,
+            ErrorCode::REBALANCE_IN_PROGRESS => self.phase = Phase::Unjoined,
             ErrorCode::ILLEGAL_GENERATION => {
                 // The client keeps its ID but treats its partitions as lost.
                 let member_id = std::mem::take(&mut self.member_id);
-                self.is_out();
+                self.on_membership_lost();
                 self.member_id = member_id;
             }
-            ErrorCode::UNKNOWN_MEMBER_ID => self.is_out(),
+            ErrorCode::UNKNOWN_MEMBER_ID => self.on_membership_lost(),
             other => panic!("{other:?}"),
         }
     }
 }
 
-fn named(partitions: &BTreeSet<(usize, i32)>) -> Vec<TopicPartition> {
+fn with_topic_names(partitions: &BTreeSet<(usize, i32)>) -> Vec<TopicPartition> {
     let of = |topic: usize| partitions.iter().filter(move |(of, _)| *of == topic).map(|(_, partition)| *partition);
     let topic =
         |(index, name): (usize, &&str)| TopicPartition { topic: (*name).to_owned(), partitions: of(index).collect() };
     TOPICS.iter().enumerate().map(topic).filter(|topic| !topic.partitions.is_empty()).collect()
 }
 
-fn unnamed(topics: &[TopicPartition]) -> BTreeSet<(usize, i32)> {
-    let topic = |named: &str| TOPICS.iter().position(|name| *name == named).unwrap();
+fn with_topic_indexes(topics: &[TopicPartition]) -> BTreeSet<(usize, i32)> {
+    let topic = |topic_name: &str| TOPICS.iter().position(|name| *name == topic_name).unwrap();
     topics.iter().flat_map(|of| of.partitions.iter().map(|partition| (topic(&of.topic), *partition))).collect()
 }
 
 /// Computes the leader's balanced, sticky assignment, withholding partitions that another member still owns.
-fn plan(members: &[state::group::JoinedMember], counts: [i32; 2]) -> Vec<(String, Bytes)> {
+fn compute_assignments(members: &[state::group::JoinedMember], counts: [i32; 2]) -> Vec<(String, Bytes)> {
     let claims = members.iter().map(|member| {
-        let said: ConsumerProtocolSubscription = internal::decode(member.metadata.clone()).unwrap();
-        unnamed(&said.owned_partitions)
+        let subscription: ConsumerProtocolSubscription = internal::decode(member.metadata.clone()).unwrap();
+        with_topic_indexes(&subscription.owned_partitions)
     });
     let claims: Vec<BTreeSet<(usize, i32)>> = claims.collect();
     let all = || (0..TOPICS.len()).flat_map(|topic| (0..counts[topic]).map(move |partition| (topic, partition)));
     let total = all().count();
     let quota = |member: usize| total / members.len() + usize::from(member < total % members.len());
     let mut shares: Vec<BTreeSet<(usize, i32)>> = vec![BTreeSet::new(); members.len()];
-    let mut dealt = BTreeSet::new();
+    let mut assigned = BTreeSet::new();
     for (member, claimed) in claims.iter().enumerate() {
         for partition in claimed.iter().filter(|partition| partition.1 < counts[partition.0]) {
-            if shares[member].len() < quota(member) && dealt.insert(*partition) {
+            if shares[member].len() < quota(member) && assigned.insert(*partition) {
                 shares[member].insert(*partition);
             }
         }
     }
-    for partition in all().filter(|partition| !dealt.contains(partition)) {
+    for partition in all().filter(|partition| !assigned.contains(partition)) {
         let member = (0..members.len()).find(|member| shares[*member].len() < quota(*member)).unwrap();
         shares[member].insert(partition);
     }
@@ -274,7 +275,7 @@ fn plan(members: &[state::group::JoinedMember], counts: [i32; 2]) -> Vec<(String
         share.retain(|partition| (0..claims.len()).all(|other| other == member || !claims[other].contains(partition)));
     }
     let encoded = |share: &BTreeSet<(usize, i32)>| {
-        let value = ConsumerProtocolAssignment { assigned_partitions: named(share), ..Default::default() };
+        let value = ConsumerProtocolAssignment { assigned_partitions: with_topic_names(share), ..Default::default() };
         internal::encode(&value, 1)
     };
     members.iter().zip(&shares).map(|(member, share)| (member.member_id.clone(), encoded(share))).collect()

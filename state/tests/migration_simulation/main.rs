@@ -19,14 +19,14 @@ mod world;
 use seeds::Simulation;
 use world::{Outcome, World};
 
-const SIMULATION: Simulation = Simulation { variables: "MIGRATION_SIM", test: "migration_simulation", runs: 2_000 };
+const SIMULATION: Simulation = Simulation { env_prefix: "MIGRATION_SIM", test: "migration_simulation", runs: 2_000 };
 
 fn run(seed: u64) -> Outcome {
     World::new(seed).run()
 }
 
 #[test]
-fn random_schedules_keep_every_promise() {
+fn random_schedules_preserve_all_invariants() {
     let outcomes = SIMULATION.outcomes(run);
     let runs = outcomes.len() as u64;
     let mut total = Outcome::default();
@@ -34,9 +34,9 @@ fn random_schedules_keep_every_promise() {
     println!("{runs} schedules: {total:?}");
     if runs >= SIMULATION.runs {
         // Verify that the scenarios under test occurred often enough.
-        assert!(total.crashes > 3 * runs && total.changes_lost > runs / 20, "{total:?}");
+        assert!(total.crashes > 3 * runs && total.migrations_lost > runs / 20, "{total:?}");
         assert!(total.upgrades > runs / 2 && total.downgrades > runs / 2, "{total:?}");
-        assert!(total.rebalances_told > 3 * runs && total.given_back > runs / 2, "{total:?}");
+        assert!(total.rejoins_requested > 3 * runs && total.revocations > runs / 2, "{total:?}");
     }
 }
 

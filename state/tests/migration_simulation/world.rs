@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use state::cluster::{Command, Image, MorePartitions, NewTopic, RegisterBroker};
+use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
 use state::group::{
     ConsumerRecord, GroupConfig, GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, LeaveRequest,
     LeavingMember, ListRequest, Topics,
 };
 use state::machine::{Machine, Now, Output, ReplyTo};
 
-use super::client::{Client, Phase, Speaks, TOPICS, id};
+use super::client::{Client, Phase, RebalanceProtocol, TOPICS, id};
 
 const STEPS: usize = 200;
 
@@ -18,22 +18,22 @@ const STEPS: usize = 200;
 pub(crate) struct Outcome {
     pub(crate) crashes: u64,
     /// Protocol migrations that were lost in a crash before they were logged.
-    pub(crate) changes_lost: u64,
+    pub(crate) migrations_lost: u64,
     pub(crate) upgrades: u64,
     pub(crate) downgrades: u64,
     /// The number of times a classic member was told to rejoin.
-    pub(crate) rebalances_told: u64,
-    pub(crate) given_back: u64,
+    pub(crate) rejoins_requested: u64,
+    pub(crate) revocations: u64,
 }
 
 impl Outcome {
     pub(crate) fn add(&mut self, other: &Outcome) {
         self.crashes += other.crashes;
-        self.changes_lost += other.changes_lost;
+        self.migrations_lost += other.migrations_lost;
         self.upgrades += other.upgrades;
         self.downgrades += other.downgrades;
-        self.rebalances_told += other.rebalances_told;
-        self.given_back += other.given_back;
+        self.rejoins_requested += other.rejoins_requested;
+        self.revocations += other.revocations;
     }
 }
 
@@ -46,10 +46,10 @@ pub(crate) struct World {
     log: Vec<GroupRecord>,
     clients: Vec<Client>,
     /// The protocol of all classic clients in this schedule, because eager and cooperative clients share no assignor.
-    classic: Speaks,
-    born: usize,
-    asked: u64,
-    answers: BTreeMap<u64, GroupResponse>,
+    classic: RebalanceProtocol,
+    next_client_number: usize,
+    last_request_id: u64,
+    responses: BTreeMap<u64, GroupResponse>,
     outcome: Outcome,
 }
 
@@ -75,7 +75,7 @@ impl World {
         };
         image.apply(&Command::CreateTopics(TOPICS.iter().enumerate().map(topic).collect()));
         World {
-            classic: if random.bool() { Speaks::Eager } else { Speaks::Cooperative },
+            classic: if random.bool() { RebalanceProtocol::Eager } else { RebalanceProtocol::Cooperative },
             random,
             now: Now { monotonic_ms: 1, wall_ms: 1 },
             topics: Topics::new(Arc::new(image.clone())),
@@ -83,9 +83,9 @@ impl World {
             machine: new_machine(),
             log: Vec::new(),
             clients: Vec::new(),
-            born: 0,
-            asked: 0,
-            answers: BTreeMap::new(),
+            next_client_number: 0,
+            last_request_id: 0,
+            responses: BTreeMap::new(),
             outcome: Outcome::default(),
         }
     }
@@ -93,56 +93,56 @@ impl World {
     pub(crate) fn run(mut self) -> Outcome {
         for _ in 0..STEPS {
             self.step();
-            self.check_that_nobody_reads_what_another_reads();
+            self.check_exclusive_ownership();
         }
-        self.settle();
-        self.check_shares();
-        self.check_that_nothing_is_left();
+        self.run_without_faults();
+        self.check_balanced();
+        self.check_no_state_remains();
         self.outcome
     }
 
     fn step(&mut self) {
-        let dice = self.random.usize(..100);
-        match dice {
-            0..10 if self.clients.len() < 5 => self.give_birth(),
-            10..12 => self.grow(),
+        let roll = self.random.usize(..100);
+        match roll {
+            0..10 if self.clients.len() < 5 => self.add_client(),
+            10..12 => self.add_partition(),
             12..15 => self.crash(0),
             15..20 => {
                 let pause_ms = self.random.u64(..12_000);
-                self.pass(self.now.monotonic_ms + pause_ms);
+                self.advance_to(self.now.monotonic_ms + pause_ms);
             }
             _ if self.clients.is_empty() => {}
             _ => {
                 let client = self.random.usize(..self.clients.len());
-                match dice {
+                match roll {
                     20..22 => drop(self.clients.remove(client)),
                     22..26 => self.leave(client),
                     // Remove consumer protocol members often enough to trigger downgrades.
                     26..34 => match self.clients.iter().position(Client::is_consumer) {
                         Some(consumer) => self.leave(consumer),
-                        None => self.beat(client, true),
+                        None => self.advance_client(client, true),
                     },
-                    _ => self.beat(client, true),
+                    _ => self.advance_client(client, true),
                 }
             }
         }
     }
 
-    fn give_birth(&mut self) {
-        self.born += 1;
-        let speaks = if self.random.usize(..3) == 0 { Speaks::Consumer } else { self.classic };
-        self.clients.push(Client::new(speaks, format!("client-{}", self.born)));
+    fn add_client(&mut self) {
+        self.next_client_number += 1;
+        let protocol = if self.random.usize(..3) == 0 { RebalanceProtocol::Consumer } else { self.classic };
+        self.clients.push(Client::new(protocol, format!("client-{}", self.next_client_number)));
     }
 
-    fn grow(&mut self) {
+    fn add_partition(&mut self) {
         let topic = self.random.usize(..TOPICS.len());
-        let count = self.counts()[topic] + 1;
-        let more = MorePartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
-        self.image.apply(&Command::CreatePartitions(vec![more]));
+        let count = self.partition_counts()[topic] + 1;
+        let new_partitions = NewPartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
+        self.image.apply(&Command::CreatePartitions(vec![new_partitions]));
         self.topics = Topics::new(Arc::new(self.image.clone()));
     }
 
-    fn counts(&self) -> [i32; 2] {
+    fn partition_counts(&self) -> [i32; 2] {
         TOPICS.map(|name| self.image.topic(name).expect("nobody deletes it").partition_count())
     }
 
@@ -155,48 +155,48 @@ impl World {
             self.machine.apply(record);
         }
         self.machine.on_loaded(self.now);
-        self.answers.clear();
+        self.responses.clear();
         for client in &mut self.clients {
-            client.heard_nothing();
+            client.on_no_response();
         }
     }
 
     /// Applies a call's output. Returns false if the coordinator crashed before sending the responses.
-    fn take(&mut self, out: Output<GroupCoordinator>, may_crash: bool) -> bool {
-        let change = Change::of(&out.records);
+    fn apply_output(&mut self, out: Output<GroupCoordinator>, may_crash: bool) -> bool {
+        let migration = Migration::of(&out.records);
         let records = out.records.len();
         for record in out.records {
             self.machine.apply(&record);
             self.log.push(record);
         }
         if may_crash && records > 0 && self.random.usize(..10) == 0 {
-            let lost = match change {
+            let lost = match migration {
                 // A migration's records are appended atomically.
                 Some(_) => self.random.choice([0, records]).expect("there are two"),
                 None => self.random.usize(..=records),
             };
-            self.outcome.changes_lost += u64::from(change.is_some() && lost > 0);
+            self.outcome.migrations_lost += u64::from(migration.is_some() && lost > 0);
             self.crash(lost);
             return false;
         }
-        self.outcome.upgrades += u64::from(change == Some(Change::Upgrade));
-        self.outcome.downgrades += u64::from(change == Some(Change::Downgrade));
-        self.answers.extend(out.replies.into_iter().map(|reply| (reply.to.0, reply.response)));
+        self.outcome.upgrades += u64::from(migration == Some(Migration::Upgrade));
+        self.outcome.downgrades += u64::from(migration == Some(Migration::Downgrade));
+        self.responses.extend(out.replies.into_iter().map(|reply| (reply.to.0, reply.response)));
         true
     }
 
-    fn pass(&mut self, until_ms: u64) {
+    fn advance_to(&mut self, until_ms: u64) {
         while let Some(next_ms) = self.machine.next_deadline_ms().filter(|next_ms| *next_ms <= until_ms) {
             self.set_clock(next_ms);
             let out = self.machine.expire(self.now);
-            self.take(out, false);
+            self.apply_output(out, false);
         }
         self.set_clock(until_ms);
         // A client whose session has expired notices that itself.
         let members = self.members();
         for client in &mut self.clients {
             if client.epoch > 0 && !members.contains(&client.member_id) {
-                client.is_out();
+                client.on_membership_lost();
             }
         }
     }
@@ -208,7 +208,7 @@ impl World {
 
     fn members(&mut self) -> BTreeSet<String> {
         let Some(GroupResponse::ConsumerDescribe(groups)) =
-            self.ask(GroupRequest::ConsumerDescribe(vec!["g".into()]), false)
+            self.call(GroupRequest::ConsumerDescribe(vec!["g".into()]), false)
         else {
             panic!("not described")
         };
@@ -217,79 +217,79 @@ impl World {
         consumers.chain(classic).collect()
     }
 
-    fn send(&mut self, request: GroupRequest, stormy: bool) -> Option<u64> {
-        if stormy && self.random.usize(..12) == 0 {
+    fn send(&mut self, request: GroupRequest, with_faults: bool) -> Option<u64> {
+        if with_faults && self.random.usize(..12) == 0 {
             return None;
         }
-        self.asked += 1;
-        let asked = self.asked;
-        let out = self.machine.handle(self.now, ReplyTo(asked), request);
-        let arrived = self.take(out, stormy);
-        if arrived && stormy && self.random.usize(..12) == 0 {
-            self.answers.remove(&asked);
+        self.last_request_id += 1;
+        let last_request_id = self.last_request_id;
+        let out = self.machine.handle(self.now, ReplyTo(last_request_id), request);
+        let arrived = self.apply_output(out, with_faults);
+        if arrived && with_faults && self.random.usize(..12) == 0 {
+            self.responses.remove(&last_request_id);
             return None;
         }
-        arrived.then_some(asked)
+        arrived.then_some(last_request_id)
     }
 
-    fn ask(&mut self, request: GroupRequest, stormy: bool) -> Option<GroupResponse> {
-        let asked = self.send(request, stormy)?;
-        self.answers.remove(&asked)
+    fn call(&mut self, request: GroupRequest, with_faults: bool) -> Option<GroupResponse> {
+        let last_request_id = self.send(request, with_faults)?;
+        self.responses.remove(&last_request_id)
     }
 
-    fn beat(&mut self, index: usize, stormy: bool) {
+    fn advance_client(&mut self, index: usize, with_faults: bool) {
         if self.clients[index].is_consumer() {
             let client = &self.clients[index];
             let request = client.consumer_heartbeat(client.epoch, &self.topics);
-            let answer = self.ask(GroupRequest::ConsumerHeartbeat(Box::new(request)), stormy);
-            match answer {
-                Some(GroupResponse::ConsumerHeartbeat(answer)) => {
-                    self.outcome.given_back += u64::from(self.clients[index].consumer_answer(answer));
+            let response = self.call(GroupRequest::ConsumerHeartbeat(Box::new(request)), with_faults);
+            match response {
+                Some(GroupResponse::ConsumerHeartbeat(response)) => {
+                    self.outcome.revocations += u64::from(self.clients[index].on_heartbeat_response(response));
                 }
-                None => self.clients[index].heard_nothing(),
+                None => self.clients[index].on_no_response(),
                 other => panic!("{other:?}"),
             }
             return;
         }
         match self.clients[index].phase {
-            Phase::Out => {
-                self.born += 1;
-                let request = self.clients[index].join(self.born as u64, &self.topics);
-                if let Some(asked) = self.send(request, stormy) {
-                    self.clients[index].phase = Phase::Joining(asked);
+            Phase::Unjoined => {
+                self.next_client_number += 1;
+                let request = self.clients[index].join(self.next_client_number as u64, &self.topics);
+                if let Some(last_request_id) = self.send(request, with_faults) {
+                    self.clients[index].phase = Phase::Joining(last_request_id);
                 }
             }
-            Phase::Joining(asked) => {
-                if let Some(GroupResponse::Join(answer)) = self.answers.remove(&asked) {
-                    let counts = self.counts();
-                    self.clients[index].joined(answer, counts);
+            Phase::Joining(last_request_id) => {
+                if let Some(GroupResponse::Join(response)) = self.responses.remove(&last_request_id) {
+                    let partition_counts = self.partition_counts();
+                    self.clients[index].on_join_response(response, partition_counts);
                     if self.clients[index].phase == Phase::Syncing(0) {
-                        self.ask_for_assignment(index, stormy);
+                        self.send_sync(index, with_faults);
                     }
                 }
             }
-            Phase::Syncing(asked) => {
-                if let Some(GroupResponse::Sync(answer)) = self.answers.remove(&asked) {
-                    self.outcome.given_back += u64::from(self.clients[index].synced(answer));
+            Phase::Syncing(last_request_id) => {
+                if let Some(GroupResponse::Sync(response)) = self.responses.remove(&last_request_id) {
+                    self.outcome.revocations += u64::from(self.clients[index].on_sync_response(response));
                 }
             }
-            Phase::In => {
+            Phase::Stable => {
                 let request = self.clients[index].classic_heartbeat();
-                if let Some(GroupResponse::Heartbeat(error)) = self.ask(request, stormy)
+                if let Some(GroupResponse::Heartbeat(error)) = self.call(request, with_faults)
                     && error.is_error()
                 {
-                    self.outcome.rebalances_told += 1;
-                    self.clients[index].refused(error);
+                    self.outcome.rejoins_requested += 1;
+                    self.clients[index].on_error(error);
                 }
             }
         }
     }
 
-    fn ask_for_assignment(&mut self, index: usize, stormy: bool) {
+    fn send_sync(&mut self, index: usize, with_faults: bool) {
         let request = self.clients[index].sync(&self.topics);
-        match self.send(request, stormy) {
-            Some(asked) => self.clients[index].phase = Phase::Syncing(asked),
-            None => self.clients[index].heard_nothing(),
+        match self.send(request, with_faults) {
+            Some(last_request_id) => self.clients[index].phase = Phase::Syncing(last_request_id),
+            None => self.clients[index].on_no_response(),
         }
     }
 
@@ -297,17 +297,17 @@ impl World {
         let client = self.clients.remove(index);
         if client.is_consumer() && client.epoch > 0 {
             let request = client.consumer_heartbeat(-1, &self.topics);
-            self.ask(GroupRequest::ConsumerHeartbeat(Box::new(request)), true);
+            self.call(GroupRequest::ConsumerHeartbeat(Box::new(request)), true);
         } else if !client.is_consumer() && !client.member_id.is_empty() {
             let members = vec![LeavingMember { member_id: client.member_id, group_instance_id: None, reason: None }];
-            self.ask(GroupRequest::Leave(LeaveRequest { group_id: "g".into(), members }), true);
+            self.call(GroupRequest::Leave(LeaveRequest { group_id: "g".into(), members }), true);
         }
     }
 
-    fn check_that_nobody_reads_what_another_reads(&self) {
+    fn check_exclusive_ownership(&self) {
         let mut read = BTreeMap::new();
         for client in &self.clients {
-            for partition in &client.reads {
+            for partition in &client.owned_partitions {
                 let other = read.insert(partition, &client.name);
                 assert_eq!(other, None, "{partition:?} is read by {} too", client.name);
             }
@@ -315,42 +315,43 @@ impl World {
     }
 
     /// Runs without faults, with every client heartbeating.
-    fn settle(&mut self) {
+    fn run_without_faults(&mut self) {
         for _ in 0..100 {
             for client in 0..self.clients.len() {
-                self.beat(client, false);
-                self.check_that_nobody_reads_what_another_reads();
+                self.advance_client(client, false);
+                self.check_exclusive_ownership();
             }
-            self.pass(self.now.monotonic_ms + 1_000);
+            self.advance_to(self.now.monotonic_ms + 1_000);
         }
     }
 
-    fn check_shares(&mut self) {
-        let Some(fewest) = self.clients.iter().map(|client| client.reads.len()).min() else { return };
+    fn check_balanced(&mut self) {
+        let Some(fewest) = self.clients.iter().map(|client| client.owned_partitions.len()).min() else { return };
         let expected = if self.clients.iter().any(Client::is_consumer) { "consumer" } else { "classic" };
         let listed = self.machine.list(&ListRequest::default());
         assert_eq!(listed.iter().map(|group| group.group_type).collect::<Vec<_>>(), [expected], "{listed:?}");
         assert_eq!(listed[0].state, "Stable");
-        let read: BTreeSet<(usize, i32)> = self.clients.iter().flat_map(|client| client.reads.clone()).collect();
-        let counts = self.counts();
+        let read: BTreeSet<(usize, i32)> =
+            self.clients.iter().flat_map(|client| client.owned_partitions.clone()).collect();
+        let partition_counts = self.partition_counts();
         // In a classic group only the leader reacts to new partitions, and the simulated leader does not. Partitions
         // added after the last generation may therefore be unassigned.
         let all: BTreeSet<_> =
-            (0..TOPICS.len()).flat_map(|topic| (0..counts[topic]).map(move |p| (topic, p))).collect();
+            (0..TOPICS.len()).flat_map(|topic| (0..partition_counts[topic]).map(move |p| (topic, p))).collect();
         if expected == "consumer" {
             assert_eq!(read, all, "all is read");
         } else {
             assert!(read.is_subset(&all) && !read.is_empty());
         }
         for client in &self.clients {
-            assert!(client.reads.len() <= fewest + 1, "{} has more than its share", client.name);
+            assert!(client.owned_partitions.len() <= fewest + 1, "{} has more than its share", client.name);
         }
     }
 
-    fn check_that_nothing_is_left(&mut self) {
+    fn check_no_state_remains(&mut self) {
         self.clients.clear();
-        self.pass(self.now.monotonic_ms + 700_000);
-        self.ask(GroupRequest::DeleteGroups(vec!["g".into()]), false);
+        self.advance_to(self.now.monotonic_ms + 700_000);
+        self.call(GroupRequest::DeleteGroups(vec!["g".into()]), false);
         assert_eq!(self.machine.counts(), Default::default());
         self.crash(0);
         assert_eq!(self.machine.counts(), Default::default(), "the log has nothing either");
@@ -358,31 +359,31 @@ impl World {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Change {
+enum Migration {
     Upgrade,
     Downgrade,
 }
 
-impl Change {
+impl Migration {
     /// Detects a migration in `records`. A classic group that never had an assignment is not logged, so its upgrade
     /// has no tombstone.
-    fn of(records: &[GroupRecord]) -> Option<Change> {
+    fn of(records: &[GroupRecord]) -> Option<Migration> {
         let becomes_classic = records.iter().any(|record| {
             matches!(record, GroupRecord::GroupMetadata { value: Some(value), .. } if !value.members.is_empty())
         });
-        let speaks_classic = |record: &GroupRecord| match record {
+        let uses_classic = |record: &GroupRecord| match record {
             GroupRecord::Consumer { record: ConsumerRecord::Member { value: Some(value), .. }, .. } => {
                 Some(value.classic.is_some())
             }
             _ => None,
         };
-        let members: BTreeSet<bool> = records.iter().filter_map(speaks_classic).collect();
+        let members: BTreeSet<bool> = records.iter().filter_map(uses_classic).collect();
         let ends =
             |record: &GroupRecord| matches!(record, GroupRecord::Consumer { record: ConsumerRecord::Epoch(None), .. });
         if members.len() == 2 {
-            Some(Change::Upgrade)
+            Some(Migration::Upgrade)
         } else if becomes_classic && records.iter().any(ends) {
-            Some(Change::Downgrade)
+            Some(Migration::Downgrade)
         } else {
             None
         }

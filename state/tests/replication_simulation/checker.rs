@@ -7,7 +7,7 @@ use crate::log::{Log, Record};
 
 /// The number of trailing records compared for an eligible leader. The leader epochs imply that the earlier ones
 /// match.
-const COMPARED: i64 = 40;
+const COMPARED_RECORDS: i64 = 40;
 
 #[derive(Default)]
 pub(crate) struct Checker {
@@ -21,7 +21,7 @@ impl Checker {
     }
 
     /// Checks the records of `log` from `from` up to `high_watermark`, which have become visible to consumers.
-    pub(crate) fn shown(&mut self, log: &Log, from: i64, high_watermark: i64, is_leader: bool) {
+    pub(crate) fn check_visible(&mut self, log: &Log, from: i64, high_watermark: i64, is_leader: bool) {
         let from = from.max(log.start());
         for (offset, record) in (from..high_watermark).zip(log.read(from)) {
             match self.committed.get(usize::try_from(offset).expect("offsets begin at 0")) {
@@ -36,13 +36,17 @@ impl Checker {
     }
 
     /// Checks that an eligible leader has all committed records, and has flushed them if `is_durable`.
-    pub(crate) fn may_lead(&self, who: i32, log: &Log, is_durable: bool) {
+    pub(crate) fn check_eligible_leader(&self, broker_id: i32, log: &Log, is_durable: bool) {
         let end = self.committed.len() as i64;
-        let kept = if is_durable { log.flushed() } else { log.end() };
-        assert!(kept >= end, "broker {who} may lead, and has {kept} of {end} committed records");
-        let from = log.start().max(end - COMPARED).min(end);
-        let (ours, theirs) = (&self.committed[from as usize..], log.read(from));
-        assert_eq!(ours, &theirs[..ours.len()], "broker {who} may lead, and has other records from {from} on");
+        let acked_end = if is_durable { log.flushed() } else { log.end() };
+        assert!(acked_end >= end, "broker {broker_id} may lead, and has {acked_end} of {end} committed records");
+        let from = log.start().max(end - COMPARED_RECORDS).min(end);
+        let (expected, actual) = (&self.committed[from as usize..], log.read(from));
+        assert_eq!(
+            expected,
+            &actual[..expected.len()],
+            "broker {broker_id} may lead, and has other records from {from} on"
+        );
     }
 
     pub(crate) fn acknowledged(&mut self, id: u64) {
@@ -51,14 +55,14 @@ impl Checker {
 
     /// The final check: every acknowledged record is committed, and none is duplicated.
     pub(crate) fn check_all(&self) {
-        let mut places: BTreeMap<u64, usize> = BTreeMap::new();
+        let mut offsets: BTreeMap<u64, usize> = BTreeMap::new();
         for (offset, record) in self.committed.iter().enumerate() {
-            if let Some(other) = places.insert(record.id, offset) {
+            if let Some(other) = offsets.insert(record.id, offset) {
                 panic!("{record:?} is at {other} and at {offset}");
             }
         }
         for id in &self.acknowledged {
-            assert!(places.contains_key(id), "record {id} was acknowledged, and is gone");
+            assert!(offsets.contains_key(id), "record {id} was acknowledged, and is gone");
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::log::Record;
 use crate::process::{Broker, ProcessId, Role};
 use crate::world::{Event, World};
 
-const PATIENCE_MS: u64 = 300;
+const TIMEOUT_MS: u64 = 300;
 const READ_MAX: usize = 20;
 
 /// A client that produces one record at a time and consumes all records.
@@ -17,7 +17,7 @@ pub(crate) struct Client {
     /// The record that is about to be produced or awaits its acknowledgement.
     id: u64,
     tries: u32,
-    waiting: Option<Waiting>,
+    pending: Option<PendingWrite>,
     pub(crate) acknowledged: u64,
     position: i64,
     /// The highest leader epoch seen.
@@ -25,7 +25,7 @@ pub(crate) struct Client {
 }
 
 #[derive(Clone, Copy)]
-struct Waiting {
+struct PendingWrite {
     at: ProcessId,
     leader_epoch: i32,
     end: i64,
@@ -33,29 +33,29 @@ struct Waiting {
 }
 
 impl World {
-    pub(crate) fn client_turn(&mut self, number: usize) {
+    pub(crate) fn client_step(&mut self, number: usize) {
         let pause_ms = self.rng.u64(8..25);
-        self.push(pause_ms, Event::Client(number));
+        self.schedule(pause_ms, Event::Client(number));
         self.read(number);
-        match self.clients[number].waiting {
-            Some(waiting) => self.wait(number, waiting),
+        match self.clients[number].pending {
+            Some(pending) => self.poll_pending_write(number, pending),
             None if self.is_writing => self.write(number),
             None => {}
         }
     }
 
-    fn wait(&mut self, number: usize, waiting: Waiting) {
-        let broker = &self.brokers[waiting.at.broker];
-        let process = broker.process.as_ref().filter(|process| process.number == waiting.at.number);
+    fn poll_pending_write(&mut self, number: usize, pending: PendingWrite) {
+        let broker = &self.brokers[pending.at.broker];
+        let process = broker.process.as_ref().filter(|process| process.number == pending.at.number);
         let outcome = match process.map(|process| &process.role) {
             Some(_) if broker.paused_until_ms > self.now_ms => None,
-            Some(Role::Leader(leader)) => leader.outcome(waiting.leader_epoch, waiting.end),
-            _ => return self.clients[number].waiting = None,
+            Some(Role::Leader(leader)) => leader.acks_all_result(pending.leader_epoch, pending.end),
+            _ => return self.clients[number].pending = None,
         };
         match outcome {
             Some(Ok(())) => self.acknowledge(number),
-            Some(Err(_)) => self.clients[number].waiting = None,
-            None if self.now_ms >= waiting.until_ms => self.clients[number].waiting = None,
+            Some(Err(_)) => self.clients[number].pending = None,
+            None if self.now_ms >= pending.until_ms => self.clients[number].pending = None,
             None => {}
         }
     }
@@ -65,16 +65,16 @@ impl World {
         self.checker.acknowledged(client.id);
         self.outcome.acknowledged += 1;
         client.acknowledged += 1;
-        (client.id, client.tries, client.waiting) = (0, 0, None);
+        (client.id, client.tries, client.pending) = (0, 0, None);
         self.longest_gap_ms = self.longest_gap_ms.max(self.now_ms - self.last_acknowledged_ms);
         self.last_acknowledged_ms = self.now_ms;
     }
 
     fn write(&mut self, number: usize) {
         let leader = self.partition().leader;
-        let is_lost = leader == NO_LEADER || self.rng.u8(0..8) == 0;
-        let index = if is_lost { self.rng.usize(0..self.brokers.len()) } else { leader as usize };
-        if self.is_storm && self.rng.u8(0..4) == 0 {
+        let has_wrong_leader = leader == NO_LEADER || self.rng.u8(0..8) == 0;
+        let index = if has_wrong_leader { self.rng.usize(0..self.brokers.len()) } else { leader as usize };
+        if self.faults_enabled && self.rng.u8(0..4) == 0 {
             // A fire-and-forget producer.
             self.next_record += 1;
             self.append(index, self.next_record, true);
@@ -89,9 +89,12 @@ impl World {
         if !self.acks_all {
             return self.acknowledge(number);
         }
-        let at = ProcessId { broker: index, number: self.brokers[index].process.as_ref().map_or(0, |it| it.number) };
-        let until_ms = self.now_ms + PATIENCE_MS;
-        self.clients[number].waiting = Some(Waiting { at, leader_epoch, end, until_ms });
+        let at = ProcessId {
+            broker: index,
+            number: self.brokers[index].process.as_ref().map_or(0, |process| process.number),
+        };
+        let until_ms = self.now_ms + TIMEOUT_MS;
+        self.clients[number].pending = Some(PendingWrite { at, leader_epoch, end, until_ms });
     }
 
     /// Appends a record unless it is a duplicate, and returns the leader epoch and its end offset.
@@ -99,25 +102,25 @@ impl World {
         let (now_ms, is_durable, acks_all) = (self.now_ms, self.setup.is_durable, self.acks_all);
         let Broker { log, process: Some(process), paused_until_ms, .. } = &mut self.brokers[index] else { return None };
         let Role::Leader(leader) = &mut process.role else { return None };
-        if *paused_until_ms > now_ms || process.drain.is_some() || !process.lease.holds(now_ms) {
+        if *paused_until_ms > now_ms || process.drain.is_some() || !process.lease.is_valid(now_ms) {
             return None;
         }
         if acks_all && leader.check_acks_all().is_err() {
             return None;
         }
         let epoch = leader.leader_epoch();
-        let known = || {
+        let existing_offset = || {
             let deleted = &self.checker.committed()[..log.start() as usize];
             log.offset_of(id).or_else(|| deleted.iter().position(|record| record.id == id).map(|offset| offset as i64))
         };
-        if let Some(offset) = if is_new { None } else { known() } {
+        if let Some(offset) = if is_new { None } else { existing_offset() } {
             return Some((epoch, offset + 1));
         }
         log.append(Record { epoch, id });
-        leader.grown(now_ms, log.range(is_durable));
+        leader.on_log_changed(now_ms, log.range(is_durable));
         let end = log.end();
         self.flush_soon(index);
-        self.look_after_leader(index);
+        self.after_leader_event(index);
         Some((epoch, end))
     }
 
@@ -126,14 +129,14 @@ impl World {
         let index = self.rng.usize(0..self.brokers.len());
         let (client, broker) = (&mut self.clients[number], &self.brokers[index]);
         let Some(process) = &broker.process else { return };
-        if broker.paused_until_ms > self.now_ms || !process.lease.holds(self.now_ms) {
+        if broker.paused_until_ms > self.now_ms || !process.lease.is_valid(self.now_ms) {
             return;
         }
         let (log, range) = (&broker.log, broker.log.range(self.setup.is_durable));
         let epoch = match &process.role {
             Role::Leader(leader) => leader.leader_epoch(),
             Role::Follower { follower, .. } if client.position <= log.end() => follower.leader_epoch(),
-            Role::Follower { .. } | Role::Nothing => return,
+            Role::Follower { .. } | Role::None => return,
         };
         if check_leader_epoch(client.leader_epoch, epoch) == Err(ErrorCode::UNKNOWN_LEADER_EPOCH) {
             return;

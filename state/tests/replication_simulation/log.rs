@@ -34,7 +34,7 @@ impl Log {
     pub(crate) fn range(&self, is_durable: bool) -> LogRange {
         let end = self.end();
         let last_epoch = self.records.last().map_or(-1, |record| record.epoch);
-        LogRange { start: self.start, end, kept: if is_durable { self.flushed } else { end }, last_epoch }
+        LogRange { start: self.start, end, acked_end: if is_durable { self.flushed } else { end }, last_epoch }
     }
 
     /// Returns the records from `offset`, or from the log start if that is later.
@@ -43,11 +43,11 @@ impl Log {
     }
 
     pub(crate) fn offset_of(&self, id: u64) -> Option<i64> {
-        let place = self.records.iter().rposition(|record| record.id == id)?;
-        Some(self.start + place as i64)
+        let index = self.records.iter().rposition(|record| record.id == id)?;
+        Some(self.start + index as i64)
     }
 
-    pub(crate) fn begin_epoch(&mut self, epoch: i32) {
+    pub(crate) fn start_epoch(&mut self, epoch: i32) {
         if self.epochs.last().is_none_or(|(last, _)| *last < epoch) {
             let end = self.end();
             // Drop epochs that wrote no records.
@@ -57,11 +57,11 @@ impl Log {
     }
 
     pub(crate) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
-        let Some(place) = self.epochs.partition_point(|(other, _)| *other <= epoch).checked_sub(1) else {
+        let Some(index) = self.epochs.partition_point(|(other, _)| *other <= epoch).checked_sub(1) else {
             return EpochEnd { epoch, end: self.epochs.first().map_or(self.start, |(_, start)| *start) };
         };
-        let end = self.epochs.get(place + 1).map_or(self.end(), |(_, start)| *start);
-        EpochEnd { epoch: self.epochs[place].0, end }
+        let end = self.epochs.get(index + 1).map_or(self.end(), |(_, start)| *start);
+        EpochEnd { epoch: self.epochs[index].0, end }
     }
 
     /// Appends a record. Later epochs that started at this offset and wrote nothing are dropped; otherwise the log
@@ -69,7 +69,7 @@ impl Log {
     pub(crate) fn append(&mut self, record: Record) {
         let end = self.end();
         self.epochs.retain(|(_, start)| *start < end);
-        self.begin_epoch(record.epoch);
+        self.start_epoch(record.epoch);
         self.records.push(record);
     }
 
@@ -83,7 +83,7 @@ impl Log {
         self.flushed = self.flushed.min(offset);
     }
 
-    pub(crate) fn begin_at(&mut self, offset: i64) {
+    pub(crate) fn reset_to(&mut self, offset: i64) {
         *self = Log { start: offset, flushed: offset, ..Log::default() };
     }
 

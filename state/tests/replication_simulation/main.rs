@@ -7,7 +7,7 @@
 //! changed, and the partition must be fully available again.
 //!
 //! `world` runs a schedule, `process` simulates a broker, `reports` sends its log reports, `controller` simulates the
-//! quorum, `client` produces and consumes, `storm` injects faults, `log` simulates a disk and `checker` checks the
+//! quorum, `client` produces and consumes, `faults` injects faults, `log` simulates a disk and `checker` checks the
 //! invariants.
 //!
 //! `REPLICATION_SIM_SEED=n` runs one schedule; `REPLICATION_SIM_RUNS=n` runs `n` schedules.
@@ -15,25 +15,26 @@
 mod checker;
 mod client;
 mod controller;
+mod faults;
 mod log;
 mod process;
 mod reports;
 #[path = "../seeds/mod.rs"]
 mod seeds;
-mod storm;
 mod world;
 
 use seeds::Simulation;
 use world::{Outcome, Setup, World};
 
-const SIMULATION: Simulation = Simulation { variables: "REPLICATION_SIM", test: "replication_simulation", runs: 1_500 };
+const SIMULATION: Simulation =
+    Simulation { env_prefix: "REPLICATION_SIM", test: "replication_simulation", runs: 1_500 };
 
 fn run(seed: u64) -> Outcome {
     World::new(seed, Setup::random(seed)).run()
 }
 
 #[test]
-fn random_schedules_keep_every_promise() {
+fn random_schedules_preserve_all_invariants() {
     let outcomes = SIMULATION.outcomes(run);
     let runs = outcomes.len() as u64;
     let mut total = Outcome::default();
@@ -43,7 +44,10 @@ fn random_schedules_keep_every_promise() {
         // Verify that the scenarios under test occurred often enough.
         assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
         assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
-        assert!(total.disks_hurt > runs / 2 && total.reassigned > runs / 8 && total.from_elr > runs / 4, "{total:?}");
+        assert!(
+            total.disks_damaged > runs / 2 && total.reassigned > runs / 8 && total.from_elr > runs / 4,
+            "{total:?}"
+        );
         assert!(total.by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100, "{total:?}");
     }
 }
@@ -66,8 +70,8 @@ fn a_killed_broker_stops_acknowledgements_for_less_than_a_second() {
 
 /// Records acknowledged with acks=1 survive a planned leadership transfer.
 #[test]
-fn planned_moves_lose_nothing() {
+fn planned_leadership_transfers_lose_no_records() {
     for seed in 0..50 {
-        World::new(seed, Setup::quiet(seed)).move_leaders_about();
+        World::new(seed, Setup::quiet(seed)).run_leadership_transfers();
     }
 }

@@ -1,18 +1,18 @@
 //! Simulates a broker's handling of its replica.
 
 use protocol::ErrorCode;
-use state::cluster::{AlterPartition, BrokerRun, Command, ElectionKind, NO_LEADER};
-use state::liveness::{Heartbeat, Lease, Standing, Wish};
+use state::cluster::{AlterPartition, BrokerIncarnation, Command, ElectionKind, NO_LEADER};
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat, Lease, TargetState};
 use state::replica::{
-    Assignment, FetchVerdict, FollowerFetch, FollowerStep, LeaderAnswer, LeaderConfig, PartitionFollower,
+    Assignment, FetchDecision, FollowerFetch, FollowerStep, LeaderConfig, LeaderResponse, PartitionFollower,
     PartitionLeader, TruncationGuard,
 };
 
-use crate::controller::Asker;
+use crate::controller::Proposer;
 use crate::log::{Log, Record};
 use crate::world::{Event, LIVENESS, PARTITION, World};
 
-const LAG_MAX_MS: u64 = 400;
+const MAX_LAG_MS: u64 = 400;
 const FETCH_TIMEOUT_MS: u64 = 120;
 
 /// A leader that accepts no more writes, so that its followers can catch up before a leadership transfer.
@@ -33,18 +33,18 @@ pub(crate) struct ProcessId {
 /// An event that a broker process handles.
 #[derive(Clone, Debug)]
 pub(crate) enum Task {
-    Fetch { turn: u64 },
-    Answer { asked: FollowerFetch, answer: LeaderAnswer, records: Vec<Record> },
+    Fetch { fetch_seq: u64 },
+    FetchResponse { request: FollowerFetch, response: LeaderResponse, records: Vec<Record> },
     Flush,
     Heartbeat,
-    Standing { sent_ms: u64, standing: Standing },
+    HeartbeatResponse { sent_ms: u64, response: BrokerHeartbeatResponse },
     Registered(Result<i64, ErrorCode>),
-    IsrAnswered { attempt: u64, partition_epoch: i32, outcome: Result<(), ErrorCode> },
+    IsrResponse { attempt: u64, partition_epoch: i32, outcome: Result<(), ErrorCode> },
     Image { index: usize },
 }
 
 pub(crate) enum Role {
-    Nothing,
+    None,
     Leader(Box<PartitionLeader>),
     Follower { leader: i32, follower: PartitionFollower },
 }
@@ -55,10 +55,10 @@ pub(crate) struct Process {
     pub(crate) index: usize,
     pub(crate) role: Role,
     pub(crate) lease: Lease,
-    pub(crate) wish: Wish,
+    pub(crate) target_state: TargetState,
     pub(crate) drain: Option<Drain>,
     pub(crate) heartbeats: u64,
-    turn: u64,
+    fetch_seq: u64,
     isr_attempt: Option<u64>,
     is_flushing: bool,
 }
@@ -76,7 +76,7 @@ pub(crate) struct Broker {
     pub(crate) checkpoint: i64,
     pub(crate) process: Option<Process>,
     pub(crate) paused_until_ms: u64,
-    pub(crate) cut_until_ms: u64,
+    pub(crate) isolated_until_ms: u64,
 }
 
 impl Broker {
@@ -90,20 +90,20 @@ impl Broker {
             checkpoint: 0,
             process: None,
             paused_until_ms: 0,
-            cut_until_ms: 0,
+            isolated_until_ms: 0,
         }
     }
 
-    pub(crate) fn run(&self) -> BrokerRun {
+    pub(crate) fn incarnation(&self) -> BrokerIncarnation {
         let broker_epoch = self.process.as_ref().and_then(|process| process.broker_epoch).unwrap_or(-1);
-        BrokerRun { broker_id: self.id, broker_epoch }
+        BrokerIncarnation { broker_id: self.id, broker_epoch }
     }
 
     pub(crate) fn high_watermark(&self) -> i64 {
         match self.process.as_ref().map(|process| &process.role) {
             Some(Role::Leader(leader)) => leader.high_watermark(),
             Some(Role::Follower { follower, .. }) => follower.high_watermark(self.log.range(false)),
-            Some(Role::Nothing) | None => self.checkpoint.clamp(self.log.start(), self.log.end()),
+            Some(Role::None) | None => self.checkpoint.clamp(self.log.start(), self.log.end()),
         }
     }
 }
@@ -114,12 +114,12 @@ impl Process {
             number,
             broker_epoch: None,
             index: 0,
-            role: Role::Nothing,
+            role: Role::None,
             lease: Lease::default(),
-            wish: Wish::Wait,
+            target_state: TargetState::Fenced,
             drain: None,
             heartbeats: 0,
-            turn: 0,
+            fetch_seq: 0,
             isr_attempt: None,
             is_flushing: false,
         }
@@ -127,30 +127,32 @@ impl Process {
 }
 
 impl World {
-    pub(crate) fn do_task(&mut self, id: ProcessId, task: Task) {
+    pub(crate) fn run_task(&mut self, id: ProcessId, task: Task) {
         match task {
-            Task::Fetch { turn } => self.fetch(id, turn),
-            Task::Answer { asked, answer, records } => self.take_answer(id, &asked, answer, &records),
+            Task::Fetch { fetch_seq } => self.fetch(id, fetch_seq),
+            Task::FetchResponse { request, response, records } => {
+                self.on_fetch_response(id, &request, response, &records)
+            }
             Task::Flush => self.flush(id),
             Task::Heartbeat => self.send_heartbeat(id),
-            Task::Standing { sent_ms, standing } => self.take_standing(id, sent_ms, standing),
-            Task::Registered(outcome) => self.registered(id, outcome),
-            Task::IsrAnswered { attempt, partition_epoch, outcome } => {
+            Task::HeartbeatResponse { sent_ms, response } => self.on_heartbeat_response(id, sent_ms, response),
+            Task::Registered(outcome) => self.on_registered(id, outcome),
+            Task::IsrResponse { attempt, partition_epoch, outcome } => {
                 let now_ms = self.now_ms;
                 let Some(process) = &mut self.brokers[id.broker].process else { return };
                 if process.isr_attempt == Some(attempt) {
                     process.isr_attempt = None;
                     if let Role::Leader(leader) = &mut process.role {
-                        leader.isr_answered(now_ms, partition_epoch, outcome);
+                        leader.on_isr_response(now_ms, partition_epoch, outcome);
                     }
-                    self.look_after_leader(id.broker);
+                    self.after_leader_event(id.broker);
                 }
             }
-            Task::Image { index } => self.follow_image(id, index),
+            Task::Image { index } => self.on_image(id, index),
         }
     }
 
-    fn registered(&mut self, id: ProcessId, outcome: Result<i64, ErrorCode>) {
+    fn on_registered(&mut self, id: ProcessId, outcome: Result<i64, ErrorCode>) {
         let broker = &mut self.brokers[id.broker];
         let Some(process) = &mut broker.process else { return };
         match outcome {
@@ -158,22 +160,22 @@ impl World {
             Ok(epoch) => {
                 process.broker_epoch = Some(epoch);
                 broker.lost_records = false;
-                self.push(0, Event::Process(id, Task::Heartbeat));
-                self.push(0, Event::Process(id, Task::Fetch { turn: 0 }));
+                self.schedule(0, Event::Process(id, Task::Heartbeat));
+                self.schedule(0, Event::Process(id, Task::Fetch { fetch_seq: 0 }));
             }
             Err(_) => self.register(id),
         }
     }
 
     /// Applies a metadata image: becomes leader or follower, or drops the replica.
-    fn follow_image(&mut self, id: ProcessId, index: usize) {
+    fn on_image(&mut self, id: ProcessId, index: usize) {
         let (now_ms, is_durable) = (self.now_ms, self.setup.is_durable);
         let broker = &mut self.brokers[id.broker];
         let high_watermark = broker.high_watermark();
         let Broker { id: broker_id, log, process: Some(process), checked, checkpoint, .. } = broker else { return };
         let image = &self.images[index];
-        let run = image.broker(*broker_id).map(|known| known.epoch);
-        if index <= process.index || run.is_none() || run != process.broker_epoch {
+        let registered_epoch = image.broker(*broker_id).map(|known| known.epoch);
+        if index <= process.index || registered_epoch.is_none() || registered_epoch != process.broker_epoch {
             // An image from before this registration describes an earlier incarnation.
             return;
         }
@@ -181,18 +183,18 @@ impl World {
         let topic = image.topic_by_id(PARTITION.topic_id).expect("it is never deleted");
         let partition = &topic.partitions[0];
         if !partition.replicas.contains(broker_id) {
-            (*log, *checked, *checkpoint, process.role) = (Log::default(), 0, 0, Role::Nothing);
+            (*log, *checked, *checkpoint, process.role) = (Log::default(), 0, 0, Role::None);
             return;
         }
         if partition.leader == *broker_id {
             let assignment = Assignment::new(image, topic, partition);
             match &mut process.role {
                 Role::Leader(leader) if leader.leader_epoch() == partition.leader_epoch => {
-                    leader.follow(now_ms, assignment);
+                    leader.update_assignment(now_ms, assignment);
                 }
                 role => {
-                    log.begin_epoch(partition.leader_epoch);
-                    let config = LeaderConfig { broker_id: *broker_id, lag_max_ms: LAG_MAX_MS };
+                    log.start_epoch(partition.leader_epoch);
+                    let config = LeaderConfig { broker_id: *broker_id, max_lag_ms: MAX_LAG_MS };
                     let range = log.range(is_durable);
                     let leader = PartitionLeader::new(now_ms, config, assignment, range, high_watermark);
                     *role = Role::Leader(Box::new(leader));
@@ -201,7 +203,7 @@ impl World {
                 }
             }
             self.flush_soon(id.broker);
-            self.look_after_leader(id.broker);
+            self.after_leader_event(id.broker);
             return;
         }
         let guard = TruncationGuard::new(image, partition, *broker_id);
@@ -213,65 +215,71 @@ impl World {
                 let mut follower = PartitionFollower::new(partition.leader_epoch, high_watermark);
                 follower.set_guard(guard);
                 process.role = Role::Follower { leader: partition.leader, follower };
-                let turn = process.turn;
-                self.push(1, Event::Process(id, Task::Fetch { turn }));
+                let fetch_seq = process.fetch_seq;
+                self.schedule(1, Event::Process(id, Task::Fetch { fetch_seq }));
             }
         }
     }
 
-    fn fetch(&mut self, id: ProcessId, turn: u64) {
+    fn fetch(&mut self, id: ProcessId, fetch_seq: u64) {
         let is_durable = self.setup.is_durable;
         let broker = &mut self.brokers[id.broker];
-        let run = broker.run();
+        let incarnation = broker.incarnation();
         let Broker { log, process: Some(process), .. } = broker else { return };
-        if process.turn != turn {
+        if process.fetch_seq != fetch_seq {
             return;
         }
-        process.turn += 1;
-        let next = Task::Fetch { turn: process.turn };
+        process.fetch_seq += 1;
+        let next = Task::Fetch { fetch_seq: process.fetch_seq };
         if let Role::Follower { leader, follower } = &process.role
             && *leader != NO_LEADER
         {
             if is_durable {
                 log.flush();
             }
-            let (fetch, to) = (follower.fetch(run, log.range(is_durable)), *leader as usize);
+            let (fetch, to) = (follower.fetch(incarnation, log.range(is_durable)), *leader as usize);
             self.send(id.broker, to, Event::Fetch { to, from: id, fetch });
         }
-        self.push(FETCH_TIMEOUT_MS, Event::Process(id, next));
+        self.schedule(FETCH_TIMEOUT_MS, Event::Process(id, next));
     }
 
     pub(crate) fn serve_fetch(&mut self, to: usize, from: ProcessId, fetch: &FollowerFetch) {
-        let (now_ms, most) = (self.now_ms, self.rng.usize(1..8));
+        let (now_ms, max_records) = (self.now_ms, self.rng.usize(1..8));
         let Broker { log, process: Some(process), .. } = &mut self.brokers[to] else { return };
         let Role::Leader(leader) = &mut process.role else { return };
         let mut records = Vec::new();
-        let answer = match leader.fetched(now_ms, fetch, |epoch| log.end_of_epoch(epoch)) {
-            FetchVerdict::Read => {
-                records.extend(log.read(fetch.offset).iter().take(most));
-                LeaderAnswer::Records { log_start: log.start(), high_watermark: leader.high_watermark() }
+        let response = match leader.on_fetch(now_ms, fetch, |epoch| log.end_of_epoch(epoch)) {
+            FetchDecision::Read => {
+                records.extend(log.read(fetch.offset).iter().take(max_records));
+                LeaderResponse::Records { log_start: log.start(), high_watermark: leader.high_watermark() }
             }
-            FetchVerdict::Diverging(end) => LeaderAnswer::Diverging(end),
-            FetchVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => {
-                LeaderAnswer::OutOfRange { log_start: log.start(), log_end: log.end() }
+            FetchDecision::Diverging(end) => LeaderResponse::Diverging(end),
+            FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                LeaderResponse::OutOfRange { log_start: log.start(), log_end: log.end() }
             }
-            FetchVerdict::Refused(_) => return,
+            FetchDecision::Rejected(_) => return,
         };
-        self.look_after_leader(to);
-        let task = Task::Answer { asked: *fetch, answer, records };
+        self.after_leader_event(to);
+        let task = Task::FetchResponse { request: *fetch, response, records };
         self.send(to, from.broker, Event::Process(from, task));
     }
 
-    fn take_answer(&mut self, id: ProcessId, asked: &FollowerFetch, answer: LeaderAnswer, records: &[Record]) {
+    fn on_fetch_response(
+        &mut self,
+        id: ProcessId,
+        request: &FollowerFetch,
+        response: LeaderResponse,
+        records: &[Record],
+    ) {
         let is_durable = self.setup.is_durable;
         let Broker { log, process: Some(process), checked, .. } = &mut self.brokers[id.broker] else { return };
         let Role::Follower { follower, .. } = &mut process.role else { return };
         let mut is_idle = false;
-        match follower.answered(asked, answer, log.range(is_durable), |epoch| log.end_of_epoch(epoch)) {
+        match follower.on_response(request, response, log.range(is_durable), |epoch| log.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return,
-            FollowerStep::Dispute(_) => return self.dispute(id.broker, asked.leader_epoch),
-            FollowerStep::Append { epoch_max } => {
-                records.iter().take_while(|record| record.epoch <= epoch_max).for_each(|record| log.append(*record));
+            FollowerStep::Dispute(_) => return self.dispute(id.broker, request.leader_epoch),
+            FollowerStep::Append { max_epoch } => {
+                records.iter().take_while(|record| record.epoch <= max_epoch).for_each(|record| log.append(*record));
                 log.delete_until(follower.log_start(log.range(is_durable)));
                 is_idle = records.is_empty();
             }
@@ -279,14 +287,14 @@ impl World {
                 log.truncate_to(offset);
                 self.outcome.truncations += 1;
             }
-            FollowerStep::BeginAt(offset) => log.begin_at(offset),
+            FollowerStep::ResetTo(offset) => log.reset_to(offset),
         }
         *checked = (*checked).clamp(log.start(), log.end());
-        let next = Task::Fetch { turn: process.turn };
+        let next = Task::Fetch { fetch_seq: process.fetch_seq };
         let pause_ms = if is_idle { self.rng.u64(15..30) } else { 1 };
-        self.push(pause_ms, Event::Process(id, next));
-        self.check_shown(id.broker);
-        self.check_who_may_lead(Some(id.broker));
+        self.schedule(pause_ms, Event::Process(id, next));
+        self.check_visible_records(id.broker);
+        self.check_eligible_leaders(Some(id.broker));
     }
 
     /// Schedules a flush shortly after an append. One flush covers all appends until then.
@@ -296,7 +304,7 @@ impl World {
         if !process.is_flushing {
             process.is_flushing = true;
             let id = ProcessId { broker: index, number: process.number };
-            self.push(delay_ms, Event::Process(id, Task::Flush));
+            self.schedule(delay_ms, Event::Process(id, Task::Flush));
         }
     }
 
@@ -306,23 +314,23 @@ impl World {
         process.is_flushing = false;
         log.flush();
         if let Role::Leader(leader) = &mut process.role {
-            leader.grown(now_ms, log.range(is_durable));
-            self.look_after_leader(id.broker);
+            leader.on_log_changed(now_ms, log.range(is_durable));
+            self.after_leader_event(id.broker);
         }
     }
 
     /// Runs after every leader event: checks the newly visible records and proposes an ISR change if needed.
-    pub(crate) fn look_after_leader(&mut self, index: usize) {
-        self.check_shown(index);
+    pub(crate) fn after_leader_event(&mut self, index: usize) {
+        self.check_visible_records(index);
         let now_ms = self.now_ms;
-        let run = self.brokers[index].run();
+        let incarnation = self.brokers[index].incarnation();
         let Some(process) = &mut self.brokers[index].process else { return };
         let Role::Leader(leader) = &mut process.role else { return };
         if process.isr_attempt.is_some() {
             return;
         }
         let change = leader.next_isr_change(now_ms);
-        self.check_shown(index);
+        self.check_visible_records(index);
         let Some(change) = change else { return };
         self.next_attempt += 1;
         let (attempt, partition_epoch) = (self.next_attempt, change.partition_epoch);
@@ -330,49 +338,50 @@ impl World {
         process.isr_attempt = Some(attempt);
         let id = ProcessId { broker: index, number: process.number };
         let partitions = vec![AlterPartition { partition: PARTITION, change }];
-        let asker = Asker::Leader { id, attempt, partition_epoch };
-        self.propose(Some(index), Command::AlterPartitions { leader: run, partitions }, asker);
+        let proposer = Proposer::Leader { id, attempt, partition_epoch };
+        self.propose(Some(index), Command::AlterPartitions { leader: incarnation, partitions }, proposer);
     }
 
     fn send_heartbeat(&mut self, id: ProcessId) {
-        self.push(LIVENESS.heartbeat_interval_ms, Event::Process(id, Task::Heartbeat));
+        self.schedule(LIVENESS.heartbeat_interval_ms, Event::Process(id, Task::Heartbeat));
         self.checkpoint(id.broker);
         self.report_log(id.broker);
-        let run = self.brokers[id.broker].run();
+        let incarnation = self.brokers[id.broker].incarnation();
         let Broker { log, process: Some(process), .. } = &mut self.brokers[id.broker] else { return };
-        let mut hands_over = false;
+        let mut transfers_leadership = false;
         if let Some(drain) = process.drain {
             let is_drained = match &process.role {
                 Role::Leader(leader) => leader.high_watermark() == log.end(),
-                Role::Follower { .. } | Role::Nothing => true,
+                Role::Follower { .. } | Role::None => true,
             };
             if drain.stops && (is_drained || self.now_ms >= drain.until_ms) {
-                process.wish = Wish::Stop;
+                process.target_state = TargetState::Shutdown;
             }
-            hands_over = !drain.stops && is_drained;
+            transfers_leadership = !drain.stops && is_drained;
             if !drain.stops && self.now_ms >= drain.until_ms {
                 process.drain = None;
             }
         }
-        let heartbeat = Heartbeat { run, applied_index: process.index as u64, wish: process.wish };
+        let heartbeat =
+            Heartbeat { incarnation, applied_index: process.index as u64, target_state: process.target_state };
         let sent_ms = self.now_ms;
         self.send_to_controller(id.broker, Event::Heartbeat { from: id, sent_ms, heartbeat });
-        if hands_over {
+        if transfers_leadership {
             let (kind, partitions) = (ElectionKind::Preferred, vec![PARTITION]);
-            self.propose(Some(id.broker), Command::ElectLeaders { kind, partitions }, Asker::Nobody);
+            self.propose(Some(id.broker), Command::ElectLeaders { kind, partitions }, Proposer::None);
         }
-        self.look_after_leader(id.broker);
+        self.after_leader_event(id.broker);
     }
 
-    fn take_standing(&mut self, id: ProcessId, sent_ms: u64, standing: Standing) {
+    fn on_heartbeat_response(&mut self, id: ProcessId, sent_ms: u64, response: BrokerHeartbeatResponse) {
         let Some(process) = &mut self.brokers[id.broker].process else { return };
-        if standing.renews_lease() {
+        if response.renews_lease() {
             process.lease.renew(sent_ms, &LIVENESS);
         }
-        if standing.is_caught_up && process.wish == Wish::Wait {
-            process.wish = Wish::Serve;
+        if response.is_caught_up && process.target_state == TargetState::Fenced {
+            process.target_state = TargetState::Active;
         }
-        if standing.may_stop {
+        if response.should_shut_down {
             self.brokers[id.broker].log.flush();
             self.end_process(id.broker);
         }

@@ -3,21 +3,23 @@
 use std::collections::BTreeMap;
 
 use protocol::Uuid;
-use state::cluster::{BrokerRun, Command, Image, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState};
-use state::liveness::{Heartbeat, LivenessConfig, Wish};
+use state::cluster::{
+    BrokerIncarnation, Command, Image, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState,
+};
+use state::liveness::{Heartbeat, LivenessConfig, TargetState};
 use state::replica::FollowerFetch;
 
 use crate::checker::Checker;
 use crate::client::Client;
-use crate::controller::{Asker, Controller};
+use crate::controller::{Controller, Proposer};
 use crate::process::{Broker, Process, ProcessId, Role, Task};
 
 pub(crate) const PARTITION: PartitionId = PartitionId { topic_id: Uuid([7; 16]), partition: 0 };
 pub(crate) const LIVENESS: LivenessConfig =
     LivenessConfig { heartbeat_interval_ms: 100, session_timeout_ms: 500, suspicion_timeout_ms: 150 };
 const CLIENTS: usize = 3;
-const STORM_MS: u64 = 4_000;
-const CALM_MS: u64 = 10_000;
+const FAULT_PHASE_MS: u64 = 4_000;
+const SETTLE_MS: u64 = 10_000;
 
 /// The cluster configuration of a schedule.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +57,7 @@ pub(crate) struct Outcome {
     pub(crate) rollbacks: u64,
     pub(crate) disputes: u64,
     pub(crate) truncations: u64,
-    pub(crate) disks_hurt: u64,
+    pub(crate) disks_damaged: u64,
     pub(crate) reassigned: u64,
     pub(crate) events: u64,
 }
@@ -70,12 +72,12 @@ impl Outcome {
         self.rollbacks += other.rollbacks;
         self.disputes += other.disputes;
         self.truncations += other.truncations;
-        self.disks_hurt += other.disks_hurt;
+        self.disks_damaged += other.disks_damaged;
         self.reassigned += other.reassigned;
         self.events += other.events;
     }
 
-    pub(crate) fn note(&mut self, old: &Image, new: &Image) {
+    pub(crate) fn record_transition(&mut self, old: &Image, new: &Image) {
         let (old, new) = (partition_of(old), partition_of(new));
         self.leader_epochs += u64::from(new.leader_epoch > old.leader_epoch);
         self.isr_changes += u64::from(new.isr != old.isr);
@@ -95,12 +97,12 @@ pub(crate) enum Event {
     Process(ProcessId, Task),
     Fetch { to: usize, from: ProcessId, fetch: FollowerFetch },
     Heartbeat { from: ProcessId, sent_ms: u64, heartbeat: Heartbeat },
-    Apply { command: Command, asker: Asker },
-    Hint { run: BrokerRun, is_refused: bool },
+    Apply { command: Command, proposer: Proposer },
+    ConnectionFailure { incarnation: BrokerIncarnation, is_refused: bool },
     Tick,
     Client(usize),
     Start(usize),
-    Trouble,
+    Fault,
 }
 
 pub(crate) struct World {
@@ -123,10 +125,10 @@ pub(crate) struct World {
     /// Brokers that have lost records without the controller knowing yet.
     pub(crate) damaged: Vec<i32>,
     /// The broker whose disk was damaged last.
-    pub(crate) weak: Option<i32>,
+    pub(crate) last_damaged: Option<i32>,
     /// Whether that disk was rolled back, which its broker cannot detect.
-    pub(crate) is_weak_rolled_back: bool,
-    pub(crate) is_storm: bool,
+    pub(crate) is_last_damaged_rolled_back: bool,
+    pub(crate) faults_enabled: bool,
     pub(crate) is_writing: bool,
     pub(crate) acks_all: bool,
     pub(crate) last_acknowledged_ms: u64,
@@ -152,19 +154,19 @@ impl World {
             checker: Checker::default(),
             outcome: Outcome::default(),
             damaged: Vec::new(),
-            weak: None,
-            is_weak_rolled_back: false,
-            is_storm: false,
+            last_damaged: None,
+            is_last_damaged_rolled_back: false,
+            faults_enabled: false,
             is_writing: true,
             acks_all: true,
             last_acknowledged_ms: 0,
             longest_gap_ms: 0,
         };
-        world.found_cluster();
+        world.bootstrap_cluster();
         world
     }
 
-    fn found_cluster(&mut self) {
+    fn bootstrap_cluster(&mut self) {
         let mut image = Image::default();
         image.apply(&Command::RaiseMetadataVersion(self.setup.version));
         for index in 0..self.brokers.len() {
@@ -173,12 +175,12 @@ impl World {
             new.fenced = false;
             let epoch = image.apply(&Command::RegisterBroker(new)).into_broker_epoch().expect("it is the first");
             let mut process = Process::new(self.next_process);
-            (process.broker_epoch, process.wish) = (Some(epoch), Wish::Serve);
+            (process.broker_epoch, process.target_state) = (Some(epoch), TargetState::Active);
             self.brokers[index].process = Some(process);
             let id = ProcessId { broker: index, number: self.next_process };
-            self.push(0, Event::Process(id, Task::Heartbeat));
-            self.push(0, Event::Process(id, Task::Fetch { turn: 0 }));
-            self.push(1, Event::Process(id, Task::Image { index: 1 }));
+            self.schedule(0, Event::Process(id, Task::Heartbeat));
+            self.schedule(0, Event::Process(id, Task::Fetch { fetch_seq: 0 }));
+            self.schedule(1, Event::Process(id, Task::Image { index: 1 }));
         }
         let min_isr = ("min.insync.replicas".to_owned(), self.setup.min_isr.to_string());
         let name = "t".to_owned();
@@ -188,32 +190,32 @@ impl World {
         assert_eq!(created, [Ok(())]);
         self.images.push(image);
         self.elect_controller();
-        self.push(0, Event::Tick);
-        (0..CLIENTS).for_each(|client| self.push(5, Event::Client(client)));
+        self.schedule(0, Event::Tick);
+        (0..CLIENTS).for_each(|client| self.schedule(5, Event::Client(client)));
     }
 
     pub(crate) fn run(mut self) -> Outcome {
-        self.is_storm = true;
-        self.push(300, Event::Trouble);
-        self.pass(STORM_MS);
-        self.is_storm = false;
+        self.faults_enabled = true;
+        self.schedule(300, Event::Fault);
+        self.advance_ms(FAULT_PHASE_MS);
+        self.faults_enabled = false;
         for broker in &mut self.brokers {
-            (broker.paused_until_ms, broker.cut_until_ms) = (self.now_ms, self.now_ms);
+            (broker.paused_until_ms, broker.isolated_until_ms) = (self.now_ms, self.now_ms);
         }
-        self.settle();
+        self.run_without_faults();
         self.outcome
     }
 
     /// Runs without faults and checks that writes resume and all replicas catch up in time.
-    fn settle(&mut self) {
-        let deadline_ms = self.now_ms + CALM_MS;
+    fn run_without_faults(&mut self) {
+        let deadline_ms = self.now_ms + SETTLE_MS;
         let wanted: Vec<u64> = self.clients.iter().map(|client| client.acknowledged + 2).collect();
         while !self.clients.iter().zip(&wanted).all(|(client, wanted)| client.acknowledged >= *wanted) {
             assert!(self.now_ms < deadline_ms, "nothing is acknowledged any more: {:?}", self.partition());
             self.step();
         }
         self.is_writing = false;
-        while !self.is_quiet() {
+        while !self.is_caught_up() {
             assert!(self.now_ms < deadline_ms, "it does not come to rest: {:?}", self.partition());
             self.step();
         }
@@ -221,7 +223,7 @@ impl World {
         assert_eq!(self.partition().unclean_epoch, None, "one bad disk at a time needs no unclean election");
     }
 
-    fn is_quiet(&self) -> bool {
+    fn is_caught_up(&self) -> bool {
         let (partition, end) = (self.partition(), self.checker.committed().len() as i64);
         let is_complete = |id: &i32| {
             let broker = &self.brokers[*id as usize];
@@ -232,33 +234,33 @@ impl World {
 
     /// Kills a random broker and returns the longest time in which no client got an acknowledgement.
     pub(crate) fn gap_after_a_kill_ms(mut self) -> u64 {
-        self.pass(1_000);
+        self.advance_ms(1_000);
         (self.longest_gap_ms, self.last_acknowledged_ms) = (0, self.now_ms);
         let victim = self.rng.usize(0..3);
         self.kill(victim);
-        self.pass(3_000);
+        self.advance_ms(3_000);
         self.longest_gap_ms.max(self.now_ms - self.last_acknowledged_ms)
     }
 
     /// Performs rolling restarts and leadership transfers while producing with acks=1.
-    pub(crate) fn move_leaders_about(mut self) {
+    pub(crate) fn run_leadership_transfers(mut self) {
         self.acks_all = false;
-        for turn in 0..9 {
-            self.pass(700);
+        for round in 0..9 {
+            self.advance_ms(700);
             let leader = self.partition().leader;
-            match turn % 3 {
+            match round % 3 {
                 _ if leader == NO_LEADER => {}
                 2 => self.drain(leader as usize, false),
                 _ => self.drain(leader as usize, true),
             }
         }
-        self.pass(2_000);
+        self.advance_ms(2_000);
         let leader_epoch = self.partition().leader_epoch;
         assert!(leader_epoch >= 6, "only {leader_epoch} moves");
-        self.settle();
+        self.run_without_faults();
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn advance_ms(&mut self, ms: u64) {
         let end_ms = self.now_ms + ms;
         while self.now_ms < end_ms {
             self.step();
@@ -271,22 +273,22 @@ impl World {
         self.outcome.events += 1;
         match event {
             Event::Process(id, task) => {
-                if self.is_running(id) && !self.waits(id.broker, || Event::Process(id, task.clone())) {
-                    self.do_task(id, task);
+                if self.is_running(id) && !self.defer_if_paused(id.broker, || Event::Process(id, task.clone())) {
+                    self.run_task(id, task);
                 }
             }
             Event::Fetch { to, from, fetch } => {
-                if !self.waits(to, || Event::Fetch { to, from, fetch }) {
+                if !self.defer_if_paused(to, || Event::Fetch { to, from, fetch }) {
                     self.serve_fetch(to, from, &fetch);
                 }
             }
-            Event::Heartbeat { from, sent_ms, heartbeat } => self.take_heartbeat(from, sent_ms, &heartbeat),
-            Event::Apply { command, asker } => self.apply(&command, asker),
-            Event::Hint { run, is_refused } => self.take_hint(run, is_refused),
+            Event::Heartbeat { from, sent_ms, heartbeat } => self.on_heartbeat(from, sent_ms, &heartbeat),
+            Event::Apply { command, proposer } => self.apply(&command, proposer),
+            Event::ConnectionFailure { incarnation, is_refused } => self.on_connection_failure(incarnation, is_refused),
             Event::Tick => self.tick(),
-            Event::Client(number) => self.client_turn(number),
+            Event::Client(number) => self.client_step(number),
             Event::Start(index) => self.start(index),
-            Event::Trouble => self.make_trouble(),
+            Event::Fault => self.inject_fault(),
         }
     }
 
@@ -303,42 +305,42 @@ impl World {
     }
 
     /// If the broker is paused, defers the event until it resumes and returns true.
-    fn waits(&mut self, broker: usize, event: impl FnOnce() -> Event) -> bool {
+    fn defer_if_paused(&mut self, broker: usize, event: impl FnOnce() -> Event) -> bool {
         let wait_ms = self.brokers[broker].paused_until_ms.saturating_sub(self.now_ms);
         if wait_ms > 0 {
-            self.push(wait_ms, event());
+            self.schedule(wait_ms, event());
         }
         wait_ms > 0
     }
 
-    pub(crate) fn push(&mut self, delay_ms: u64, event: Event) {
+    pub(crate) fn schedule(&mut self, delay_ms: u64, event: Event) {
         self.next_event += 1;
         self.events.insert((self.now_ms + delay_ms, self.next_event), event);
     }
 
     /// Sends a message between brokers, subject to network faults.
     pub(crate) fn send(&mut self, from: usize, to: usize, event: Event) {
-        let is_cut = [from, to].iter().any(|broker| self.brokers[*broker].cut_until_ms > self.now_ms);
-        if from != to && (is_cut || (self.is_storm && self.rng.u8(0..16) == 0)) {
+        let is_isolated = [from, to].iter().any(|broker| self.brokers[*broker].isolated_until_ms > self.now_ms);
+        if from != to && (is_isolated || (self.faults_enabled && self.rng.u8(0..16) == 0)) {
             return;
         }
-        if self.is_storm && self.rng.u8(0..16) == 0 {
+        if self.faults_enabled && self.rng.u8(0..16) == 0 {
             let late_ms = self.rng.u64(5..500);
-            self.push(late_ms, event.clone());
+            self.schedule(late_ms, event.clone());
         }
         let delay_ms = self.delay_ms();
-        self.push(delay_ms, event);
+        self.schedule(delay_ms, event);
     }
 
     pub(crate) fn delay_ms(&mut self) -> u64 {
-        let is_slow = self.is_storm && self.rng.u8(0..16) == 0;
+        let is_slow = self.faults_enabled && self.rng.u8(0..16) == 0;
         if is_slow { self.rng.u64(5..300) } else { self.rng.u64(1..4) }
     }
 
     /// Whether a broker is running and can reach the others.
     pub(crate) fn is_connected(&self, broker: usize) -> bool {
-        let Broker { process, paused_until_ms, cut_until_ms, .. } = &self.brokers[broker];
-        process.is_some() && *paused_until_ms <= self.now_ms && *cut_until_ms <= self.now_ms
+        let Broker { process, paused_until_ms, isolated_until_ms, .. } = &self.brokers[broker];
+        process.is_some() && *paused_until_ms <= self.now_ms && *isolated_until_ms <= self.now_ms
     }
 
     pub(crate) fn has_quorum(&self) -> bool {
@@ -355,27 +357,27 @@ impl World {
     }
 
     /// Checks a broker's newly visible records against those that were visible before.
-    pub(crate) fn check_shown(&mut self, index: usize) {
+    pub(crate) fn check_visible_records(&mut self, index: usize) {
         let broker = &mut self.brokers[index];
         let high_watermark = broker.high_watermark();
         if high_watermark > broker.checked {
             let is_leader = broker.process.as_ref().is_some_and(|process| matches!(process.role, Role::Leader(_)));
             let before = self.checker.committed().len();
-            self.checker.shown(&broker.log, broker.checked, high_watermark, is_leader);
+            self.checker.check_visible(&broker.log, broker.checked, high_watermark, is_leader);
             broker.checked = high_watermark;
             if self.checker.committed().len() > before {
-                self.check_who_may_lead(None);
+                self.check_eligible_leaders(None);
             }
         }
     }
 
     /// Checks that every eligible leader, or just the broker `only`, has all committed records.
-    pub(crate) fn check_who_may_lead(&self, only: Option<usize>) {
+    pub(crate) fn check_eligible_leaders(&self, only: Option<usize>) {
         let partition = self.partition();
         for id in partition.isr.iter().chain(&partition.elr) {
             let index = *id as usize;
             if only.is_none_or(|only| only == index) && !self.damaged.contains(id) {
-                self.checker.may_lead(*id, &self.brokers[index].log, self.setup.is_durable);
+                self.checker.check_eligible_leader(*id, &self.brokers[index].log, self.setup.is_durable);
             }
         }
     }

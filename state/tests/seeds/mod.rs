@@ -6,21 +6,21 @@ const THREADS: u64 = 2;
 
 /// Names a simulation's environment variables and test target.
 pub(crate) struct Simulation {
-    /// `{variables}_SEED` selects one schedule and `{variables}_RUNS` sets the number of schedules.
-    pub(crate) variables: &'static str,
+    /// `{env_prefix}_SEED` selects one schedule and `{env_prefix}_RUNS` sets the number of schedules.
+    pub(crate) env_prefix: &'static str,
     pub(crate) test: &'static str,
     /// The default number of schedules.
     pub(crate) runs: u64,
 }
 
 /// Prints the command that reproduces a failure if dropped during a panic.
-struct Schedule<'a>(&'a Simulation, u64);
+struct ReproduceHint<'a>(&'a Simulation, u64);
 
-impl Drop for Schedule<'_> {
+impl Drop for ReproduceHint<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let Schedule(Simulation { variables, test, .. }, seed) = self;
-            eprintln!("reproduce: {variables}_SEED={seed} cargo test -p state --test {test}");
+            let ReproduceHint(Simulation { env_prefix, test, .. }, seed) = self;
+            eprintln!("reproduce: {env_prefix}_SEED={seed} cargo test -p state --test {test}");
         }
     }
 }
@@ -29,14 +29,14 @@ impl Simulation {
     /// Returns one outcome per schedule. If a single seed is selected, prints its outcome and returns none.
     pub(crate) fn outcomes<O: Debug + Send>(&self, run: impl Fn(u64) -> O + Sync) -> Vec<O> {
         let run = |seed| {
-            let _schedule = Schedule(self, seed);
+            let _hint = ReproduceHint(self, seed);
             run(seed)
         };
-        if let Some(seed) = self.number("SEED") {
+        if let Some(seed) = self.env_number("SEED") {
             println!("{:?}", run(seed));
             return Vec::new();
         }
-        let runs = self.number("RUNS").unwrap_or(self.runs);
+        let runs = self.env_number("RUNS").unwrap_or(self.runs);
         std::thread::scope(|scope| {
             let threads = (0..THREADS).map(|thread| {
                 let seeds = (0..runs).filter(move |seed| seed % THREADS == thread);
@@ -48,8 +48,8 @@ impl Simulation {
         })
     }
 
-    fn number(&self, what: &str) -> Option<u64> {
-        let name = format!("{}_{what}", self.variables);
+    fn env_number(&self, suffix: &str) -> Option<u64> {
+        let name = format!("{}_{suffix}", self.env_prefix);
         std::env::var(&name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
     }
 }

@@ -17,9 +17,9 @@ use crate::partition::{Partition, Record};
 #[derive(Default)]
 pub(crate) struct Checker {
     /// Whether each transaction committed, as observed by its partitions or its producer.
-    ends: BTreeMap<u64, bool>,
+    outcomes: BTreeMap<u64, bool>,
     /// Transactions whose producers requested a commit.
-    wanted: BTreeSet<u64>,
+    commit_requested: BTreeSet<u64>,
     /// The client that owns each producer ID and epoch.
     grants: BTreeMap<(i64, i16), usize>,
     pub(crate) rotations: u64,
@@ -27,14 +27,19 @@ pub(crate) struct Checker {
 
 impl Checker {
     /// Checks a record that is appended to the log.
-    pub(crate) fn appended(&mut self, log: &[TransactionRecord], record: &TransactionRecord, partitions: &[Partition]) {
+    pub(crate) fn on_append(
+        &mut self,
+        log: &[TransactionRecord],
+        record: &TransactionRecord,
+        partitions: &[Partition],
+    ) {
         let before = newest(log, &record.transactional_id);
         let Some(next) = &record.value else {
             assert!(before.is_some_and(|before| !before.state.is_open()), "{before:?} is forgotten");
             return;
         };
         let from = before.map(|before| before.state);
-        assert!(is_valid(from, next.state), "{record:?} after {before:?}");
+        assert!(is_valid_transition(from, next.state), "{record:?} after {before:?}");
         let Some(before) = before else { return };
         if next.producer_id == before.producer_id {
             assert!(next.producer_epoch >= before.producer_epoch, "{next:?} after {before:?}");
@@ -51,7 +56,7 @@ impl Checker {
     }
 
     /// Checks a marker that a partition accepted, and the records that it ended.
-    pub(crate) fn marked(&mut self, committed_log: &[TransactionRecord], marker: &Markers, ended: &[Record]) {
+    pub(crate) fn on_marker(&mut self, committed_log: &[TransactionRecord], marker: &Markers, ended: &[Record]) {
         let state = match marker.committed {
             true => TransactionState::PrepareCommit,
             false => TransactionState::PrepareAbort,
@@ -62,29 +67,29 @@ impl Checker {
         });
         assert!(is_decided, "{marker:?} is not in the log");
         for record in ended {
-            self.end(record.transaction, marker.committed);
+            self.record_outcome(record.transaction, marker.committed);
         }
     }
 
     /// Records that a producer has finished writing and will commit.
-    pub(crate) fn wants_to_commit(&mut self, transaction: u64) {
-        self.wanted.insert(transaction);
+    pub(crate) fn on_commit_requested(&mut self, transaction: u64) {
+        self.commit_requested.insert(transaction);
     }
 
     /// Records the outcome that was reported to a producer.
-    pub(crate) fn told(&mut self, transaction: u64, committed: bool) {
-        self.end(transaction, committed);
+    pub(crate) fn on_outcome_reported(&mut self, transaction: u64, committed: bool) {
+        self.record_outcome(transaction, committed);
     }
 
-    fn end(&mut self, transaction: u64, committed: bool) {
-        let known = *self.ends.entry(transaction).or_insert(committed);
+    fn record_outcome(&mut self, transaction: u64, committed: bool) {
+        let known = *self.outcomes.entry(transaction).or_insert(committed);
         assert_eq!(known, committed, "transaction {transaction} both committed and aborted");
-        let is_wanted = !committed || self.wanted.contains(&transaction);
-        assert!(is_wanted, "transaction {transaction} committed before its producer was through");
+        let was_requested = !committed || self.commit_requested.contains(&transaction);
+        assert!(was_requested, "transaction {transaction} committed before its producer was through");
     }
 
     /// Checks a producer ID and epoch that were granted to a client.
-    pub(crate) fn granted(&mut self, producer_id: i64, producer_epoch: i16, client: usize) {
+    pub(crate) fn on_producer_id_granted(&mut self, producer_id: i64, producer_epoch: i16, client: usize) {
         assert!(producer_id >= 0 && (0..i16::MAX).contains(&producer_epoch), "{producer_id} {producer_epoch}");
         let owner = *self.grants.entry((producer_id, producer_epoch)).or_insert(client);
         assert_eq!(owner, client, "{producer_id} with epoch {producer_epoch} belongs to two");
@@ -97,12 +102,12 @@ pub(crate) fn newest<'a>(log: &'a [TransactionRecord], transactional_id: &str) -
 }
 
 /// The transitions of Kafka's TransactionState.
-fn is_valid(from: Option<TransactionState>, to: TransactionState) -> bool {
+fn is_valid_transition(from: Option<TransactionState>, to: TransactionState) -> bool {
     use TransactionState::*;
-    let is_over = matches!(from, Some(Empty | CompleteCommit | CompleteAbort));
+    let is_idle = matches!(from, Some(Empty | CompleteCommit | CompleteAbort));
     match to {
-        Empty => is_over || from.is_none(),
-        Ongoing | PrepareAbort => is_over || from == Some(Ongoing),
+        Empty => is_idle || from.is_none(),
+        Ongoing | PrepareAbort => is_idle || from == Some(Ongoing),
         PrepareCommit => from == Some(Ongoing),
         CompleteCommit => from == Some(PrepareCommit),
         CompleteAbort => from == Some(PrepareAbort),

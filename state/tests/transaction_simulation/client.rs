@@ -14,10 +14,10 @@ pub(crate) const TIMEOUT_MS: i32 = 20_000;
 
 /// A producer's current operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Doing {
+pub(crate) enum Operation {
     /// InitProducerId, as a new instance or with its current ID and epoch.
     Init {
-        goes_on: bool,
+        is_resuming: bool,
     },
     /// AddPartitionsToTxn, used only before KIP-890.
     Add {
@@ -34,7 +34,7 @@ pub(crate) enum Doing {
 
 /// A response to the producer.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ClientResponse {
     Producer(ProducerResponse),
     Error(ErrorCode),
 }
@@ -50,11 +50,11 @@ pub(crate) struct Client {
     /// The partitions confirmed to be in the transaction.
     added: Vec<i32>,
     pub(crate) written: u32,
-    pub(crate) doing: Option<Doing>,
+    pub(crate) operation: Option<Operation>,
     /// The number of the message in flight and its timeout.
-    pub(crate) asked: Option<(u64, u64)>,
+    pub(crate) in_flight: Option<(u64, u64)>,
     pub(crate) next_try_ms: u64,
-    pub(crate) commits_heard: u32,
+    pub(crate) commits_acknowledged: u32,
 }
 
 impl Client {
@@ -68,10 +68,10 @@ impl Client {
             transaction,
             added: Vec::new(),
             written: 0,
-            doing: Some(Doing::Init { goes_on: false }),
-            asked: None,
+            operation: Some(Operation::Init { is_resuming: false }),
+            in_flight: None,
             next_try_ms: 0,
-            commits_heard: 0,
+            commits_acknowledged: 0,
         }
     }
 
@@ -85,24 +85,27 @@ impl Client {
         Record { id, transaction: self.transaction, producer_id, producer_epoch }
     }
 
-    /// Builds the coordinator request for `doing`. Records are sent to partitions instead.
-    pub(crate) fn request(&self, doing: Doing) -> TransactionRequest {
+    /// Builds the coordinator request for `operation`. Records are sent to partitions instead.
+    pub(crate) fn request(&self, operation: Operation) -> TransactionRequest {
         let (producer_id, producer_epoch) = (self.producer_id, self.producer_epoch);
-        match doing {
-            Doing::Init { goes_on } => TransactionRequest::InitProducerId(InitProducerIdRequest {
+        match operation {
+            Operation::Init { is_resuming } => TransactionRequest::InitProducerId(InitProducerIdRequest {
                 transactional_id: self.transactional_id.clone(),
                 timeout_ms: TIMEOUT_MS,
-                producer_id: if goes_on { producer_id } else { -1 },
-                producer_epoch: if goes_on { producer_epoch } else { -1 },
+                producer_id: if is_resuming { producer_id } else { -1 },
+                producer_epoch: if is_resuming { producer_epoch } else { -1 },
                 fresh_producer_id: None,
-                knows_producer_fenced: true,
+                supports_producer_fenced: true,
             }),
-            Doing::Add { partition } => {
-                TransactionRequest::AddPartitions(add(&self.transactional_id, producer_id, producer_epoch, partition))
-            }
-            Doing::Write { record, partition } => {
+            Operation::Add { partition } => TransactionRequest::AddPartitions(add_partitions_request(
+                &self.transactional_id,
+                producer_id,
+                producer_epoch,
+                partition,
+            )),
+            Operation::Write { record, partition } => {
                 let (producer_id, producer_epoch) = (record.producer_id, record.producer_epoch);
-                let request = add(&self.transactional_id, producer_id, producer_epoch, partition);
+                let request = add_partitions_request(&self.transactional_id, producer_id, producer_epoch, partition);
                 match self.version.bumps_epoch() {
                     true => TransactionRequest::AddPartitions(AddPartitionsRequest {
                         client_transaction_version: self.version,
@@ -111,53 +114,53 @@ impl Client {
                     false => TransactionRequest::VerifyPartitions(request),
                 }
             }
-            Doing::End { committed } => TransactionRequest::EndTxn(EndTxnRequest {
+            Operation::End { committed } => TransactionRequest::EndTxn(EndTxnRequest {
                 transactional_id: self.transactional_id.clone(),
                 producer_id,
                 producer_epoch,
                 committed,
                 client_transaction_version: self.version,
                 fresh_producer_id: None,
-                knows_producer_fenced: true,
+                supports_producer_fenced: true,
             }),
         }
     }
 
     /// Handles a response. `next_transaction` is the number for the next transaction.
-    pub(crate) fn hear(&mut self, answer: Answer, now_ms: u64, next_transaction: u64) {
-        self.asked = None;
-        let Some(doing) = self.doing else { return };
-        let error = match answer {
-            Answer::Producer(response) => response.error,
-            Answer::Error(error) => error,
+    pub(crate) fn on_response(&mut self, result: ClientResponse, now_ms: u64, next_transaction: u64) {
+        self.in_flight = None;
+        let Some(operation) = self.operation else { return };
+        let error = match result {
+            ClientResponse::Producer(response) => response.error,
+            ClientResponse::Error(error) => error,
         };
         if is_fatal(error) {
             self.is_running = false;
             return;
         }
         if error == ErrorCode::TRANSACTION_ABORTABLE {
-            self.doing = Some(Doing::End { committed: false });
+            self.operation = Some(Operation::End { committed: false });
             return;
         }
         if error.is_error() {
             self.next_try_ms = now_ms + 100;
             return;
         }
-        self.doing = None;
-        match doing {
-            Doing::Add { partition } => self.added.push(partition),
-            Doing::Write { .. } => self.written += 1,
-            Doing::Init { .. } => self.begin(answer, true, next_transaction),
-            Doing::End { committed } => {
-                self.commits_heard += u32::from(committed);
-                self.begin(answer, self.version.bumps_epoch(), next_transaction);
+        self.operation = None;
+        match operation {
+            Operation::Add { partition } => self.added.push(partition),
+            Operation::Write { .. } => self.written += 1,
+            Operation::Init { .. } => self.begin_transaction(result, true, next_transaction),
+            Operation::End { committed } => {
+                self.commits_acknowledged += u32::from(committed);
+                self.begin_transaction(result, self.version.bumps_epoch(), next_transaction);
             }
         }
     }
 
     /// Starts the next transaction, adopting the response's producer ID and epoch if `is_new_producer`.
-    fn begin(&mut self, answer: Answer, is_new_producer: bool, transaction: u64) {
-        if let (Answer::Producer(response), true) = (answer, is_new_producer) {
+    fn begin_transaction(&mut self, result: ClientResponse, is_new_producer: bool, transaction: u64) {
+        if let (ClientResponse::Producer(response), true) = (result, is_new_producer) {
             (self.producer_id, self.producer_epoch) = (response.producer_id, response.producer_epoch);
         }
         self.transaction = transaction;
@@ -166,13 +169,18 @@ impl Client {
     }
 }
 
-fn add(transactional_id: &str, producer_id: i64, producer_epoch: i16, partition: i32) -> AddPartitionsRequest {
+fn add_partitions_request(
+    transactional_id: &str,
+    producer_id: i64,
+    producer_epoch: i16,
+    partition: i32,
+) -> AddPartitionsRequest {
     AddPartitionsRequest {
         transactional_id: transactional_id.to_owned(),
         producer_id,
         producer_epoch,
         partitions: Partitions::from([(TOPIC.to_owned(), [partition].into())]),
         client_transaction_version: TransactionVersion::V0,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     }
 }

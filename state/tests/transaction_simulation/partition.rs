@@ -49,7 +49,7 @@ impl Partition {
 
     /// Applies a marker and returns the records that it ends. In transaction version 2 the marker's epoch must be
     /// higher than the known one, so that a duplicate marker cannot end the next transaction.
-    pub(crate) fn mark(&mut self, marker: &Markers) -> Result<Vec<Record>, ErrorCode> {
+    pub(crate) fn apply_marker(&mut self, marker: &Markers) -> Result<Vec<Record>, ErrorCode> {
         let is_known = self.producers.contains_key(&marker.producer_id);
         let producer = self.producers.entry(marker.producer_id).or_default();
         let is_strict = marker.transaction_version.bumps_epoch() && is_known;
@@ -69,7 +69,7 @@ impl Partition {
         self.producers.get(&producer_id).map_or(&[], |producer| &producer.open)
     }
 
-    pub(crate) fn is_quiet(&self) -> bool {
+    pub(crate) fn has_no_open_transaction(&self) -> bool {
         self.producers.values().all(|producer| producer.open.is_empty())
     }
 }

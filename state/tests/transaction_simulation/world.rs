@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
-use state::machine::{Machine, Now, Output, ReplyTo, When};
+use state::machine::{Machine, Now, Output, ReplyTo, SendWhen};
 use state::transaction::*;
 
 use crate::checker::{Checker, newest};
-use crate::client::{Answer, Client, Doing, TIMEOUT_MS, TOPIC};
+use crate::client::{Client, ClientResponse, Operation, TIMEOUT_MS, TOPIC};
 use crate::partition::{Partition, Record};
 
-const STORM_STEPS: u32 = 600;
+const FAULT_STEPS: u32 = 600;
 const PARTITIONS: i32 = 4;
 const IDS: [&str; 3] = ["a", "b", "c"];
 const EXPIRATION_MS: i64 = 3_600_000;
-const PATIENCE_MS: u64 = 1_000;
+const REQUEST_TIMEOUT_MS: u64 = 1_000;
 
 /// Event counts, used to check the simulation's coverage.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -50,7 +50,7 @@ struct Sender {
     client: usize,
     message: u64,
     transaction: u64,
-    doing: Doing,
+    operation: Operation,
 }
 
 #[derive(Clone, Debug)]
@@ -61,17 +61,17 @@ enum Message {
     Append(Sender, Record, i32),
     Marker(Markers, i32),
     Written(MarkersWritten),
-    Answer(Sender, Answer),
+    Response(Sender, ClientResponse),
 }
 
 /// An output that is released once the log is committed far enough.
-enum Waiting {
+enum PendingOutput {
     Reply(Option<Sender>, TransactionResponse),
     Effect(TransactionEffect),
 }
 
 /// A marker write attempt that has no result yet.
-struct Order {
+struct MarkerWrite {
     markers: Markers,
     results: Vec<(String, i32, MarkerResult)>,
     missing: usize,
@@ -86,16 +86,16 @@ pub(crate) struct World {
     loads: u64,
     log: Vec<TransactionRecord>,
     committed: usize,
-    waiting: Vec<(usize, Waiting)>,
+    waiting: Vec<(usize, PendingOutput)>,
     network: Vec<Message>,
     /// Duplicates of delivered messages, to be delivered much later.
-    late: Vec<Message>,
-    orders: BTreeMap<MarkerAttempt, Order>,
+    duplicates: Vec<Message>,
+    marker_writes: BTreeMap<MarkerAttempt, MarkerWrite>,
     partitions: Vec<Partition>,
     clients: Vec<Client>,
     checker: Checker,
     outcome: Outcome,
-    is_storm: bool,
+    faults_enabled: bool,
     next_number: u64,
     next_producer_id: i64,
 }
@@ -123,23 +123,23 @@ impl World {
             committed: 0,
             waiting: Vec::new(),
             network: Vec::new(),
-            late: Vec::new(),
-            orders: BTreeMap::new(),
+            duplicates: Vec::new(),
+            marker_writes: BTreeMap::new(),
             partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(),
             clients: Vec::new(),
             checker: Checker::default(),
             outcome: Outcome::default(),
-            is_storm: true,
+            faults_enabled: true,
             next_number: 0,
             next_producer_id: 100,
         };
-        world.use_up_epochs();
+        world.start_near_epoch_exhaustion();
         world.load();
         world
     }
 
     /// Starts one transactional ID close to epoch exhaustion.
-    fn use_up_epochs(&mut self) {
+    fn start_near_epoch_exhaustion(&mut self) {
         let value = TransactionMetadata {
             producer_id: 7,
             previous_producer_id: 7,
@@ -158,28 +158,28 @@ impl World {
     }
 
     pub(crate) fn run(mut self) -> Outcome {
-        for _ in 0..STORM_STEPS {
-            self.storm_step();
+        for _ in 0..FAULT_STEPS {
+            self.faulty_step();
         }
-        self.settle();
-        self.check_everybody_can_go_on();
+        self.run_without_faults();
+        self.check_all_producers_can_commit();
         self.check_everything_expires();
         self.outcome.rotations = self.checker.rotations;
         self.outcome
     }
 
-    fn storm_step(&mut self) {
+    fn faulty_step(&mut self) {
         match self.rng.u32(0..100) {
             0..40 => self.deliver(),
             40..70 => self.client_step(),
             70..85 => self.commit_log(),
             85..94 if self.rng.bool() => {
                 let ms = self.rng.u64(0..400);
-                self.pass_ms(ms);
+                self.advance_ms(ms);
             }
             94 if self.rng.bool() => {
                 let ms = self.rng.u64(0..2 * u64::from(TIMEOUT_MS.unsigned_abs()));
-                self.pass_ms(ms);
+                self.advance_ms(ms);
             }
             95..97 => self.replace_coordinator(),
             _ => self.now.wall_ms += self.rng.i64(-5_000..5_000),
@@ -187,7 +187,7 @@ impl World {
         self.expire();
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_unique_number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
     }
@@ -198,26 +198,26 @@ impl World {
             let id = IDS[self.rng.usize(0..IDS.len())];
             self.start_client(id);
         } else if let Some(index) = self.rng.choice(running) {
-            self.client_goes_on(index);
+            self.advance_client(index);
         }
     }
 
     fn start_client(&mut self, transactional_id: &str) -> usize {
         let is_new = self.config.transaction_version.bumps_epoch() && self.rng.u8(0..3) > 0;
         let version = if is_new { TransactionVersion::V2 } else { TransactionVersion::V0 };
-        let transaction = self.number();
+        let transaction = self.next_unique_number();
         self.clients.push(Client::new(transactional_id, version, transaction));
         self.clients.len() - 1
     }
 
     /// Lets a producer start its next operation or retry the current one.
-    fn client_goes_on(&mut self, index: usize) {
+    fn advance_client(&mut self, index: usize) {
         let now_ms = self.now.monotonic_ms;
         let client = &self.clients[index];
-        if client.asked.is_some_and(|(_, until_ms)| until_ms > now_ms) || client.next_try_ms > now_ms {
+        if client.in_flight.is_some_and(|(_, until_ms)| until_ms > now_ms) || client.next_try_ms > now_ms {
             return;
         }
-        if self.is_storm && self.rng.u8(0..60) == 0 {
+        if self.faults_enabled && self.rng.u8(0..60) == 0 {
             self.clients[index].is_running = false;
             return;
         }
@@ -226,70 +226,72 @@ impl World {
             // attempt.
             self.network.retain(|message| !matches!(message, Message::Request(sender, _) if sender.client == index));
         }
-        let doing = match self.clients[index].doing {
-            Some(doing) => doing,
-            None => self.think(index),
+        let operation = match self.clients[index].operation {
+            Some(operation) => operation,
+            None => self.next_operation(index),
         };
-        let message = self.number();
+        let message = self.next_unique_number();
         let client = &mut self.clients[index];
-        if doing == (Doing::End { committed: true }) {
-            self.checker.wants_to_commit(client.transaction);
+        if operation == (Operation::End { committed: true }) {
+            self.checker.on_commit_requested(client.transaction);
         }
-        client.doing = Some(doing);
-        client.asked = Some((message, now_ms + PATIENCE_MS));
-        let sender = Sender { client: index, message, transaction: client.transaction, doing };
-        let request = client.request(doing);
+        client.operation = Some(operation);
+        client.in_flight = Some((message, now_ms + REQUEST_TIMEOUT_MS));
+        let sender = Sender { client: index, message, transaction: client.transaction, operation };
+        let request = client.request(operation);
         self.network.push(Message::Request(sender, request));
     }
 
-    fn think(&mut self, index: usize) -> Doing {
-        let id = self.number();
+    fn next_operation(&mut self, index: usize) -> Operation {
+        let id = self.next_unique_number();
         let (choice, partition) = (self.rng.u8(0..20), self.rng.i32(0..PARTITIONS));
         let client = &self.clients[index];
         match choice {
-            0 if self.is_storm => Doing::Init { goes_on: true },
-            1..6 if client.written > 0 => Doing::End { committed: choice > 1 },
-            6 if client.version.bumps_epoch() => Doing::End { committed: false },
-            _ if client.has_to_add(partition) => Doing::Add { partition },
-            _ => Doing::Write { record: client.record(id), partition },
+            0 if self.faults_enabled => Operation::Init { is_resuming: true },
+            1..6 if client.written > 0 => Operation::End { committed: choice > 1 },
+            6 if client.version.bumps_epoch() => Operation::End { committed: false },
+            _ if client.has_to_add(partition) => Operation::Add { partition },
+            _ => Operation::Write { record: client.record(id), partition },
         }
     }
 
     fn deliver(&mut self) {
-        if self.is_storm && !self.late.is_empty() && self.rng.u8(0..20) == 0 {
-            let index = self.rng.usize(0..self.late.len());
-            let message = self.late.swap_remove(index);
+        if self.faults_enabled && !self.duplicates.is_empty() && self.rng.u8(0..20) == 0 {
+            let index = self.rng.usize(0..self.duplicates.len());
+            let message = self.duplicates.swap_remove(index);
             self.network.push(message);
         }
         if self.network.is_empty() {
             return;
         }
-        let index = if self.is_storm { self.rng.usize(0..self.network.len()) } else { 0 };
+        let index = if self.faults_enabled { self.rng.usize(0..self.network.len()) } else { 0 };
         let message = self.network.remove(index);
-        let (is_lost, comes_twice) = (self.rng.u8(0..12) == 0, self.rng.u8(0..8) == 0);
-        if self.is_storm && comes_twice && self.may_come_twice(&message) {
-            self.late.push(message.clone());
+        let (is_lost, is_duplicated) = (self.rng.u8(0..12) == 0, self.rng.u8(0..8) == 0);
+        if self.faults_enabled && is_duplicated && self.may_be_duplicated(&message) {
+            self.duplicates.push(message.clone());
         }
-        if self.is_storm && is_lost {
+        if self.faults_enabled && is_lost {
             return self.lose(message);
         }
         match message {
-            Message::Request(sender, request) => self.ask(Some(sender), request),
+            Message::Request(sender, request) => self.handle_request(Some(sender), request),
             Message::Append(sender, record, partition) => self.append(sender, record, partition),
             Message::Marker(markers, partition) => self.write_marker(&markers, partition),
-            Message::Written(answer) => self.ask(None, TransactionRequest::MarkersWritten(answer)),
-            Message::Answer(sender, answer) => self.answer(sender, answer),
+            Message::Written(deliver_response) => {
+                self.handle_request(None, TransactionRequest::MarkersWritten(deliver_response))
+            }
+            Message::Response(sender, deliver_response) => self.deliver_response(sender, deliver_response),
         }
     }
 
     /// Whether a message may be duplicated: those that KIP-890 protects against, and those that were always harmless.
-    fn may_come_twice(&self, message: &Message) -> bool {
+    fn may_be_duplicated(&self, message: &Message) -> bool {
         match message {
             Message::Request(sender, _) | Message::Append(sender, _, _) => {
                 self.clients[sender.client].version.bumps_epoch()
             }
             Message::Marker(markers, _) => markers.transaction_version.bumps_epoch(),
-            Message::Written(_) | Message::Answer(..) => true,
+            Message::Written(_) | Message::Response(..) => true,
         }
     }
 
@@ -297,8 +299,8 @@ impl World {
     fn lose(&mut self, message: Message) {
         match message {
             Message::Marker(markers, partition) => {
-                let lost = MarkerResult::Answered(ErrorCode::REQUEST_TIMED_OUT);
-                self.marker_answered(markers.attempt, partition, lost);
+                let lost = MarkerResult::Response(ErrorCode::REQUEST_TIMED_OUT);
+                self.on_marker_result(markers.attempt, partition, lost);
             }
             Message::Written(_) => self.network.push(message),
             _ => {}
@@ -307,51 +309,51 @@ impl World {
 
     fn append(&mut self, sender: Sender, record: Record, partition: i32) {
         let error = self.partitions[partition as usize].append(record);
-        self.network.push(Message::Answer(sender, Answer::Error(error)));
+        self.network.push(Message::Response(sender, ClientResponse::Error(error)));
     }
 
     fn write_marker(&mut self, markers: &Markers, partition: i32) {
-        if self.is_storm && self.rng.u8(0..15) == 0 {
-            let elsewhere = MarkerResult::Answered(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-            return self.marker_answered(markers.attempt, partition, elsewhere);
+        if self.faults_enabled && self.rng.u8(0..15) == 0 {
+            let not_leader = MarkerResult::Response(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            return self.on_marker_result(markers.attempt, partition, not_leader);
         }
-        let error = match self.partitions[partition as usize].mark(markers) {
+        let error = match self.partitions[partition as usize].apply_marker(markers) {
             Ok(ended) => {
-                self.checker.marked(&self.log[..self.committed], markers, &ended);
+                self.checker.on_marker(&self.log[..self.committed], markers, &ended);
                 ErrorCode::NONE
             }
             Err(error) => error,
         };
         self.outcome.stale_markers += u64::from(error.is_error());
-        self.marker_answered(markers.attempt, partition, MarkerResult::Answered(error));
+        self.on_marker_result(markers.attempt, partition, MarkerResult::Response(error));
     }
 
     /// Records one partition's result. The attempt completes when all partitions have reported, and later results are
     /// ignored.
-    fn marker_answered(&mut self, attempt: MarkerAttempt, partition: i32, result: MarkerResult) {
-        let Some(order) = self.orders.get_mut(&attempt) else { return };
-        if order.results.iter().any(|(_, answered, _)| *answered == partition) {
+    fn on_marker_result(&mut self, attempt: MarkerAttempt, partition: i32, result: MarkerResult) {
+        let Some(start_marker_write) = self.marker_writes.get_mut(&attempt) else { return };
+        if start_marker_write.results.iter().any(|(_, reported, _)| *reported == partition) {
             return;
         }
-        order.results.push((TOPIC.to_owned(), partition, result));
-        order.missing -= 1;
-        if order.missing == 0 {
-            let Order { markers, results, .. } = self.orders.remove(&attempt).expect("it was there");
-            let answer = MarkersWritten { transactional_id: markers.transactional_id, attempt, results };
-            self.network.push(Message::Written(answer));
+        start_marker_write.results.push((TOPIC.to_owned(), partition, result));
+        start_marker_write.missing -= 1;
+        if start_marker_write.missing == 0 {
+            let MarkerWrite { markers, results, .. } = self.marker_writes.remove(&attempt).expect("it was there");
+            let written = MarkersWritten { transactional_id: markers.transactional_id, attempt, results };
+            self.network.push(Message::Written(written));
         }
     }
 
-    fn answer(&mut self, sender: Sender, answer: Answer) {
-        let next_transaction = self.number();
+    fn deliver_response(&mut self, sender: Sender, deliver_response: ClientResponse) {
+        let next_transaction = self.next_unique_number();
         let client = &mut self.clients[sender.client];
-        if client.is_running && client.asked.is_some_and(|(message, _)| message == sender.message) {
-            client.hear(answer, self.now.monotonic_ms, next_transaction);
+        if client.is_running && client.in_flight.is_some_and(|(message, _)| message == sender.message) {
+            client.on_response(deliver_response, self.now.monotonic_ms, next_transaction);
             self.outcome.fenced += u64::from(!client.is_running);
         }
     }
 
-    fn ask(&mut self, sender: Option<Sender>, mut request: TransactionRequest) {
+    fn handle_request(&mut self, sender: Option<Sender>, mut request: TransactionRequest) {
         let mut out = self.machine.handle(self.now, ReplyTo(0), request.clone());
         if out.replies[0].response == TransactionResponse::ProducerIdNeeded {
             assert!(out.records.is_empty() && out.effects.is_empty(), "nothing has happened");
@@ -363,36 +365,37 @@ impl World {
             }
             out = self.machine.handle(self.now, ReplyTo(0), request);
         }
-        self.take(out, sender);
+        self.apply_output(out, sender);
     }
 
     fn expire(&mut self) {
         if self.machine.next_deadline_ms().is_some_and(|due_ms| due_ms <= self.now.monotonic_ms) {
             let out = self.machine.expire(self.now);
-            self.take(out, None);
+            self.apply_output(out, None);
         }
     }
 
     /// Processes an output as the broker does: appends and applies the records, and holds back the responses and
     /// effects.
-    fn take(&mut self, out: Output<TransactionCoordinator>, sender: Option<Sender>) {
+    fn apply_output(&mut self, out: Output<TransactionCoordinator>, sender: Option<Sender>) {
         for record in out.records {
-            self.checker.appended(&self.log, &record, &self.partitions);
+            self.checker.on_append(&self.log, &record, &self.partitions);
             self.machine.apply(&record);
             self.log.push(record);
         }
         let length = self.log.len();
         let replies = out.replies.into_iter().map(|reply| {
-            let length = if reply.when == When::Now { 0 } else { length };
-            (length, Waiting::Reply(sender, reply.response))
+            let length = if reply.when == SendWhen::Now { 0 } else { length };
+            (length, PendingOutput::Reply(sender, reply.response))
         });
         self.waiting.extend(replies);
-        self.waiting.extend(out.effects.into_iter().map(|effect| (length, Waiting::Effect(effect))));
+        self.waiting.extend(out.effects.into_iter().map(|effect| (length, PendingOutput::Effect(effect))));
         self.release();
     }
 
     fn commit_log(&mut self) {
-        self.committed = if self.is_storm { self.rng.usize(self.committed..=self.log.len()) } else { self.log.len() };
+        self.committed =
+            if self.faults_enabled { self.rng.usize(self.committed..=self.log.len()) } else { self.log.len() };
         self.release();
     }
 
@@ -403,64 +406,64 @@ impl World {
         self.waiting = waiting;
         for (_, item) in ready {
             match item {
-                Waiting::Reply(Some(sender), response) => self.reply(sender, response),
-                Waiting::Reply(None, response) => assert_eq!(response, TransactionResponse::Taken),
-                Waiting::Effect(TransactionEffect::WriteMarkers(markers)) => self.order(markers),
-                Waiting::Effect(TransactionEffect::ProducerIdNeeded) => {
+                PendingOutput::Reply(Some(sender), response) => self.reply(sender, response),
+                PendingOutput::Reply(None, response) => assert_eq!(response, TransactionResponse::Acknowledged),
+                PendingOutput::Effect(TransactionEffect::WriteMarkers(markers)) => self.start_marker_write(markers),
+                PendingOutput::Effect(TransactionEffect::ProducerIdNeeded) => {
                     self.next_producer_id += 1;
-                    self.ask(None, TransactionRequest::ProducerId(self.next_producer_id));
+                    self.handle_request(None, TransactionRequest::ProducerId(self.next_producer_id));
                 }
             }
         }
     }
 
-    fn order(&mut self, markers: Markers) {
+    fn start_marker_write(&mut self, markers: Markers) {
         let partitions: Vec<i32> = markers.partitions.values().flatten().copied().collect();
         let (attempt, missing) = (markers.attempt, partitions.len());
         for partition in partitions {
             self.network.push(Message::Marker(markers.clone(), partition));
         }
-        let order = Order { markers, results: Vec::new(), missing };
-        assert!(self.orders.insert(attempt, order).is_none(), "{attempt:?} was ordered twice");
+        let start_marker_write = MarkerWrite { markers, results: Vec::new(), missing };
+        assert!(self.marker_writes.insert(attempt, start_marker_write).is_none(), "{attempt:?} was ordered twice");
     }
 
     /// Sends a response. Its content must stay true from here on.
     fn reply(&mut self, sender: Sender, response: TransactionResponse) {
-        let answer = match response {
+        let deliver_response = match response {
             TransactionResponse::InitProducerId(response) | TransactionResponse::EndTxn(response) => {
-                self.check_told(sender, response);
-                Answer::Producer(response)
+                self.check_response(sender, response);
+                ClientResponse::Producer(response)
             }
-            TransactionResponse::AddPartitions(error) => Answer::Error(error),
-            TransactionResponse::VerifyPartitions(topics) => Answer::Error(topics[0].1[0].1),
+            TransactionResponse::AddPartitions(error) => ClientResponse::Error(error),
+            TransactionResponse::VerifyPartitions(topics) => ClientResponse::Error(topics[0].1[0].1),
             other => panic!("{other:?} to {sender:?}"),
         };
-        match (sender.doing, answer) {
-            (Doing::Write { record, partition }, Answer::Error(ErrorCode::NONE)) => {
+        match (sender.operation, deliver_response) {
+            (Operation::Write { record, partition }, ClientResponse::Error(ErrorCode::NONE)) => {
                 match self.clients[sender.client].version.bumps_epoch() {
                     true => self.network.push(Message::Append(sender, record, partition)),
                     // Verify and append atomically, which a real partition's verification guard ensures.
                     false => self.append(sender, record, partition),
                 }
             }
-            _ => self.network.push(Message::Answer(sender, answer)),
+            _ => self.network.push(Message::Response(sender, deliver_response)),
         }
     }
 
-    fn check_told(&mut self, sender: Sender, response: ProducerResponse) {
+    fn check_response(&mut self, sender: Sender, response: ProducerResponse) {
         if response.error.is_error() {
             return;
         }
         let bumps_epoch = self.clients[sender.client].version.bumps_epoch();
-        if bumps_epoch || matches!(sender.doing, Doing::Init { .. }) {
-            self.checker.granted(response.producer_id, response.producer_epoch, sender.client);
+        if bumps_epoch || matches!(sender.operation, Operation::Init { .. }) {
+            self.checker.on_producer_id_granted(response.producer_id, response.producer_epoch, sender.client);
         }
-        if let Doing::End { committed } = sender.doing {
-            self.checker.told(sender.transaction, committed);
+        if let Operation::End { committed } = sender.operation {
+            self.checker.on_outcome_reported(sender.transaction, committed);
         }
     }
 
-    fn pass_ms(&mut self, ms: u64) {
+    fn advance_ms(&mut self, ms: u64) {
         self.now.monotonic_ms += ms;
         self.now.wall_ms += i64::try_from(ms).expect("not that long");
     }
@@ -478,8 +481,8 @@ impl World {
         } else {
             // A reload in the same epoch first waits for the earlier marker writes to finish.
             self.network.retain(|message| !matches!(message, Message::Marker(..)));
-            self.late.retain(|message| !matches!(message, Message::Marker(..)));
-            self.orders.clear();
+            self.duplicates.retain(|message| !matches!(message, Message::Marker(..)));
+            self.marker_writes.clear();
         }
         self.load();
     }
@@ -504,27 +507,27 @@ impl World {
     fn check_loaded(&self) {
         for described in self.machine.describe(&IDS.map(str::to_owned)) {
             let logged = newest(&self.log, &described.transactional_id);
-            let of_log = logged.map(|it| (it.state, it.producer_id, it.producer_epoch, it.partitions.clone()));
-            let of_machine =
-                described.transaction.map(|it| (it.state, it.producer_id, it.producer_epoch, it.partitions));
-            assert_eq!(of_machine, of_log, "the log and the machine do not agree");
+            let expected = logged.map(|txn| (txn.state, txn.producer_id, txn.producer_epoch, txn.partitions.clone()));
+            let actual =
+                described.transaction.map(|txn| (txn.state, txn.producer_id, txn.producer_epoch, txn.partitions));
+            assert_eq!(actual, expected, "the log and the machine do not agree");
         }
     }
 
     /// Stops all faults and producers, so that open transactions time out.
-    fn settle(&mut self) {
-        self.is_storm = false;
-        self.network.append(&mut self.late);
+    fn run_without_faults(&mut self) {
+        self.faults_enabled = false;
+        self.network.append(&mut self.duplicates);
         self.clients.iter_mut().for_each(|client| client.is_running = false);
-        self.go_on_for(u64::from(TIMEOUT_MS.unsigned_abs()) + 30_000);
+        self.run_for(u64::from(TIMEOUT_MS.unsigned_abs()) + 30_000);
         let counts = self.machine.counts();
         assert_eq!((counts.ongoing, counts.prepared), (0, 0), "a transaction is stuck");
-        assert!(self.partitions.iter().all(Partition::is_quiet), "a partition waits for a marker");
-        assert!(self.network.is_empty() && self.orders.is_empty());
+        assert!(self.partitions.iter().all(Partition::has_no_open_transaction), "a partition waits for a marker");
+        assert!(self.network.is_empty() && self.marker_writes.is_empty());
     }
 
     /// Advances time by `ms`, delivering all messages and committing the log.
-    fn go_on_for(&mut self, ms: u64) {
+    fn run_for(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         while self.now.monotonic_ms < end_ms {
             while !self.network.is_empty() || self.committed < self.log.len() || !self.waiting.is_empty() {
@@ -532,32 +535,32 @@ impl World {
                 self.deliver();
             }
             for index in 0..self.clients.len() {
-                if self.clients[index].is_running && self.clients[index].commits_heard == 0 {
-                    self.client_goes_on(index);
+                if self.clients[index].is_running && self.clients[index].commits_acknowledged == 0 {
+                    self.advance_client(index);
                 }
             }
             // Without clients, skip ahead to the coordinator's next deadline.
-            let is_alone = self.clients.iter().all(|client| !client.is_running);
-            let due_ms = self.machine.next_deadline_ms().filter(|_| is_alone).unwrap_or(0).min(end_ms);
-            self.pass_ms(due_ms.saturating_sub(self.now.monotonic_ms).max(100));
+            let has_no_clients = self.clients.iter().all(|client| !client.is_running);
+            let due_ms = self.machine.next_deadline_ms().filter(|_| has_no_clients).unwrap_or(0).min(end_ms);
+            self.advance_ms(due_ms.saturating_sub(self.now.monotonic_ms).max(100));
             self.expire();
         }
     }
 
-    fn check_everybody_can_go_on(&mut self) {
+    fn check_all_producers_can_commit(&mut self) {
         for id in IDS {
             let index = self.start_client(id);
-            self.go_on_for(20_000);
+            self.run_for(20_000);
             assert!(self.clients[index].is_running, "{id}: a producer that is alone is fenced");
-            assert!(self.clients[index].commits_heard > 0, "{id}: nothing can be committed any more");
+            assert!(self.clients[index].commits_acknowledged > 0, "{id}: nothing can be committed any more");
         }
         self.clients.iter_mut().for_each(|client| client.is_running = false);
-        self.go_on_for(u64::from(TIMEOUT_MS.unsigned_abs()) + 30_000);
+        self.run_for(u64::from(TIMEOUT_MS.unsigned_abs()) + 30_000);
     }
 
     fn check_everything_expires(&mut self) {
-        self.pass_ms(EXPIRATION_MS.unsigned_abs());
-        self.go_on_for(120_000);
+        self.advance_ms(EXPIRATION_MS.unsigned_abs());
+        self.run_for(120_000);
         assert_eq!(self.machine.counts(), TransactionCounts::default());
         self.load();
         assert_eq!(self.machine.counts(), TransactionCounts::default(), "the log brings back what was forgotten");

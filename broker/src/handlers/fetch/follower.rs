@@ -7,8 +7,8 @@ use std::sync::Arc;
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::*;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::BrokerRun;
-use state::replica::{FetchVerdict, FollowerFetch};
+use state::cluster::BrokerIncarnation;
+use state::replica::{FetchDecision, FollowerFetch};
 use tokio::time::{Instant, timeout_at};
 
 use super::{FIRST_ID_VERSION, FIRST_SESSION_VERSION, name_leader, read_within_budget};
@@ -35,7 +35,11 @@ pub(super) struct FollowerRead {
 ///
 /// # Errors
 /// A fetch session error; the follower then starts a new session.
-pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> Result<FollowerRead, ErrorCode> {
+pub(super) fn begin(
+    context: Context,
+    request: FetchRequest,
+    run: BrokerIncarnation,
+) -> Result<FollowerRead, ErrorCode> {
     let image = context.broker.image();
     let id_of = |name: &str, id: Uuid| match context.version {
         FIRST_ID_VERSION.. => id,
@@ -61,14 +65,14 @@ pub(super) fn begin(context: Context, request: FetchRequest, run: BrokerRun) -> 
                 here.push(partition);
                 verdict
             });
-            let judged = match judged.unwrap_or_else(FetchVerdict::Refused) {
-                FetchVerdict::Read if has_to_wait(&context, (id, asked.partition), run.broker_id) => {
-                    FetchVerdict::Refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED)
+            let judged = match judged.unwrap_or_else(FetchDecision::Rejected) {
+                FetchDecision::Read if has_to_wait(&context, (id, asked.partition), run.broker_id) => {
+                    FetchDecision::Rejected(ErrorCode::THROTTLING_QUOTA_EXCEEDED)
                 }
                 judged => judged,
             };
             match judged {
-                FetchVerdict::Read => wanted.push(Wanted {
+                FetchDecision::Read => wanted.push(Wanted {
                     topic: TopicKey::Id(id),
                     partition: asked.partition,
                     fetch_offset: asked.fetch_offset,
@@ -114,7 +118,7 @@ fn key_of(wanted: &Wanted) -> Option<PartitionKey> {
     }
 }
 
-fn refusal(context: &Context, partition_index: i32, verdict: FetchVerdict) -> PartitionData {
+fn refusal(context: &Context, partition_index: i32, verdict: FetchDecision) -> PartitionData {
     let nothing = PartitionData {
         partition_index,
         high_watermark: -1,
@@ -123,14 +127,14 @@ fn refusal(context: &Context, partition_index: i32, verdict: FetchVerdict) -> Pa
         ..Default::default()
     };
     match verdict {
-        FetchVerdict::Diverging(end) => {
+        FetchDecision::Diverging(end) => {
             PartitionData { diverging_epoch: EpochEndOffset { epoch: end.epoch, end_offset: end.end }, ..nothing }
         }
-        FetchVerdict::Refused(ErrorCode::UNKNOWN_TOPIC_ID) if context.version < FIRST_ID_VERSION => {
+        FetchDecision::Rejected(ErrorCode::UNKNOWN_TOPIC_ID) if context.version < FIRST_ID_VERSION => {
             PartitionData { error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ..nothing }
         }
-        FetchVerdict::Refused(error_code) => PartitionData { error_code, ..nothing },
-        FetchVerdict::Read => nothing,
+        FetchDecision::Rejected(error_code) => PartitionData { error_code, ..nothing },
+        FetchDecision::Read => nothing,
     }
 }
 

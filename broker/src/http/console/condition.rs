@@ -174,7 +174,7 @@ fn is_ill(image: &Image, topic: &Topic) -> bool {
 mod tests {
     use client::condition::Trouble;
     use protocol::Uuid;
-    use state::cluster::{BrokerRun, Command, NewTopic, RegisterBroker};
+    use state::cluster::{BrokerIncarnation, Command, NewTopic, RegisterBroker};
 
     use super::*;
 
@@ -193,7 +193,7 @@ mod tests {
                 lost_records: false,
             };
             let broker_epoch = image.apply(&Command::RegisterBroker(registration)).into_broker_epoch().unwrap();
-            BrokerRun { broker_id, broker_epoch }
+            BrokerIncarnation { broker_id, broker_epoch }
         });
         let topic = |(name, min_isr): (&str, &str)| NewTopic {
             name: name.to_owned(),

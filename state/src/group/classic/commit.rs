@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, ClassicGroupState};
 use crate::group::Committer;
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
 
 impl ClassicGroup {
     /// Validates an offset commit, transactional or not.
@@ -18,8 +18,8 @@ impl ClassicGroup {
         if committer.generation_id < 0 && is_empty {
             return Ok(());
         }
-        let names_member = !committer.member_id.is_empty() || committer.group_instance_id.is_some();
-        if committer.generation_id >= 0 || names_member {
+        let has_member_id = !committer.member_id.is_empty() || committer.group_instance_id.is_some();
+        if committer.generation_id >= 0 || has_member_id {
             self.validate_member(&committer.member_id, committer.group_instance_id.as_deref())?;
             if committer.generation_id != self.generation_id {
                 return Err(ErrorCode::ILLEGAL_GENERATION);
@@ -34,9 +34,9 @@ impl ClassicGroup {
     }
 
     /// Treats a commit as a heartbeat, except while the group awaits its assignment.
-    pub(crate) fn heard_of_committer(&mut self, committer: &Committer, turn: &Turn<'_>) {
+    pub(crate) fn extend_committer_session(&mut self, committer: &Committer, ctx: &CallContext<'_>) {
         if matches!(self.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
-            self.extend_session(&committer.member_id, turn);
+            self.extend_session(&committer.member_id, ctx);
         }
     }
 }

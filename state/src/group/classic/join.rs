@@ -2,25 +2,25 @@
 
 use protocol::ErrorCode;
 
-use super::member::{Member, own_protocols};
+use super::member::{Member, copy_protocols};
 use super::state::{ClassicGroup, ClassicGroupState};
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
 use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember, RebalanceReason};
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
     /// Handles a JoinGroup request whose group ID and timeouts are already validated.
-    pub(crate) fn join(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
-        if !self.has_room_for(&request.member_id, turn) {
-            self.remove_member(&request.member_id, turn);
-            turn.refuse_join(from, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
-            self.maybe_complete_join(turn);
+    pub(crate) fn join(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
+        if !self.has_capacity_for(&request.member_id, ctx) {
+            self.remove_member(&request.member_id, ctx);
+            ctx.reject_join(reply_to, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
+            self.maybe_complete_join(ctx);
         } else if !self.supports(&request.protocol_type, &request.protocols) {
-            turn.refuse_join(from, ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id);
+            ctx.reject_join(reply_to, ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id);
         } else if request.member_id.is_empty() {
-            self.join_new(from, request, turn);
+            self.join_new_member(reply_to, request, ctx);
         } else {
-            self.join_known(from, request, turn);
+            self.join_existing_member(reply_to, request, ctx);
         }
     }
 
@@ -28,8 +28,8 @@ impl ClassicGroup {
     ///
     /// During a rebalance only the members that have rejoined are counted, so if the limit was lowered, the last to
     /// rejoin are rejected.
-    fn has_room_for(&self, member_id: &str, turn: &Turn<'_>) -> bool {
-        let max_size = turn.config.max_size;
+    fn has_capacity_for(&self, member_id: &str, ctx: &CallContext<'_>) -> bool {
+        let max_size = ctx.config.max_size;
         match self.state {
             ClassicGroupState::Empty | ClassicGroupState::Dead => true,
             ClassicGroupState::PreparingRebalance => {
@@ -43,16 +43,16 @@ impl ClassicGroup {
     }
 
     /// Handles a join without a member ID: a new member or a restarted static member.
-    fn join_new(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
+    fn join_new_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
         let fresh = &request.fresh_member_id;
         if fresh.is_empty() || self.members.contains_key(fresh) || self.pending_members.contains_key(fresh) {
             // The generated ID collides. The client retries and gets another one.
-            return turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, "");
+            return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         match request.group_instance_id.as_ref().map(|instance| self.static_member_id(instance).cloned()) {
-            Some(Some(replaced)) => self.replace_static_member(from, request, &replaced, turn),
-            None if request.require_known_member_id => self.hand_out_member_id(from, request, turn),
-            Some(None) | None => self.add_member(from, request, fresh, turn),
+            Some(Some(replaced)) => self.replace_static_member(reply_to, request, &replaced, ctx),
+            None if request.require_known_member_id => self.issue_member_id(reply_to, request, ctx),
+            Some(None) | None => self.add_member(reply_to, request, fresh, ctx),
         }
     }
 
@@ -60,88 +60,96 @@ impl ClassicGroup {
     ///
     /// Without this round trip, every retry after a client timeout would leave an orphaned member that the rebalance
     /// has to wait for.
-    fn hand_out_member_id(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
-        if self.pending_members.len() >= turn.config.max_pending_members {
-            return turn.refuse_join(from, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
+    fn issue_member_id(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
+        if self.pending_members.len() >= ctx.config.max_pending_members {
+            return ctx.reject_join(reply_to, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
         }
-        let deadline_ms = turn.after_ms(request.session_timeout_ms);
+        let deadline_ms = ctx.after_ms(request.session_timeout_ms);
         self.pending_members.insert(request.fresh_member_id.clone(), deadline_ms);
         self.wake_at(deadline_ms);
-        let response = join_failed(ErrorCode::MEMBER_ID_REQUIRED, &request.fresh_member_id);
-        turn.reply_now(from, GroupResponse::Join(response));
+        let response = join_error_response(ErrorCode::MEMBER_ID_REQUIRED, &request.fresh_member_id);
+        ctx.reply_now(reply_to, GroupResponse::Join(response));
     }
 
     /// Handles a join with a member ID, from a pending or an existing member.
-    fn join_known(&mut self, from: ReplyTo, request: &JoinRequest, turn: &mut Turn<'_>) {
+    fn join_existing_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
         let member_id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
         if self.pending_members.contains_key(member_id) && instance.is_none() {
-            return self.add_member(from, request, member_id, turn);
+            return self.add_member(reply_to, request, member_id, ctx);
         }
         if let Err(error) = self.validate_member(member_id, instance) {
-            return turn.refuse_join(from, error, member_id);
+            return ctx.reject_join(reply_to, error, member_id);
         }
         let is_unchanged = self.members.get(member_id).is_some_and(|member| member.protocols == request.protocols);
         match self.state {
-            ClassicGroupState::PreparingRebalance => self.rejoin(from, request, member_id, turn),
+            ClassicGroupState::PreparingRebalance => self.rejoin(reply_to, request, member_id, ctx),
             // The previous JoinGroup response was probably lost, so resend the current generation. The exception is
             // the leader of a stable group, which rejoins to trigger a rebalance after topic changes.
-            ClassicGroupState::CompletingRebalance if is_unchanged => self.repeat_joined(from, member_id, turn),
+            ClassicGroupState::CompletingRebalance if is_unchanged => {
+                self.resend_join_response(reply_to, member_id, ctx)
+            }
             ClassicGroupState::Stable if is_unchanged && !self.is_leader(member_id) => {
-                self.repeat_joined(from, member_id, turn);
+                self.resend_join_response(reply_to, member_id, ctx);
             }
             ClassicGroupState::CompletingRebalance | ClassicGroupState::Stable => {
-                self.rejoin(from, request, member_id, turn);
+                self.rejoin(reply_to, request, member_id, ctx);
             }
             ClassicGroupState::Empty | ClassicGroupState::Dead => {
-                turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, member_id);
+                ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, member_id);
             }
         }
     }
 
-    fn add_member(&mut self, from: ReplyTo, request: &JoinRequest, member_id: &str, turn: &mut Turn<'_>) {
+    fn add_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, member_id: &str, ctx: &mut CallContext<'_>) {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.clone());
         }
         if let Some(initial) = self.join_timer.as_mut().and_then(|timer| timer.initial.as_mut()) {
             initial.member_added = true;
         }
-        self.insert_member(member_id, Member::joining(request, own_protocols(&request.protocols)));
-        self.park_join(member_id, from, turn);
+        self.insert_member(member_id, Member::from_join_request(request, copy_protocols(&request.protocols)));
+        self.park_join(member_id, reply_to, ctx);
         // A new member cannot heartbeat before it gets its response, and a disconnect goes unnoticed because its
         // connection is not read meanwhile. Give it a long but finite timeout.
-        self.extend_session_by(member_id, turn.config.new_member_join_timeout_ms, turn);
-        self.rebalance_or_complete_join(RebalanceReason::MemberJoined, turn);
+        self.extend_session_by(member_id, ctx.config.new_member_join_timeout_ms, ctx);
+        self.rebalance_or_complete_join(RebalanceReason::MemberJoined, ctx);
     }
 
-    fn rejoin(&mut self, from: ReplyTo, request: &JoinRequest, member_id: &str, turn: &mut Turn<'_>) {
-        self.update_member(from, request, member_id, turn);
-        self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, turn);
+    fn rejoin(&mut self, reply_to: ReplyTo, request: &JoinRequest, member_id: &str, ctx: &mut CallContext<'_>) {
+        self.update_member(reply_to, request, member_id, ctx);
+        self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, ctx);
     }
 
-    fn update_member(&mut self, from: ReplyTo, request: &JoinRequest, member_id: &str, turn: &mut Turn<'_>) {
-        self.set_protocols(member_id, own_protocols(&request.protocols));
+    fn update_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, member_id: &str, ctx: &mut CallContext<'_>) {
+        self.set_protocols(member_id, copy_protocols(&request.protocols));
         if let Some(member) = self.members.get_mut(member_id) {
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
             member.session_timeout_ms = request.session_timeout_ms;
         }
-        self.park_join(member_id, from, turn);
+        self.park_join(member_id, reply_to, ctx);
     }
 
     /// Replaces a static member that restarted or whose instance ID is used by another client. The new member inherits
     /// the assignment and the old one is fenced (KIP-345). No rebalance is needed, even if its metadata differs, as
     /// long as the selected protocol is unchanged.
-    fn replace_static_member(&mut self, from: ReplyTo, request: &JoinRequest, old_id: &str, turn: &mut Turn<'_>) {
+    fn replace_static_member(
+        &mut self,
+        reply_to: ReplyTo,
+        request: &JoinRequest,
+        old_id: &str,
+        ctx: &mut CallContext<'_>,
+    ) {
         let new_id = &request.fresh_member_id;
         let old_leader = self.leader.clone();
         let Some(mut member) = self.take_member(old_id) else {
-            return turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, "");
+            return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         };
         if let Some(to) = member.awaiting_join.take() {
-            turn.refuse_join(to, ErrorCode::FENCED_INSTANCE_ID, old_id);
+            ctx.reject_join(to, ErrorCode::FENCED_INSTANCE_ID, old_id);
         }
         if let Some(to) = member.awaiting_sync.take() {
-            turn.refuse_sync(to, ErrorCode::FENCED_INSTANCE_ID);
+            ctx.reject_sync(to, ErrorCode::FENCED_INSTANCE_ID);
         }
         if self.pending_sync.is_empty() {
             self.sync_deadline_ms = None;
@@ -153,50 +161,55 @@ impl ClassicGroup {
         if old_leader.as_deref() == Some(old_id) {
             self.leader = Some(new_id.clone());
         }
-        self.update_member(from, request, new_id, turn);
-        self.extend_session(new_id, turn);
+        self.update_member(reply_to, request, new_id, ctx);
+        self.extend_session(new_id, ctx);
 
-        if !(self.state == ClassicGroupState::Stable && self.keep_generation(request, old_leader, turn)) {
-            self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, turn);
+        if !(self.state == ClassicGroupState::Stable && self.try_keep_generation(request, old_leader, ctx)) {
+            self.rebalance_or_complete_join(RebalanceReason::MemberRejoined, ctx);
         }
     }
 
     /// Admits a returning static member to the current stable generation if the selected protocol is unchanged. The
     /// new member ID is logged, so that a new coordinator also fences the old one.
-    fn keep_generation(&mut self, request: &JoinRequest, old_leader: Option<String>, turn: &mut Turn<'_>) -> bool {
+    fn try_keep_generation(
+        &mut self,
+        request: &JoinRequest,
+        old_leader: Option<String>,
+        ctx: &mut CallContext<'_>,
+    ) -> bool {
         let member_id = &request.fresh_member_id;
         if self.select_protocol() != self.protocol {
             return false;
         }
         let assignments = self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect();
-        let record = self.metadata_record(&assignments, turn);
-        if record.size_bytes() > turn.config.max_record_bytes {
+        let record = self.metadata_record(&assignments, ctx);
+        if record.size_bytes() > ctx.config.max_record_bytes {
             return false;
         }
-        turn.log(record);
+        ctx.log(record);
         // A leader that cannot be told to skip the assignment (KIP-814) is given the old leader ID, so that it does
         // not compute an assignment that would be ignored.
         let mut response = if request.supports_skipping_assignment {
-            self.joined(member_id, self.leader.clone().unwrap_or_default())
+            self.join_response(member_id, self.leader.clone().unwrap_or_default())
         } else {
-            JoinResponse { members: Vec::new(), ..self.joined(member_id, old_leader.unwrap_or_default()) }
+            JoinResponse { members: Vec::new(), ..self.join_response(member_id, old_leader.unwrap_or_default()) }
         };
         response.skip_assignment = request.supports_skipping_assignment && self.is_leader(member_id);
         if let Some(to) = self.unpark_join(member_id) {
-            turn.reply(to, GroupResponse::Join(response));
+            ctx.reply(to, GroupResponse::Join(response));
         }
         true
     }
 
-    fn repeat_joined(&self, from: ReplyTo, member_id: &str, turn: &mut Turn<'_>) {
-        let response = self.joined(member_id, self.leader.clone().unwrap_or_default());
-        turn.reply(from, GroupResponse::Join(response));
+    fn resend_join_response(&self, reply_to: ReplyTo, member_id: &str, ctx: &mut CallContext<'_>) {
+        let response = self.join_response(member_id, self.leader.clone().unwrap_or_default());
+        ctx.reply(reply_to, GroupResponse::Join(response));
     }
 
     /// Builds a successful JoinGroup response.
-    pub(super) fn joined(&self, member_id: &str, leader: String) -> JoinResponse {
+    pub(super) fn join_response(&self, member_id: &str, leader: String) -> JoinResponse {
         let protocol = self.protocol().unwrap_or_default();
-        let everybody =
+        let members =
             self.members.iter().filter(|_| self.is_leader(member_id)).map(|(member_id, member)| JoinedMember {
                 member_id: member_id.clone(),
                 group_instance_id: member.group_instance_id.clone(),
@@ -210,13 +223,13 @@ impl ClassicGroup {
             leader,
             skip_assignment: false,
             member_id: member_id.to_owned(),
-            members: everybody.collect(),
+            members: members.collect(),
         }
     }
 }
 
 /// Builds a JoinGroup error response.
-pub(crate) fn join_failed(error: ErrorCode, member_id: &str) -> JoinResponse {
+pub(crate) fn join_error_response(error: ErrorCode, member_id: &str) -> JoinResponse {
     JoinResponse {
         error,
         generation_id: -1,

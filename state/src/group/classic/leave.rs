@@ -3,40 +3,40 @@
 use protocol::ErrorCode;
 
 use super::state::ClassicGroup;
-use crate::group::turn::Turn;
-use crate::group::{LeavingMember, LeftMember, RebalanceReason};
+use crate::group::call_context::CallContext;
+use crate::group::{LeaveMemberResult, LeavingMember, RebalanceReason};
 
 impl ClassicGroup {
     /// Removes each valid member, then rebalances once.
-    pub(crate) fn leave(&mut self, members: Vec<LeavingMember>, turn: &mut Turn<'_>) -> Vec<LeftMember> {
+    pub(crate) fn leave(&mut self, members: Vec<LeavingMember>, ctx: &mut CallContext<'_>) -> Vec<LeaveMemberResult> {
         let members_before = self.members.len();
         let mut results = Vec::with_capacity(members.len());
         for member in members {
-            let error = match self.who_leaves(&member) {
+            let error = match self.resolve_leaving_member(&member) {
                 Ok(member_id) => {
-                    self.remove_member(&member_id, turn);
+                    self.remove_member(&member_id, ctx);
                     ErrorCode::NONE
                 }
                 Err(error) => error,
             };
-            results.push(LeftMember {
+            results.push(LeaveMemberResult {
                 member_id: member.member_id,
                 group_instance_id: member.group_instance_id,
                 error,
             });
         }
         if self.members.len() < members_before {
-            self.rebalance_or_complete_join(RebalanceReason::MemberLeft, turn);
+            self.rebalance_or_complete_join(RebalanceReason::MemberLeft, ctx);
         } else {
             // Pending members are not part of the generation, but removing one may complete a join that was waiting
             // for it.
-            self.maybe_complete_join(turn);
+            self.maybe_complete_join(ctx);
         }
         results
     }
 
     /// Resolves the member ID to remove. A static member may be identified by its instance ID alone.
-    fn who_leaves(&self, leaving: &LeavingMember) -> Result<String, ErrorCode> {
+    fn resolve_leaving_member(&self, leaving: &LeavingMember) -> Result<String, ErrorCode> {
         let instance = leaving.group_instance_id.as_deref();
         if leaving.member_id.is_empty() {
             return instance

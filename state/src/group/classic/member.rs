@@ -34,7 +34,7 @@ pub(crate) struct Member {
 
 impl Member {
     /// Creates a member from its first JoinGroup request.
-    pub(super) fn joining(request: &JoinRequest, protocols: Protocols) -> Member {
+    pub(super) fn from_join_request(request: &JoinRequest, protocols: Protocols) -> Member {
         Member {
             group_instance_id: request.group_instance_id.clone(),
             client_id: request.client_id.clone(),
@@ -52,7 +52,7 @@ impl Member {
     }
 
     /// Restores a member from the log, which stores only the selected protocol.
-    pub(super) fn logged(member: &MemberMetadata, protocol: &str) -> Member {
+    pub(super) fn from_record(member: &MemberMetadata, protocol: &str) -> Member {
         Member {
             group_instance_id: member.group_instance_id.clone(),
             client_id: member.client_id.clone(),
@@ -70,7 +70,7 @@ impl Member {
     }
 
     /// Converts a member of a consumer protocol group. Returns `None` if it does not use the classic protocol.
-    pub(super) fn downgraded(metadata: &ConsumerMemberMetadata) -> Option<Member> {
+    pub(super) fn from_consumer_member(metadata: &ConsumerMemberMetadata) -> Option<Member> {
         let classic = metadata.classic.as_ref()?;
         Some(Member {
             group_instance_id: metadata.instance_id.clone(),
@@ -98,20 +98,20 @@ impl Member {
         &self.logged_assignment
     }
 
-    /// Whether this member matches `logged`, including its protocol metadata. If not, it is from an older generation.
-    pub(super) fn said(&self, protocol: &str, logged: &MemberMetadata) -> bool {
-        self.group_instance_id == logged.group_instance_id
-            && self.protocols.iter().any(|(name, metadata)| name == protocol && *metadata == logged.subscription)
+    /// Whether this member matches `record`, including its protocol metadata. If not, it is from an older generation.
+    pub(super) fn matches_record(&self, protocol: &str, record: &MemberMetadata) -> bool {
+        self.group_instance_id == record.group_instance_id
+            && self.protocols.iter().any(|(name, metadata)| name == protocol && *metadata == record.subscription)
     }
 
     /// Updates the mutable fields from a log record.
-    pub(super) fn update(&mut self, logged: &MemberMetadata) {
-        self.client_id.clone_from(&logged.client_id);
-        self.client_host.clone_from(&logged.client_host);
-        self.rebalance_timeout_ms = logged.rebalance_timeout_ms;
-        self.session_timeout_ms = logged.session_timeout_ms;
-        self.assignment = logged.assignment.clone();
-        self.logged_assignment = logged.assignment.clone();
+    pub(super) fn update(&mut self, record: &MemberMetadata) {
+        self.client_id.clone_from(&record.client_id);
+        self.client_host.clone_from(&record.client_host);
+        self.rebalance_timeout_ms = record.rebalance_timeout_ms;
+        self.session_timeout_ms = record.session_timeout_ms;
+        self.assignment = record.assignment.clone();
+        self.logged_assignment = record.assignment.clone();
     }
 
     /// The member's metadata for `protocol`; empty if it does not support that protocol.
@@ -137,14 +137,14 @@ impl Member {
 
     /// Whether the member is exempt from session expiry because it is waiting for the coordinator. A new member is not
     /// exempt: it may have disconnected unnoticed and would return with another ID.
-    pub(super) fn is_excused(&self) -> bool {
+    pub(super) fn is_exempt_from_expiry(&self) -> bool {
         !self.is_new && (self.is_awaiting_join() || self.is_awaiting_sync())
     }
 }
 
 /// Copies the protocols of a JoinGroup request, so that they do not keep the whole request buffer alive. Of duplicate
 /// names, the first is kept.
-pub(super) fn own_protocols(protocols: &[(String, Bytes)]) -> Protocols {
+pub(super) fn copy_protocols(protocols: &[(String, Bytes)]) -> Protocols {
     let mut names = std::collections::BTreeSet::new();
     protocols
         .iter()

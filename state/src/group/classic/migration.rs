@@ -10,25 +10,25 @@ use super::member::Member;
 use super::state::{ClassicGroup, ClassicGroupState};
 use crate::group::GroupRecord;
 use crate::group::RebalanceReason;
+use crate::group::call_context::CallContext;
 use crate::group::consumer::ConsumerMemberMetadata;
-use crate::group::turn::Turn;
 
 impl ClassicGroup {
     /// Builds a stable classic group from the remaining members of a consumer protocol group. Returns `None` if they
     /// share no assignment protocol or a member does not use the classic protocol.
-    pub(crate) fn downgraded<'a>(
+    pub(crate) fn from_consumer_group<'a>(
         id: Arc<str>,
         generation_id: i32,
         members: impl Iterator<Item = (&'a str, &'a ConsumerMemberMetadata)>,
-        turn: &Turn<'_>,
+        ctx: &CallContext<'_>,
     ) -> Option<ClassicGroup> {
         let mut group = ClassicGroup::new(id);
         group.state = ClassicGroupState::Stable;
         group.generation_id = generation_id;
         group.protocol_type = Some("consumer".to_owned());
         for (member_id, metadata) in members {
-            group.insert_member(member_id, Member::downgraded(metadata)?);
-            group.extend_session(member_id, turn);
+            group.insert_member(member_id, Member::from_consumer_member(metadata)?);
+            group.extend_session(member_id, ctx);
         }
         group.protocol = group.select_protocol();
         group.protocol.is_some().then_some(group)
@@ -39,19 +39,19 @@ impl ClassicGroup {
     pub(crate) fn downgrade_record(
         &mut self,
         assignments: &BTreeMap<String, Bytes>,
-        is_settled: bool,
-        turn: &Turn<'_>,
+        is_reconciled: bool,
+        ctx: &CallContext<'_>,
     ) -> GroupRecord {
-        if !is_settled {
+        if !is_reconciled {
             self.leader = None;
         }
-        self.metadata_record(assignments, turn)
+        self.metadata_record(assignments, ctx)
     }
 
     /// Starts the rebalance that a downgraded group needs. Called before any other decision about the group.
-    pub(crate) fn begin_due_rebalance(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn start_pending_rebalance(&mut self, ctx: &mut CallContext<'_>) {
         if self.must_rebalance() {
-            self.prepare_rebalance(RebalanceReason::Downgraded, turn);
+            self.prepare_rebalance(RebalanceReason::Downgraded, ctx);
         }
     }
 
@@ -61,15 +61,15 @@ impl ClassicGroup {
     }
 
     /// Fails all parked requests before an upgrade, so that their members rejoin the upgraded group.
-    pub(crate) fn abandon(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn fail_parked_requests(&mut self, ctx: &mut CallContext<'_>) {
         for (member_id, member) in &mut self.members {
             if let Some(to) = member.awaiting_join.take() {
                 // A member that has not received its ID yet rejoins as a new member.
-                let known = if member.is_new { "" } else { member_id };
-                turn.refuse_join(to, ErrorCode::REBALANCE_IN_PROGRESS, known);
+                let response_member_id = if member.is_new { "" } else { member_id };
+                ctx.reject_join(to, ErrorCode::REBALANCE_IN_PROGRESS, response_member_id);
             }
             if let Some(to) = member.awaiting_sync.take() {
-                turn.refuse_sync(to, ErrorCode::REBALANCE_IN_PROGRESS);
+                ctx.reject_sync(to, ErrorCode::REBALANCE_IN_PROGRESS);
             }
         }
     }

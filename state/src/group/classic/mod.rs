@@ -16,7 +16,7 @@ mod state;
 mod subscription;
 mod sync;
 
-pub(crate) use join::join_failed;
+pub(crate) use join::join_error_response;
 pub(crate) use state::ClassicGroup;
 pub use state::ClassicGroupState;
-pub(crate) use sync::sync_failed;
+pub(crate) use sync::sync_error_response;

@@ -3,7 +3,7 @@
 use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, ClassicGroupState, InitialDelay, JoinTimer};
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
 use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
 /// Minimum delay before checking again whether a member has rejoined, for groups with a shorter rebalance timeout.
@@ -12,32 +12,32 @@ const MIN_RETRY_JOIN_MS: i32 = 1_000;
 impl ClassicGroup {
     /// Handles a membership change: starts a rebalance, or completes the ongoing join phase if all members have
     /// joined.
-    pub(super) fn rebalance_or_complete_join(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
+    pub(super) fn rebalance_or_complete_join(&mut self, reason: RebalanceReason, ctx: &mut CallContext<'_>) {
         match self.state {
-            ClassicGroupState::PreparingRebalance => self.maybe_complete_join(turn),
+            ClassicGroupState::PreparingRebalance => self.maybe_complete_join(ctx),
             ClassicGroupState::Empty
             | ClassicGroupState::CompletingRebalance
             | ClassicGroupState::Stable
-            | ClassicGroupState::Dead => self.prepare_rebalance(reason, turn),
+            | ClassicGroupState::Dead => self.prepare_rebalance(reason, ctx),
         }
     }
 
     /// Gives every member a full session timeout after the coordinator loads. Starts a rebalance if the group exceeds
     /// a lowered `group.max.size`; the last members to rejoin are then rejected.
-    pub(crate) fn on_loaded(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn on_loaded(&mut self, ctx: &mut CallContext<'_>) {
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
-            self.extend_session(&member_id, turn);
+            self.extend_session(&member_id, ctx);
         }
-        if self.members.len() > turn.config.max_size {
-            self.prepare_rebalance(RebalanceReason::GroupTooLarge, turn);
+        if self.members.len() > ctx.config.max_size {
+            self.prepare_rebalance(RebalanceReason::GroupTooLarge, ctx);
         }
     }
 
     /// Starts a rebalance, which requires all members to rejoin.
-    pub(super) fn prepare_rebalance(&mut self, reason: RebalanceReason, turn: &mut Turn<'_>) {
-        turn.report(&self.id, RebalanceStage::Started(reason), self.generation_id, self.members.len());
+    pub(super) fn prepare_rebalance(&mut self, reason: RebalanceReason, ctx: &mut CallContext<'_>) {
+        ctx.report_rebalance(&self.id, RebalanceStage::Started(reason), self.generation_id, self.members.len());
         if self.state == ClassicGroupState::CompletingRebalance {
-            self.abandon_syncs(ErrorCode::REBALANCE_IN_PROGRESS, turn);
+            self.fail_parked_syncs(ErrorCode::REBALANCE_IN_PROGRESS, ctx);
         }
         self.pending_sync.clear();
         self.sync_deadline_ms = None;
@@ -45,68 +45,68 @@ impl ClassicGroup {
         let was_empty = self.state == ClassicGroupState::Empty;
         self.state = ClassicGroupState::PreparingRebalance;
         if was_empty {
-            self.wait_for_more_members(turn);
+            self.start_initial_delay(ctx);
         } else if self.have_all_joined() {
-            self.complete_join(turn);
+            self.complete_join(ctx);
         } else {
-            self.wait_for_members(self.rebalance_timeout_ms(), turn);
+            self.start_join_timer(self.rebalance_timeout_ms(), ctx);
         }
     }
 
-    fn wait_for_members(&mut self, timeout_ms: i32, turn: &Turn<'_>) {
-        let deadline_ms = turn.after_ms(timeout_ms);
+    fn start_join_timer(&mut self, timeout_ms: i32, ctx: &CallContext<'_>) {
+        let deadline_ms = ctx.after_ms(timeout_ms);
         self.join_timer = Some(JoinTimer { deadline_ms, initial: None });
         self.wake_at(deadline_ms);
     }
 
     /// Delays an empty group's first rebalance, so that a starting application's members join in one rebalance
     /// (KIP-134).
-    fn wait_for_more_members(&mut self, turn: &Turn<'_>) {
-        let delay_ms = u64::try_from(turn.config.initial_rebalance_delay_ms).unwrap_or(0);
-        let most_ms = u64::try_from(self.rebalance_timeout_ms()).unwrap_or(0);
-        let initial = InitialDelay { delay_ms, remaining_ms: most_ms.saturating_sub(delay_ms), member_added: false };
-        let deadline_ms = turn.now.monotonic_ms.saturating_add(delay_ms);
+    fn start_initial_delay(&mut self, ctx: &CallContext<'_>) {
+        let delay_ms = u64::try_from(ctx.config.initial_rebalance_delay_ms).unwrap_or(0);
+        let max_ms = u64::try_from(self.rebalance_timeout_ms()).unwrap_or(0);
+        let initial = InitialDelay { delay_ms, remaining_ms: max_ms.saturating_sub(delay_ms), member_added: false };
+        let deadline_ms = ctx.now.monotonic_ms.saturating_add(delay_ms);
         self.join_timer = Some(JoinTimer { deadline_ms, initial: Some(initial) });
         self.wake_at(deadline_ms);
     }
 
     /// Completes the join phase if all members have joined. The initial rebalance delay is never cut short.
-    pub(super) fn maybe_complete_join(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn maybe_complete_join(&mut self, ctx: &mut CallContext<'_>) {
         if self.join_timer.as_ref().is_some_and(|timer| timer.initial.is_none()) && self.have_all_joined() {
-            self.complete_join(turn);
+            self.complete_join(ctx);
         }
     }
 
     /// Starts the next generation. Dynamic members that have not rejoined are removed; static members are kept.
-    fn complete_join(&mut self, turn: &mut Turn<'_>) {
+    fn complete_join(&mut self, ctx: &mut CallContext<'_>) {
         self.join_timer = None;
         let late = self.members.iter().filter(|(_, member)| !member.is_awaiting_join() && !member.is_static());
         for member_id in late.map(|(member_id, _)| member_id.clone()).collect::<Vec<_>>() {
-            self.remove_member(&member_id, turn);
-            turn.totals.expired_members += 1;
+            self.remove_member(&member_id, ctx);
+            ctx.totals.expired_members += 1;
         }
         if self.members.is_empty() {
-            return self.log_empty_generation(turn);
+            return self.log_empty_generation(ctx);
         }
         if !self.elect_leader() {
             // Only static members that have not rejoined remain. Wait until they rejoin or their sessions expire.
-            return self.wait_for_members(self.rebalance_timeout_ms().max(MIN_RETRY_JOIN_MS), turn);
+            return self.start_join_timer(self.rebalance_timeout_ms().max(MIN_RETRY_JOIN_MS), ctx);
         }
         self.generation_id = next_generation(self.generation_id);
         self.protocol = self.select_protocol();
         self.state = ClassicGroupState::CompletingRebalance;
         self.pending_sync = self.members.keys().cloned().collect();
-        let deadline_ms = turn.after_ms(self.rebalance_timeout_ms());
+        let deadline_ms = ctx.after_ms(self.rebalance_timeout_ms());
         self.sync_deadline_ms = Some(deadline_ms);
         self.wake_at(deadline_ms);
 
         let leader = self.leader.clone().unwrap_or_default();
         for member_id in self.members.keys().cloned().collect::<Vec<_>>() {
             if let Some(to) = self.unpark_join(&member_id) {
-                let response = self.joined(&member_id, leader.clone());
-                turn.reply(to, GroupResponse::Join(response));
+                let response = self.join_response(&member_id, leader.clone());
+                ctx.reply(to, GroupResponse::Join(response));
             }
-            self.extend_session(&member_id, turn);
+            self.extend_session(&member_id, ctx);
             if let Some(member) = self.members.get_mut(&member_id) {
                 member.is_new = false;
             }
@@ -114,17 +114,17 @@ impl ClassicGroup {
     }
 
     /// Logs a generation without members. The group becomes empty when the record is applied.
-    fn log_empty_generation(&self, turn: &mut Turn<'_>) {
+    fn log_empty_generation(&self, ctx: &mut CallContext<'_>) {
         let value = GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation_id: next_generation(self.generation_id),
             protocol: None,
             leader: None,
-            current_state_timestamp_ms: Some(turn.now.wall_ms),
+            current_state_timestamp_ms: Some(ctx.now.wall_ms),
             members: Vec::new(),
         };
-        turn.report(&self.id, RebalanceStage::Completed, value.generation_id, 0);
-        turn.log(GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) });
+        ctx.report_rebalance(&self.id, RebalanceStage::Completed, value.generation_id, 0);
+        ctx.log(GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) });
     }
 
     /// Keeps the leader if it has rejoined, else picks a member that has. Returns false if there is none.
@@ -141,57 +141,57 @@ impl ClassicGroup {
     }
 
     /// Handles expired deadlines and computes the next wake-up time.
-    pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
-        self.expire_pending_members(turn);
-        self.expire_sessions(turn);
-        self.expire_pending_sync(turn);
-        self.expire_join(turn);
-        self.find_next_wake();
+    pub(crate) fn expire(&mut self, ctx: &mut CallContext<'_>) {
+        self.expire_pending_members(ctx);
+        self.expire_sessions(ctx);
+        self.expire_pending_sync(ctx);
+        self.expire_join(ctx);
+        self.recompute_next_wake();
     }
 
-    fn expire_pending_members(&mut self, turn: &mut Turn<'_>) {
+    fn expire_pending_members(&mut self, ctx: &mut CallContext<'_>) {
         let before = self.pending_members.len();
-        self.pending_members.retain(|_, deadline_ms| *deadline_ms > turn.now.monotonic_ms);
+        self.pending_members.retain(|_, deadline_ms| *deadline_ms > ctx.now.monotonic_ms);
         if self.pending_members.len() < before {
-            self.maybe_complete_join(turn);
+            self.maybe_complete_join(ctx);
         }
     }
 
-    fn expire_sessions(&mut self, turn: &mut Turn<'_>) {
-        let mut dead = Vec::new();
+    fn expire_sessions(&mut self, ctx: &mut CallContext<'_>) {
+        let mut expired = Vec::new();
         for (member_id, member) in &mut self.members {
-            if member.session_deadline_ms.is_some_and(|deadline_ms| deadline_ms <= turn.now.monotonic_ms) {
+            if member.session_deadline_ms.is_some_and(|deadline_ms| deadline_ms <= ctx.now.monotonic_ms) {
                 member.session_deadline_ms = None;
-                if !member.is_excused() {
-                    dead.push(member_id.clone());
+                if !member.is_exempt_from_expiry() {
+                    expired.push(member_id.clone());
                 }
             }
         }
-        for member_id in &dead {
-            self.remove_member(member_id, turn);
-            turn.totals.expired_members += 1;
+        for member_id in &expired {
+            self.remove_member(member_id, ctx);
+            ctx.totals.expired_members += 1;
         }
-        if !dead.is_empty() {
-            self.rebalance_or_complete_join(RebalanceReason::SessionTimeout, turn);
+        if !expired.is_empty() {
+            self.rebalance_or_complete_join(RebalanceReason::SessionTimeout, ctx);
         }
     }
 
     /// Removes members that joined but did not send SyncGroup in time.
-    fn expire_pending_sync(&mut self, turn: &mut Turn<'_>) {
-        if self.sync_deadline_ms.is_none_or(|deadline_ms| deadline_ms > turn.now.monotonic_ms) {
+    fn expire_pending_sync(&mut self, ctx: &mut CallContext<'_>) {
+        if self.sync_deadline_ms.is_none_or(|deadline_ms| deadline_ms > ctx.now.monotonic_ms) {
             return;
         }
         self.sync_deadline_ms = None;
         for member_id in std::mem::take(&mut self.pending_sync) {
-            self.remove_member(&member_id, turn);
-            turn.totals.expired_members += 1;
+            self.remove_member(&member_id, ctx);
+            ctx.totals.expired_members += 1;
         }
-        self.prepare_rebalance(RebalanceReason::RebalanceTimeout, turn);
+        self.prepare_rebalance(RebalanceReason::RebalanceTimeout, ctx);
     }
 
-    fn expire_join(&mut self, turn: &mut Turn<'_>) {
+    fn expire_join(&mut self, ctx: &mut CallContext<'_>) {
         let Some(timer) = &mut self.join_timer else { return };
-        if timer.deadline_ms > turn.now.monotonic_ms {
+        if timer.deadline_ms > ctx.now.monotonic_ms {
             return;
         }
         if let Some(initial) = &mut timer.initial
@@ -201,12 +201,12 @@ impl ClassicGroup {
             let spent_ms = initial.delay_ms;
             initial.member_added = false;
             initial.delay_ms =
-                u64::try_from(turn.config.initial_rebalance_delay_ms).unwrap_or(0).min(initial.remaining_ms);
+                u64::try_from(ctx.config.initial_rebalance_delay_ms).unwrap_or(0).min(initial.remaining_ms);
             initial.remaining_ms = initial.remaining_ms.saturating_sub(spent_ms);
-            timer.deadline_ms = turn.now.monotonic_ms.saturating_add(initial.delay_ms);
+            timer.deadline_ms = ctx.now.monotonic_ms.saturating_add(initial.delay_ms);
             return;
         }
-        self.complete_join(turn);
+        self.complete_join(ctx);
     }
 }
 

@@ -9,14 +9,14 @@ use protocol::ErrorCode;
 
 use super::member::{Member, Protocols};
 use super::subscription;
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
 use crate::group::{GroupMetadata, GroupRecord, MemberMetadata};
 use crate::machine::ReplyTo;
 
 /// The state of a classic group.
 ///
 /// ```text
-///                        last member gone
+///                        last member left
 ///            ┌───────────────────────────────────────┐
 ///            ▼                                       │
 ///   ┌──► Empty ──first member──► PreparingRebalance ─┤◄─────────────┬───────────────┐
@@ -185,7 +185,7 @@ impl ClassicGroup {
     }
 
     /// Whether the group has neither members nor pending members.
-    pub(crate) fn is_deserted(&self) -> bool {
+    pub(crate) fn is_vacant(&self) -> bool {
         self.state == ClassicGroupState::Empty && self.pending_members.is_empty()
     }
 
@@ -255,7 +255,7 @@ impl ClassicGroup {
         let mut chosen: Option<(&str, usize)> = None;
         for (name, _) in &leader.protocols {
             let count = votes.get(name.as_str()).copied().unwrap_or(0);
-            if self.is_candidate(name) && chosen.is_none_or(|(_, most)| count > most) {
+            if self.is_candidate(name) && chosen.is_none_or(|(_, max_votes)| count > max_votes) {
                 chosen = Some((name, count));
             }
         }
@@ -275,14 +275,14 @@ impl ClassicGroup {
         self.members.insert(member_id.to_owned(), member);
     }
 
-    /// Removes and returns a member without answering its parked requests. If it was the leader, an arbitrary member
+    /// Removes and returns a member without responding to its parked requests. If it was the leader, an arbitrary member
     /// replaces it.
     pub(super) fn take_member(&mut self, member_id: &str) -> Option<Member> {
         self.pending_members.remove(member_id);
         self.pending_sync.remove(member_id);
         let member = self.members.remove(member_id)?;
         self.awaiting_join -= usize::from(member.is_awaiting_join());
-        self.forget_protocols(&member.protocols);
+        self.remove_protocol_counts(&member.protocols);
         if let Some(instance) = &member.group_instance_id
             && self.static_members.get(instance).is_some_and(|current| current == member_id)
         {
@@ -295,17 +295,17 @@ impl ClassicGroup {
     }
 
     /// Removes a member and fails its parked requests, so that the client rejoins if it is alive.
-    pub(super) fn remove_member(&mut self, member_id: &str, turn: &mut Turn<'_>) {
+    pub(super) fn remove_member(&mut self, member_id: &str, ctx: &mut CallContext<'_>) {
         let Some(member) = self.take_member(member_id) else { return };
         if let Some(to) = member.awaiting_join {
-            turn.refuse_join(to, ErrorCode::UNKNOWN_MEMBER_ID, "");
+            ctx.reject_join(to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         if let Some(to) = member.awaiting_sync {
-            turn.refuse_sync(to, ErrorCode::UNKNOWN_MEMBER_ID);
+            ctx.reject_sync(to, ErrorCode::UNKNOWN_MEMBER_ID);
         }
     }
 
-    fn forget_protocols(&mut self, protocols: &[(String, Bytes)]) {
+    fn remove_protocol_counts(&mut self, protocols: &[(String, Bytes)]) {
         for (name, _) in protocols {
             if let Some(count) = self.supported_protocols.get_mut(name) {
                 *count -= 1;
@@ -322,17 +322,17 @@ impl ClassicGroup {
         for (name, _) in &member.protocols {
             *self.supported_protocols.entry(name.clone()).or_default() += 1;
         }
-        self.forget_protocols(&old);
+        self.remove_protocol_counts(&old);
     }
 
     /// Parks a JoinGroup request. An earlier parked request of the same member is failed, so that every request gets a
     /// response.
-    pub(super) fn park_join(&mut self, member_id: &str, from: ReplyTo, turn: &mut Turn<'_>) {
+    pub(super) fn park_join(&mut self, member_id: &str, reply_to: ReplyTo, ctx: &mut CallContext<'_>) {
         let Some(member) = self.members.get_mut(member_id) else {
-            return turn.refuse_join(from, ErrorCode::UNKNOWN_MEMBER_ID, "");
+            return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         };
-        match member.awaiting_join.replace(from) {
-            Some(superseded) => turn.refuse_join(superseded, ErrorCode::REBALANCE_IN_PROGRESS, member_id),
+        match member.awaiting_join.replace(reply_to) {
+            Some(superseded) => ctx.reject_join(superseded, ErrorCode::REBALANCE_IN_PROGRESS, member_id),
             None => self.awaiting_join += 1,
         }
     }
@@ -345,8 +345,8 @@ impl ClassicGroup {
     }
 
     /// Sets the member's session to expire `timeout_ms` from now.
-    pub(super) fn extend_session_by(&mut self, member_id: &str, timeout_ms: i32, turn: &Turn<'_>) {
-        let deadline_ms = turn.after_ms(timeout_ms);
+    pub(super) fn extend_session_by(&mut self, member_id: &str, timeout_ms: i32, ctx: &CallContext<'_>) {
+        let deadline_ms = ctx.after_ms(timeout_ms);
         if let Some(member) = self.members.get_mut(member_id) {
             member.session_deadline_ms = Some(deadline_ms);
             self.wake_at(deadline_ms);
@@ -354,9 +354,9 @@ impl ClassicGroup {
     }
 
     /// Restarts the member's session timeout.
-    pub(crate) fn extend_session(&mut self, member_id: &str, turn: &Turn<'_>) {
+    pub(crate) fn extend_session(&mut self, member_id: &str, ctx: &CallContext<'_>) {
         if let Some(timeout_ms) = self.members.get(member_id).map(|member| member.session_timeout_ms) {
-            self.extend_session_by(member_id, timeout_ms, turn);
+            self.extend_session_by(member_id, timeout_ms, ctx);
         }
     }
 
@@ -371,14 +371,14 @@ impl ClassicGroup {
 
     /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
     /// once per session timeout.
-    pub(super) fn find_next_wake(&mut self) {
+    pub(super) fn recompute_next_wake(&mut self) {
         let sessions = self.members.values().filter_map(|member| member.session_deadline_ms);
         let timers = [self.join_timer.as_ref().map(|timer| timer.deadline_ms), self.sync_deadline_ms];
         self.wake_ms = sessions.chain(self.pending_members.values().copied()).chain(timers.into_iter().flatten()).min();
     }
 
     /// Builds the group's metadata record with the given assignments.
-    pub(super) fn metadata_record(&self, assignments: &BTreeMap<String, Bytes>, turn: &Turn<'_>) -> GroupRecord {
+    pub(super) fn metadata_record(&self, assignments: &BTreeMap<String, Bytes>, ctx: &CallContext<'_>) -> GroupRecord {
         let protocol = self.protocol().unwrap_or_default();
         let members = self.members.iter().map(|(member_id, member)| MemberMetadata {
             member_id: member_id.clone(),
@@ -395,7 +395,7 @@ impl ClassicGroup {
             generation_id: self.generation_id,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            current_state_timestamp_ms: Some(turn.now.wall_ms),
+            current_state_timestamp_ms: Some(ctx.now.wall_ms),
             members: members.collect(),
         };
         GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) }
@@ -407,18 +407,18 @@ impl ClassicGroup {
     /// unlogged protocols. During loading, members are created from the record and have no timers yet.
     pub(crate) fn apply(&mut self, value: &GroupMetadata) {
         let logged: BTreeSet<&str> = value.members.iter().map(|member| member.member_id.as_str()).collect();
-        let gone: Vec<String> = self.members.keys().filter(|id| !logged.contains(id.as_str())).cloned().collect();
-        for member_id in gone {
+        let removed: Vec<String> = self.members.keys().filter(|id| !logged.contains(id.as_str())).cloned().collect();
+        for member_id in removed {
             self.take_member(&member_id);
         }
         let protocol = value.protocol.as_deref().unwrap_or_default();
         for metadata in &value.members {
             let member_id = &metadata.member_id;
-            match self.members.get_mut(member_id).filter(|member| member.said(protocol, metadata)) {
+            match self.members.get_mut(member_id).filter(|member| member.matches_record(protocol, metadata)) {
                 Some(member) => member.update(metadata),
                 None => {
                     self.take_member(member_id);
-                    self.insert_member(member_id, Member::logged(metadata, protocol));
+                    self.insert_member(member_id, Member::from_record(metadata, protocol));
                 }
             }
         }
@@ -445,7 +445,7 @@ impl ClassicGroup {
         if !self.members.is_empty() {
             let protocol = self.protocol()?;
             for member in self.members.values() {
-                subscription::topics_of(&member.metadata(protocol), &mut topics)?;
+                subscription::parse_topics(&member.metadata(protocol), &mut topics)?;
             }
         }
         Some(topics)

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::group::config::MAX_SUBSCRIBED_TOPICS;
 
 /// Adds the topics of one subscription to `topics`. Returns `None` if `metadata` is not a valid subscription.
-pub(super) fn topics_of(metadata: &[u8], topics: &mut BTreeSet<String>) -> Option<()> {
+pub(super) fn parse_topics(metadata: &[u8], topics: &mut BTreeSet<String>) -> Option<()> {
     let mut rest = metadata;
     let version = i16::from_be_bytes(take(&mut rest)?);
     let count = usize::try_from(i32::from_be_bytes(take(&mut rest)?)).ok()?;
@@ -36,12 +36,12 @@ mod tests {
 
     fn read(metadata: &[u8]) -> Option<Vec<String>> {
         let mut topics = BTreeSet::new();
-        topics_of(metadata, &mut topics)?;
+        parse_topics(metadata, &mut topics)?;
         Some(topics.into_iter().collect())
     }
 
     #[test]
-    fn reads_topics_of_any_version_and_ignores_what_follows() {
+    fn topics_are_parsed_from_any_version_ignoring_later_fields() {
         let v0 = b"\0\0\0\0\0\x02\0\x01b\0\x03abc\xff\xff\xff\xff";
         assert_eq!(read(v0), Some(vec!["abc".to_owned(), "b".to_owned()]));
         let v3 = b"\0\x03\0\0\0\x01\0\x01b\0\0\0\0 owned partitions, generation, rack";
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_unreadable() {
+    fn malformed_subscription_is_rejected() {
         for metadata in [
             &b""[..],
             b"\0",

@@ -6,32 +6,32 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, ClassicGroupState};
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
 use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, SyncResponse};
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
     /// Responds with the member's assignment, or parks the request until the leader's assignment is logged.
-    pub(crate) fn sync(&mut self, from: ReplyTo, request: SyncRequest, turn: &mut Turn<'_>) {
+    pub(crate) fn sync(&mut self, reply_to: ReplyTo, request: SyncRequest, ctx: &mut CallContext<'_>) {
         if let Err(error) = self.validate_sync(&request) {
-            return turn.refuse_sync(from, error);
+            return ctx.reject_sync(reply_to, error);
         }
         match self.state {
             ClassicGroupState::Empty | ClassicGroupState::Dead => {
-                turn.refuse_sync(from, ErrorCode::UNKNOWN_MEMBER_ID);
+                ctx.reject_sync(reply_to, ErrorCode::UNKNOWN_MEMBER_ID);
             }
-            ClassicGroupState::PreparingRebalance => turn.refuse_sync(from, ErrorCode::REBALANCE_IN_PROGRESS),
+            ClassicGroupState::PreparingRebalance => ctx.reject_sync(reply_to, ErrorCode::REBALANCE_IN_PROGRESS),
             ClassicGroupState::CompletingRebalance => {
-                self.has_synced(&request.member_id);
-                self.park_sync(&request.member_id, from, turn);
+                self.mark_synced(&request.member_id);
+                self.park_sync(&request.member_id, reply_to, ctx);
                 if self.is_leader(&request.member_id) {
-                    self.assign(&request.assignments, turn);
+                    self.store_assignment(&request.assignments, ctx);
                 }
             }
             ClassicGroupState::Stable => {
-                self.has_synced(&request.member_id);
+                self.mark_synced(&request.member_id);
                 let assignment = self.members.get(&request.member_id).map(|member| member.assignment.clone());
-                turn.reply(from, GroupResponse::Sync(self.synced(assignment.unwrap_or_default())));
+                ctx.reply(reply_to, GroupResponse::Sync(self.sync_response(assignment.unwrap_or_default())));
             }
         }
     }
@@ -42,8 +42,9 @@ impl ClassicGroup {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
         // From version 5 a client may send the protocol type and name. Absent fields are not checked.
-        let differs =
-            |theirs: &Option<String>, ours: Option<&str>| theirs.as_deref().is_some_and(|name| Some(name) != ours);
+        let differs = |requested: &Option<String>, current: Option<&str>| {
+            requested.as_deref().is_some_and(|name| Some(name) != current)
+        };
         if differs(&request.protocol_type, self.protocol_type()) || differs(&request.protocol_name, self.protocol()) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -51,52 +52,52 @@ impl ClassicGroup {
     }
 
     /// Records that a member has sent SyncGroup.
-    fn has_synced(&mut self, member_id: &str) {
+    fn mark_synced(&mut self, member_id: &str) {
         self.pending_sync.remove(member_id);
         if self.pending_sync.is_empty() {
             self.sync_deadline_ms = None;
         }
     }
 
-    fn park_sync(&mut self, member_id: &str, from: ReplyTo, turn: &mut Turn<'_>) {
-        let superseded = self.members.get_mut(member_id).and_then(|member| member.awaiting_sync.replace(from));
+    fn park_sync(&mut self, member_id: &str, reply_to: ReplyTo, ctx: &mut CallContext<'_>) {
+        let superseded = self.members.get_mut(member_id).and_then(|member| member.awaiting_sync.replace(reply_to));
         if let Some(superseded) = superseded {
-            turn.refuse_sync(superseded, ErrorCode::REBALANCE_IN_PROGRESS);
+            ctx.reject_sync(superseded, ErrorCode::REBALANCE_IN_PROGRESS);
         }
     }
 
     /// Logs the leader's assignment. The group becomes stable when the record is applied. Responses are sent only
     /// after it is committed, so that no member uses an assignment that a new coordinator would not know.
-    fn assign(&mut self, from_leader: &[(String, Bytes)], turn: &mut Turn<'_>) {
+    fn store_assignment(&mut self, from_leader: &[(String, Bytes)], ctx: &mut CallContext<'_>) {
         let assignments: BTreeMap<String, Bytes> = from_leader
             .iter()
             .filter(|(member_id, _)| self.members.contains_key(member_id))
             .map(|(member_id, assignment)| (member_id.clone(), Bytes::copy_from_slice(assignment)))
             .collect();
-        let record = self.metadata_record(&assignments, turn);
-        if record.size_bytes() > turn.config.max_record_bytes {
+        let record = self.metadata_record(&assignments, ctx);
+        if record.size_bytes() > ctx.config.max_record_bytes {
             // The log would reject the record. As in Kafka, fail with this error and rebalance again.
-            self.abandon_syncs(ErrorCode::UNKNOWN_SERVER_ERROR, turn);
-            return self.prepare_rebalance(RebalanceReason::AssignmentTooLarge, turn);
+            self.fail_parked_syncs(ErrorCode::UNKNOWN_SERVER_ERROR, ctx);
+            return self.prepare_rebalance(RebalanceReason::AssignmentTooLarge, ctx);
         }
-        turn.log(record);
-        turn.totals.completed_rebalances += 1;
-        turn.report(&self.id, RebalanceStage::Completed, self.generation_id, self.members.len());
+        ctx.log(record);
+        ctx.totals.completed_rebalances += 1;
+        ctx.report_rebalance(&self.id, RebalanceStage::Completed, self.generation_id, self.members.len());
         for (member_id, to) in self.unpark_syncs() {
             let assignment = assignments.get(&member_id).cloned().unwrap_or_default();
-            turn.reply(to, GroupResponse::Sync(self.synced(assignment)));
-            self.extend_session(&member_id, turn);
+            ctx.reply(to, GroupResponse::Sync(self.sync_response(assignment)));
+            self.extend_session(&member_id, ctx);
         }
     }
 
     /// Fails every parked SyncGroup request with `error`.
-    pub(super) fn abandon_syncs(&mut self, error: ErrorCode, turn: &mut Turn<'_>) {
+    pub(super) fn fail_parked_syncs(&mut self, error: ErrorCode, ctx: &mut CallContext<'_>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
         for (member_id, to) in self.unpark_syncs() {
-            turn.refuse_sync(to, error);
-            self.extend_session(&member_id, turn);
+            ctx.reject_sync(to, error);
+            self.extend_session(&member_id, ctx);
         }
     }
 
@@ -107,7 +108,7 @@ impl ClassicGroup {
             .collect()
     }
 
-    fn synced(&self, assignment: Bytes) -> SyncResponse {
+    fn sync_response(&self, assignment: Bytes) -> SyncResponse {
         SyncResponse {
             error: ErrorCode::NONE,
             protocol_type: self.protocol_type.clone(),
@@ -118,6 +119,6 @@ impl ClassicGroup {
 }
 
 /// Builds a SyncGroup error response.
-pub(crate) fn sync_failed(error: ErrorCode) -> SyncResponse {
+pub(crate) fn sync_error_response(error: ErrorCode) -> SyncResponse {
     SyncResponse { error, protocol_type: None, protocol_name: None, assignment: Bytes::new() }
 }

@@ -9,16 +9,18 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::describe::plain;
-use super::embedded::{CONSUMER_PROTOCOL_TYPE, Subscription, read_subscription, with_ids, write_assignment};
-use super::heartbeat::{Known, Said, Step};
+use super::describe::without_epochs;
+use super::embedded_protocol::{
+    CONSUMER_PROTOCOL_TYPE, Subscription, read_subscription, resolve_topic_ids, write_assignment,
+};
+use super::heartbeat::{MemberSnapshot, Step, StepInput};
 use super::record::{ClassicMember, ConsumerMemberMetadata, MemberState};
 use super::state::{ConsumerGroup, Member};
 use super::topics::PatternCompiler;
-use crate::group::classic::{ClassicGroup, join_failed};
-use crate::group::turn::Turn;
+use crate::group::call_context::CallContext;
+use crate::group::classic::{ClassicGroup, join_error_response};
 use crate::group::{
-    HeartbeatRequest, JoinRequest, JoinResponse, LeavingMember, LeftMember, MigrationPolicy, RebalanceReason,
+    HeartbeatRequest, JoinRequest, JoinResponse, LeaveMemberResult, LeavingMember, MigrationPolicy, RebalanceReason,
     SyncRequest, SyncResponse,
 };
 
@@ -34,29 +36,29 @@ impl ConsumerGroup {
         &mut self,
         request: &JoinRequest,
         compile: PatternCompiler,
-        turn: &mut Turn<'_>,
+        ctx: &mut CallContext<'_>,
     ) -> Result<(JoinResponse, Option<ClassicGroup>), ErrorCode> {
-        if turn.config.consumer_migration_policy == MigrationPolicy::Disabled {
+        if ctx.config.consumer_migration_policy == MigrationPolicy::Disabled {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
         let is_member = self.members.contains_key(request.member_id.as_str());
-        if self.members.len() >= turn.config.consumer_max_size && !is_member {
+        if self.members.len() >= ctx.config.consumer_max_size && !is_member {
             return Err(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
-        let Some(subscription) = self.understood(request) else {
+        let Some(subscription) = self.compatible_subscription(request) else {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         };
         let is_dynamic = request.group_instance_id.is_none();
         if is_dynamic && request.member_id.is_empty() && request.require_known_member_id {
-            return Ok((join_failed(ErrorCode::MEMBER_ID_REQUIRED, &request.fresh_member_id), None));
+            return Ok((join_error_response(ErrorCode::MEMBER_ID_REQUIRED, &request.fresh_member_id), None));
         }
-        let known = self.admit_classic(request)?;
-        let owned = with_ids(&subscription.owned, &request.topics);
-        let metadata = joined(&known.metadata, request, subscription);
-        let said = Said { metadata: &metadata, owned: Some(&owned), topics: &request.topics, compile };
-        let step = self.step(&known, &said, turn).map_err(|refused| refused.error)?;
-        let generation_id = step.next.as_ref().unwrap_or(&known.current).member_epoch;
-        let downgraded = self.conclude_join(&known, request, step, turn);
+        let existing = self.admit_classic(request)?;
+        let owned = resolve_topic_ids(&subscription.owned, &request.topics);
+        let metadata = merge_join_metadata(&existing.metadata, request, subscription);
+        let input = StepInput { metadata: &metadata, owned: Some(&owned), topics: &request.topics, compile };
+        let step = self.compute_step(&existing, &input, ctx).map_err(|error| error.error)?;
+        let generation_id = step.next.as_ref().unwrap_or(&existing.current).member_epoch;
+        let downgraded = self.finish_join(&existing, request, step, ctx);
         let response = JoinResponse {
             error: ErrorCode::NONE,
             generation_id,
@@ -64,7 +66,7 @@ impl ConsumerGroup {
             protocol_name: request.protocols.first().map(|(name, _)| name.clone()),
             leader: String::new(),
             skip_assignment: false,
-            member_id: known.member_id.to_string(),
+            member_id: existing.member_id.to_string(),
             members: Vec::new(),
         };
         Ok((response, downgraded))
@@ -72,12 +74,12 @@ impl ConsumerGroup {
 
     /// Returns the member's subscription, if it can be parsed and the member shares a protocol with all other classic
     /// members.
-    fn understood(&self, request: &JoinRequest) -> Option<Subscription> {
+    fn compatible_subscription(&self, request: &JoinRequest) -> Option<Subscription> {
         let others = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
-        let is_known_to_all =
-            |name: &String| others().all(|other| other.protocols.iter().any(|(known, _)| known == name));
+        let is_supported_by_all =
+            |name: &String| others().all(|other| other.protocols.iter().any(|(existing, _)| existing == name));
         if request.protocol_type != CONSUMER_PROTOCOL_TYPE
-            || !request.protocols.iter().any(|(name, _)| is_known_to_all(name))
+            || !request.protocols.iter().any(|(name, _)| is_supported_by_all(name))
         {
             return None;
         }
@@ -86,44 +88,44 @@ impl ConsumerGroup {
 
     /// Finds the member or prepares a new one. An unknown member ID is assumed to have been issued with
     /// `MEMBER_ID_REQUIRED`.
-    fn admit_classic(&self, request: &JoinRequest) -> Result<Known, ErrorCode> {
+    fn admit_classic(&self, request: &JoinRequest) -> Result<MemberSnapshot, ErrorCode> {
         let has_no_id = request.member_id.is_empty();
         let member_id = if has_no_id { &request.fresh_member_id } else { &request.member_id };
-        let Some(instance_id) = &request.group_instance_id else { return Ok(self.known_or_new(member_id)) };
+        let Some(instance_id) = &request.group_instance_id else { return Ok(self.snapshot_or_new(member_id)) };
         match self.static_members.get(instance_id) {
-            None if has_no_id => Ok(self.known_or_new(member_id)),
+            None if has_no_id => Ok(self.snapshot_or_new(member_id)),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
-            Some(owner) if has_no_id => Ok(self.replacing(owner, member_id)),
+            Some(owner) if has_no_id => Ok(self.snapshot_for_replacement(owner, member_id)),
             Some(owner) if **owner != **member_id => Err(ErrorCode::FENCED_INSTANCE_ID),
-            Some(_) => Ok(self.known_or_new(member_id)),
+            Some(_) => Ok(self.snapshot_or_new(member_id)),
         }
     }
 
-    fn conclude_join(
+    fn finish_join(
         &mut self,
-        known: &Known,
+        existing: &MemberSnapshot,
         request: &JoinRequest,
         step: Step,
-        turn: &mut Turn<'_>,
+        ctx: &mut CallContext<'_>,
     ) -> Option<ClassicGroup> {
-        if let Some(predecessor) = &known.replaces
-            && self.is_last_consumer(predecessor)
+        if let Some(predecessor) = &existing.replaces
+            && self.is_last_non_classic_member(predecessor)
         {
             // Apply the step now, because the downgrade builds on it. It is applied again once it is logged.
             step.records.iter().for_each(|record| self.apply(record));
-            self.log_step(step.records, &request.topics, turn);
-            if let Some(classic) = self.downgrade(&[], true, turn) {
+            self.log_step(step.records, &request.topics, ctx);
+            if let Some(classic) = self.downgrade(&[], true, ctx) {
                 self.timers.clear();
                 return Some(classic);
             }
         } else {
-            self.log_step(step.records, &request.topics, turn);
+            self.log_step(step.records, &request.topics, ctx);
         }
-        let timers = self.timers.entry(Arc::clone(&known.member_id)).or_default();
-        timers.session_deadline_ms = Some(turn.after_ms(request.session_timeout_ms));
-        timers.sync_deadline_ms = Some(turn.after_ms(request.rebalance_timeout_ms));
+        let timers = self.timers.entry(Arc::clone(&existing.member_id)).or_default();
+        timers.session_deadline_ms = Some(ctx.after_ms(request.session_timeout_ms));
+        timers.sync_deadline_ms = Some(ctx.after_ms(request.rebalance_timeout_ms));
         (timers.join_deadline_ms, timers.revocation_deadline_ms, timers.waiting_since_ms) = (None, None, None);
-        self.wake_for(&known.member_id);
+        self.schedule_member_wake(&existing.member_id);
         None
     }
 
@@ -132,13 +134,15 @@ impl ConsumerGroup {
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, `INCONSISTENT_GROUP_PROTOCOL`, or
     /// `REBALANCE_IN_PROGRESS` if the group epoch has advanced since the member joined.
-    pub(crate) fn sync(&mut self, request: &SyncRequest, turn: &Turn<'_>) -> Result<SyncResponse, ErrorCode> {
+    pub(crate) fn sync(&mut self, request: &SyncRequest, ctx: &CallContext<'_>) -> Result<SyncResponse, ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let (id, member, classic) = self.classic_member(&request.member_id, instance_id)?;
         if request.generation_id != member.current.member_epoch {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
-        let differs = |said: &Option<String>, is: &str| said.as_ref().is_some_and(|said| said != is);
+        let differs = |requested: &Option<String>, expected: &str| {
+            requested.as_ref().is_some_and(|requested| requested != expected)
+        };
         let protocol = classic.protocols.first().map(|(name, _)| name.as_str()).unwrap_or_default();
         if differs(&request.protocol_type, CONSUMER_PROTOCOL_TYPE) || differs(&request.protocol_name, protocol) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
@@ -148,16 +152,16 @@ impl ConsumerGroup {
         let is_behind = self.epoch > member.current.member_epoch;
         if is_behind && member.current.state != MemberState::UnrevokedPartitions {
             let timeout_ms = member.metadata.rebalance_timeout_ms;
-            self.expect_join(&id, timeout_ms, turn);
+            self.start_join_deadline(&id, timeout_ms, ctx);
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
-        let assignment = write_assignment(&plain(&member.current.assigned), &request.topics, classic);
+        let assignment = write_assignment(&without_epochs(&member.current.assigned), &request.topics, classic);
         let session_timeout_ms = classic.session_timeout_ms;
         let timers = self.timers.entry(Arc::clone(&id)).or_default();
         timers.sync_deadline_ms = None;
-        timers.session_deadline_ms = Some(turn.after_ms(session_timeout_ms));
-        self.wake_for(&id);
-        self.latest_topics = request.topics.kept();
+        timers.session_deadline_ms = Some(ctx.after_ms(session_timeout_ms));
+        self.schedule_member_wake(&id);
+        self.latest_topics = request.topics.without_visibility();
         Ok(SyncResponse {
             error: ErrorCode::NONE,
             protocol_type: request.protocol_type.clone(),
@@ -171,7 +175,11 @@ impl ConsumerGroup {
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, or `REBALANCE_IN_PROGRESS` if the member must
     /// rejoin.
-    pub(crate) fn classic_heartbeat(&mut self, request: &HeartbeatRequest, turn: &Turn<'_>) -> Result<(), ErrorCode> {
+    pub(crate) fn classic_heartbeat(
+        &mut self,
+        request: &HeartbeatRequest,
+        ctx: &CallContext<'_>,
+    ) -> Result<(), ErrorCode> {
         let instance_id = request.group_instance_id.as_deref();
         let (id, member, classic) = self.classic_member(&request.member_id, instance_id)?;
         if request.generation_id != member.current.member_epoch {
@@ -181,14 +189,14 @@ impl ConsumerGroup {
             || match member.current.state {
                 MemberState::Stable => false,
                 MemberState::UnrevokedPartitions => true,
-                MemberState::UnreleasedPartitions => !self.waits_for_others(member),
+                MemberState::UnreleasedPartitions => !self.has_unreleased_partitions(member),
             };
         let (session_timeout_ms, rebalance_timeout_ms) =
             (classic.session_timeout_ms, member.metadata.rebalance_timeout_ms);
-        self.timers.entry(Arc::clone(&id)).or_default().session_deadline_ms = Some(turn.after_ms(session_timeout_ms));
-        self.wake_for(&id);
+        self.timers.entry(Arc::clone(&id)).or_default().session_deadline_ms = Some(ctx.after_ms(session_timeout_ms));
+        self.schedule_member_wake(&id);
         if must_join {
-            self.expect_join(&id, rebalance_timeout_ms, turn);
+            self.start_join_deadline(&id, rebalance_timeout_ms, ctx);
             return Err(ErrorCode::REBALANCE_IN_PROGRESS);
         }
         Ok(())
@@ -199,26 +207,27 @@ impl ConsumerGroup {
     pub(crate) fn leave_classic(
         &mut self,
         leaving: Vec<LeavingMember>,
-        turn: &mut Turn<'_>,
-    ) -> (Vec<LeftMember>, Option<ClassicGroup>) {
-        let mut gone: Vec<Arc<str>> = Vec::new();
+        ctx: &mut CallContext<'_>,
+    ) -> (Vec<LeaveMemberResult>, Option<ClassicGroup>) {
+        let mut removed: Vec<Arc<str>> = Vec::new();
         let mut results = Vec::with_capacity(leaving.len());
         for LeavingMember { member_id, group_instance_id, .. } in leaving {
             let instance_id = group_instance_id.as_deref();
             let owner = instance_id.and_then(|instance_id| self.static_members.get(instance_id));
             let named = owner.filter(|_| member_id.is_empty()).map_or(member_id.as_str(), |owner| &**owner);
-            let error = match self.named_member(named, instance_id) {
+            let error = match self.find_member(named, instance_id) {
                 Ok((id, _)) => {
-                    if !gone.contains(&id) {
-                        gone.push(id);
+                    if !removed.contains(&id) {
+                        removed.push(id);
                     }
                     ErrorCode::NONE
                 }
                 Err(error) => error,
             };
-            results.push(LeftMember { member_id, group_instance_id, error });
+            results.push(LeaveMemberResult { member_id, group_instance_id, error });
         }
-        let downgraded = if gone.is_empty() { None } else { self.remove(&gone, RebalanceReason::MemberLeft, turn) };
+        let downgraded =
+            if removed.is_empty() { None } else { self.remove_members(&removed, RebalanceReason::MemberLeft, ctx) };
         (results, downgraded)
     }
 
@@ -228,12 +237,12 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<(Arc<str>, &Member, &ClassicMember), ErrorCode> {
-        let (id, member) = self.named_member(member_id, instance_id)?;
+        let (id, member) = self.find_member(member_id, instance_id)?;
         let classic = member.metadata.classic.as_ref().ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         Ok((id, member, classic))
     }
 
-    fn named_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(Arc<str>, &Member), ErrorCode> {
+    fn find_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(Arc<str>, &Member), ErrorCode> {
         if let Some(instance_id) = instance_id {
             let owner = self.static_members.get(instance_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
             if **owner != *member_id {
@@ -245,22 +254,24 @@ impl ConsumerGroup {
     }
 
     /// Whether another member still owns a partition in this member's target assignment.
-    fn waits_for_others(&self, member: &Member) -> bool {
+    fn has_unreleased_partitions(&self, member: &Member) -> bool {
         member.target.iter().any(|(topic, partitions)| {
             let assigned = member.current.assigned.get(topic);
-            let has_it = |partition: &i32| assigned.is_some_and(|assigned| assigned.contains_key(partition));
-            partitions.iter().any(|partition| !has_it(partition) && self.owners.contains_key(&(*topic, *partition)))
+            let is_assigned = |partition: &i32| assigned.is_some_and(|assigned| assigned.contains_key(partition));
+            partitions
+                .iter()
+                .any(|partition| !is_assigned(partition) && self.owners.contains_key(&(*topic, *partition)))
         })
     }
 
     /// Starts the member's rejoin deadline, unless it is already running.
-    fn expect_join(&mut self, member_id: &Arc<str>, rebalance_timeout_ms: i32, turn: &Turn<'_>) {
-        let deadline_ms = turn.after_ms(rebalance_timeout_ms);
+    fn start_join_deadline(&mut self, member_id: &Arc<str>, rebalance_timeout_ms: i32, ctx: &CallContext<'_>) {
+        let deadline_ms = ctx.after_ms(rebalance_timeout_ms);
         self.timers.entry(Arc::clone(member_id)).or_default().join_deadline_ms.get_or_insert(deadline_ms);
-        self.wake_for(member_id);
+        self.schedule_member_wake(member_id);
     }
 
-    fn wake_for(&mut self, member_id: &str) {
+    fn schedule_member_wake(&mut self, member_id: &str) {
         if let Some(deadline_ms) = self.timers.get(member_id).and_then(|timers| timers.deadlines().min()) {
             self.wake_at(deadline_ms);
         }
@@ -268,11 +279,16 @@ impl ConsumerGroup {
 }
 
 /// Merges a JoinGroup request into the member's known metadata.
-fn joined(known: &ConsumerMemberMetadata, request: &JoinRequest, subscription: Subscription) -> ConsumerMemberMetadata {
-    let own = |(name, metadata): &(String, bytes::Bytes)| (name.clone(), bytes::Bytes::copy_from_slice(metadata));
+fn merge_join_metadata(
+    existing: &ConsumerMemberMetadata,
+    request: &JoinRequest,
+    subscription: Subscription,
+) -> ConsumerMemberMetadata {
+    let copy_protocol =
+        |(name, metadata): &(String, bytes::Bytes)| (name.clone(), bytes::Bytes::copy_from_slice(metadata));
     ConsumerMemberMetadata {
-        instance_id: request.group_instance_id.clone().or_else(|| known.instance_id.clone()),
-        rack_id: subscription.rack_id.or_else(|| known.rack_id.clone()),
+        instance_id: request.group_instance_id.clone().or_else(|| existing.instance_id.clone()),
+        rack_id: subscription.rack_id.or_else(|| existing.rack_id.clone()),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
         subscribed_topic_names: subscription.topics,
@@ -281,7 +297,7 @@ fn joined(known: &ConsumerMemberMetadata, request: &JoinRequest, subscription: S
         server_assignor: None,
         classic: Some(ClassicMember {
             session_timeout_ms: request.session_timeout_ms,
-            protocols: request.protocols.iter().map(own).collect(),
+            protocols: request.protocols.iter().map(copy_protocol).collect(),
         }),
     }
 }

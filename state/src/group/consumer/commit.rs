@@ -9,7 +9,7 @@ use crate::group::Committer;
 
 /// Which partitions a committer may commit.
 #[derive(Clone, Copy)]
-pub(crate) enum CommitRight<'a> {
+pub(crate) enum CommitScope<'a> {
     /// Any partition.
     All,
     /// Only partitions that the member has owned since this epoch or earlier. The member may not have received its
@@ -17,22 +17,22 @@ pub(crate) enum CommitRight<'a> {
     AssignedBefore(i32, &'a Member),
 }
 
-impl CommitRight<'_> {
+impl CommitScope<'_> {
     /// Checks that an offset of this partition may be committed.
     ///
     /// # Errors
     /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member.
     pub(crate) fn check(self, topic_id: Uuid, partition: i32) -> Result<(), ErrorCode> {
-        let CommitRight::AssignedBefore(epoch, member) = self else { return Ok(()) };
+        let CommitScope::AssignedBefore(epoch, member) = self else { return Ok(()) };
         let current = &member.current;
         let owned = [&current.assigned, &current.pending_revocation];
         let assigned = owned.into_iter().find_map(|owned| owned.get(&topic_id)?.get(&partition));
-        if assigned.is_some_and(|since| *since <= epoch) { Ok(()) } else { Err(stale_epoch(member)) }
+        if assigned.is_some_and(|since| *since <= epoch) { Ok(()) } else { Err(stale_epoch_error(member)) }
     }
 }
 
 /// The error for a mismatched member epoch in the member's protocol.
-fn stale_epoch(member: &Member) -> ErrorCode {
+fn stale_epoch_error(member: &Member) -> ErrorCode {
     if member.metadata.classic.is_some() { ErrorCode::ILLEGAL_GENERATION } else { ErrorCode::STALE_MEMBER_EPOCH }
 }
 
@@ -46,21 +46,21 @@ impl ConsumerGroup {
         &self,
         committer: &Committer,
         is_transactional: bool,
-        knows_stale_member_epoch: bool,
-    ) -> Result<CommitRight<'_>, ErrorCode> {
+        supports_stale_member_epoch: bool,
+    ) -> Result<CommitScope<'_>, ErrorCode> {
         let epoch = committer.generation_id;
-        let names_nobody = committer.member_id.is_empty() && committer.group_instance_id.is_none();
-        if epoch < 0 && (self.members.is_empty() || (is_transactional && names_nobody)) {
-            return Ok(CommitRight::All);
+        let has_no_member_id = committer.member_id.is_empty() && committer.group_instance_id.is_none();
+        if epoch < 0 && (self.members.is_empty() || (is_transactional && has_no_member_id)) {
+            return Ok(CommitScope::All);
         }
         let member = self.members.get(committer.member_id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        if !is_transactional && member.metadata.classic.is_none() && !knows_stale_member_epoch {
+        if !is_transactional && member.metadata.classic.is_none() && !supports_stale_member_epoch {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         match epoch.cmp(&member.current.member_epoch) {
-            Ordering::Equal => Ok(CommitRight::All),
-            Ordering::Less => Ok(CommitRight::AssignedBefore(epoch, member)),
-            Ordering::Greater => Err(stale_epoch(member)),
+            Ordering::Equal => Ok(CommitScope::All),
+            Ordering::Less => Ok(CommitScope::AssignedBefore(epoch, member)),
+            Ordering::Greater => Err(stale_epoch_error(member)),
         }
     }
 
@@ -73,6 +73,6 @@ impl ConsumerGroup {
             return Ok(());
         }
         let member = self.members.get(member_id.unwrap_or_default()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        if member.current.member_epoch == member_epoch { Ok(()) } else { Err(stale_epoch(member)) }
+        if member.current.member_epoch == member_epoch { Ok(()) } else { Err(stale_epoch_error(member)) }
     }
 }

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::describe::plain;
+use super::describe::without_epochs;
 use super::reconcile::{Reconciliation, ReportedPartitions};
 use super::record::{
     Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
     ResolvedPattern,
 };
 use super::state::ConsumerGroup;
-use super::subscription::{Membership, is_subscribed};
+use super::subscription::{MembershipView, is_subscribed};
 use super::topics::{PatternCompiler, Topics};
-use super::{JOIN_EPOCH, LEAVE_STATIC_EPOCH, Refused};
-use crate::group::turn::Turn;
+use super::{HeartbeatError, JOIN_EPOCH, LEAVE_STATIC_EPOCH};
+use crate::group::call_context::CallContext;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 /// A member that waits for unreleased partitions gets a heartbeat interval of its waiting time divided by this. It
 /// polls quickly at first and backs off if a revocation takes minutes.
-const WAITING_SHARE: u64 = 32;
+const WAITING_INTERVAL_DIVISOR: u64 = 32;
 /// The lower bound of that heartbeat interval.
 const WAITING_INTERVAL_MIN_MS: u64 = 50;
 
@@ -28,7 +28,7 @@ const WAITING_INTERVAL_MIN_MS: u64 = 50;
 const EPOCH_BEFORE_FIRST: i32 = 1;
 
 /// The state of the requesting member before the request.
-pub(super) struct Known {
+pub(super) struct MemberSnapshot {
     pub(super) member_id: Arc<str>,
     pub(super) metadata: ConsumerMemberMetadata,
     pub(super) target: Assignment,
@@ -39,7 +39,7 @@ pub(super) struct Known {
 }
 
 /// The inputs that a request provides.
-pub(super) struct Said<'a> {
+pub(super) struct StepInput<'a> {
     /// The member's metadata, updated from the request.
     pub(super) metadata: &'a ConsumerMemberMetadata,
     /// The partitions that the member reports owning; `None` if it reported nothing.
@@ -57,7 +57,7 @@ pub(super) struct Step {
 }
 
 /// The records and state accumulated while computing a step.
-struct Draft {
+struct PendingStep {
     records: Vec<ConsumerRecord>,
     /// The resolved regular expressions, if they had to be re-evaluated.
     patterns: Option<BTreeMap<String, ResolvedPattern>>,
@@ -75,134 +75,149 @@ impl ConsumerGroup {
         &mut self,
         request: &ConsumerHeartbeatRequest,
         compile: PatternCompiler,
-        turn: &mut Turn<'_>,
-    ) -> Result<ConsumerHeartbeatResponse, Refused> {
-        let known = self.admit(request, turn)?;
-        let metadata = merged(&known.metadata, request);
+        ctx: &mut CallContext<'_>,
+    ) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
+        let existing = self.admit(request, ctx)?;
+        let metadata = merge_metadata(&existing.metadata, request);
         let owned = request.owned_partitions.as_deref();
-        let said = Said { metadata: &metadata, owned, topics: &request.topics, compile };
-        let step = self.step(&known, &said, turn)?;
-        Ok(self.conclude(&known, request, step, turn))
+        let input = StepInput { metadata: &metadata, owned, topics: &request.topics, compile };
+        let compute_step = self.compute_step(&existing, &input, ctx)?;
+        Ok(self.finish_heartbeat(&existing, request, compute_step, ctx))
     }
 
     /// Computes the records that follow from a request, without modifying the group.
     ///
     /// # Errors
     /// `INVALID_REGULAR_EXPRESSION`, or `INVALID_REQUEST` if a record would be too large for the log.
-    pub(super) fn step(&self, known: &Known, said: &Said<'_>, turn: &mut Turn<'_>) -> Result<Step, Refused> {
-        let metadata = said.metadata;
-        let subscription_changed = metadata.subscribed_topic_names != known.metadata.subscribed_topic_names
-            || metadata.subscribed_topic_regex != known.metadata.subscribed_topic_regex;
-        let membership = Membership {
+    pub(super) fn compute_step(
+        &self,
+        existing: &MemberSnapshot,
+        input: &StepInput<'_>,
+        ctx: &mut CallContext<'_>,
+    ) -> Result<Step, HeartbeatError> {
+        let metadata = input.metadata;
+        let subscription_changed = metadata.subscribed_topic_names != existing.metadata.subscribed_topic_names
+            || metadata.subscribed_topic_regex != existing.metadata.subscribed_topic_regex;
+        let membership = MembershipView {
             group: self,
-            member_id: &known.member_id,
+            member_id: &existing.member_id,
             metadata,
-            target: &known.target,
-            replaced: known.replaces.as_deref(),
+            target: &existing.target,
+            replaced: existing.replaces.as_deref(),
         };
-        let mut draft = self.draft_epoch(&membership, said, subscription_changed, turn)?;
-        if known.is_new || known.replaces.is_some() || *metadata != known.metadata {
-            let member_id = known.member_id.to_string();
-            draft.records.push(ConsumerRecord::Member { member_id, value: Some(metadata.clone()) });
+        let mut step = self.plan_epoch_bump(&membership, input, subscription_changed, ctx)?;
+        if existing.is_new || existing.replaces.is_some() || *metadata != existing.metadata {
+            let member_id = existing.member_id.to_string();
+            step.records.push(ConsumerRecord::Member { member_id, value: Some(metadata.clone()) });
         }
-        self.draft_replacement(known, &mut draft);
-        let patterns = draft.patterns.as_ref().unwrap_or(&self.patterns);
-        let target = match draft.epoch > self.assignment_epoch {
+        self.plan_replacement(existing, &mut step);
+        let patterns = step.patterns.as_ref().unwrap_or(&self.patterns);
+        let target = match step.epoch > self.assignment_epoch {
             true => {
-                let (target, records) = self.draft_targets(&membership, said.topics, patterns, draft.epoch, turn);
-                draft.records.extend(records);
+                let (target, records) = self.plan_targets(&membership, input.topics, patterns, step.epoch, ctx);
+                step.records.extend(records);
                 target
             }
-            false => known.target.clone(),
+            false => existing.target.clone(),
         };
         let next = Reconciliation {
-            target_epoch: draft.epoch.max(self.assignment_epoch),
+            target_epoch: step.epoch.max(self.assignment_epoch),
             target: &target,
             is_subscribed: &|topic| {
-                said.topics.name_of(*topic).is_some_and(|name| is_subscribed(metadata, patterns, name))
+                input.topics.topic_name(*topic).is_some_and(|name| is_subscribed(metadata, patterns, name))
             },
-            is_taken: &|topic, partition| {
+            is_owned_by_other: &|topic, partition| {
                 let owner = self.owners.get(&(topic, partition));
-                owner.is_some_and(|owner| *owner != known.member_id && Some(owner) != known.replaces.as_ref())
+                owner.is_some_and(|owner| *owner != existing.member_id && Some(owner) != existing.replaces.as_ref())
             },
-            reported: said.owned,
+            reported: input.owned,
             subscription_changed,
         }
-        .next(&known.current);
+        .next(&existing.current);
         if let Some(next) = &next {
-            let member_id = known.member_id.to_string();
-            draft.records.push(ConsumerRecord::Current { member_id, value: Some(next.clone()) });
+            let member_id = existing.member_id.to_string();
+            step.records.push(ConsumerRecord::Current { member_id, value: Some(next.clone()) });
         }
-        self.refuse_large_records(&draft.records, turn)?;
-        if draft.epoch != self.epoch {
-            let reason = match (known.is_new, subscription_changed) {
+        self.check_record_sizes(&step.records, ctx)?;
+        if step.epoch != self.epoch {
+            let reason = match (existing.is_new, subscription_changed) {
                 (true, _) => RebalanceReason::MemberJoined,
                 (false, true) => RebalanceReason::SubscriptionChanged,
                 (false, false) => RebalanceReason::TopicsChanged,
             };
-            let members = self.members.len() + usize::from(known.is_new);
-            turn.report(&self.id, RebalanceStage::EpochBumped(reason), draft.epoch, members);
+            let members = self.members.len() + usize::from(existing.is_new);
+            ctx.report_rebalance(&self.id, RebalanceStage::EpochBumped(reason), step.epoch, members);
         }
-        Ok(Step { records: draft.records, next })
+        Ok(Step { records: step.records, next })
     }
 
     /// Finds and validates the member, or prepares a new one.
-    fn admit(&self, request: &ConsumerHeartbeatRequest, turn: &Turn<'_>) -> Result<Known, Refused> {
-        let joins = request.member_epoch == JOIN_EPOCH;
+    fn admit(
+        &self,
+        request: &ConsumerHeartbeatRequest,
+        ctx: &CallContext<'_>,
+    ) -> Result<MemberSnapshot, HeartbeatError> {
+        let is_joining = request.member_epoch == JOIN_EPOCH;
         let is_member = self.members.contains_key(request.member_id.as_str());
-        if self.members.len() >= turn.config.consumer_max_size && !is_member {
+        if self.members.len() >= ctx.config.consumer_max_size && !is_member {
             let message = format!(
                 "The consumer group has reached its maximum capacity of {} members.",
-                turn.config.consumer_max_size
+                ctx.config.consumer_max_size
             );
-            return Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+            return Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
         let member_id = if request.member_id.is_empty() { &request.fresh_member_id } else { &request.member_id };
         let Some(instance_id) = &request.instance_id else { return self.admit_dynamic(member_id, request) };
         match self.static_members.get(instance_id) {
-            None if joins => self.admit_dynamic(member_id, request),
-            None => Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))),
-            Some(owner) if joins => {
+            None if is_joining => self.admit_dynamic(member_id, request),
+            None => {
+                Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown.")))
+            }
+            Some(owner) if is_joining => {
                 let predecessor = &self.members[owner];
-                let is_away = predecessor.current.member_epoch == LEAVE_STATIC_EPOCH;
-                if **owner == **member_id && !is_away {
+                let has_left_temporarily = predecessor.current.member_epoch == LEAVE_STATIC_EPOCH;
+                if **owner == **member_id && !has_left_temporarily {
                     // The same client is retrying because its first response was lost.
                     return self.admit_dynamic(member_id, request);
                 }
-                if !is_away && predecessor.metadata.classic.is_none() {
+                if !has_left_temporarily && predecessor.metadata.classic.is_none() {
                     let message = format!(
                         "Static member {member_id} with instance id {instance_id} cannot join the group because the \
                          instance id is owned by {owner} member."
                     );
-                    return Err(Refused::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
+                    return Err(HeartbeatError::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
                 }
-                Ok(self.replacing(owner, member_id))
+                Ok(self.snapshot_for_replacement(owner, member_id))
             }
             Some(owner) if **owner != *request.member_id => {
                 let message =
                     format!("Static member {member_id} with instance id {instance_id} was fenced by member {owner}.");
-                Err(Refused::new(ErrorCode::FENCED_INSTANCE_ID, message))
+                Err(HeartbeatError::new(ErrorCode::FENCED_INSTANCE_ID, message))
             }
             Some(_) => self.admit_dynamic(member_id, request),
         }
     }
 
-    fn admit_dynamic(&self, member_id: &str, request: &ConsumerHeartbeatRequest) -> Result<Known, Refused> {
-        let known = self.known_or_new(member_id);
-        if known.is_new && request.member_epoch != JOIN_EPOCH {
+    fn admit_dynamic(
+        &self,
+        member_id: &str,
+        request: &ConsumerHeartbeatRequest,
+    ) -> Result<MemberSnapshot, HeartbeatError> {
+        let existing = self.snapshot_or_new(member_id);
+        if existing.is_new && request.member_epoch != JOIN_EPOCH {
             let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            return Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
+            return Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         }
-        if !known.is_new && known.metadata.classic.is_none() {
-            check_epoch(&known.current, request)?;
+        if !existing.is_new && existing.metadata.classic.is_none() {
+            check_epoch(&existing.current, request)?;
         }
-        Ok(known)
+        Ok(existing)
     }
 
     /// Returns the member's state, or a blank state if the member is unknown.
-    pub(super) fn known_or_new(&self, member_id: &str) -> Known {
+    pub(super) fn snapshot_or_new(&self, member_id: &str) -> MemberSnapshot {
         let Some((id, member)) = self.members.get_key_value(member_id) else {
-            return Known {
+            return MemberSnapshot {
                 member_id: Arc::from(member_id),
                 metadata: ConsumerMemberMetadata::default(),
                 target: Assignment::new(),
@@ -211,7 +226,7 @@ impl ConsumerGroup {
                 is_new: true,
             };
         };
-        Known {
+        MemberSnapshot {
             member_id: Arc::clone(id),
             metadata: member.metadata.clone(),
             target: member.target.clone(),
@@ -222,11 +237,11 @@ impl ConsumerGroup {
     }
 
     /// Returns the state of a static member that rejoins and inherits its predecessor's assignment.
-    pub(super) fn replacing(&self, predecessor_id: &Arc<str>, member_id: &str) -> Known {
-        let predecessor = self.known_or_new(predecessor_id);
+    pub(super) fn snapshot_for_replacement(&self, predecessor_id: &Arc<str>, member_id: &str) -> MemberSnapshot {
+        let predecessor = self.snapshot_or_new(predecessor_id);
         let mut current = predecessor.current;
         (current.member_epoch, current.previous_member_epoch) = (0, 0);
-        Known {
+        MemberSnapshot {
             member_id: Arc::from(member_id),
             current,
             replaces: (**predecessor_id != *member_id).then(|| Arc::clone(predecessor_id)),
@@ -235,23 +250,23 @@ impl ConsumerGroup {
     }
 
     /// Bumps the group epoch if the subscriptions or the subscribed topics have changed.
-    fn draft_epoch(
+    fn plan_epoch_bump(
         &self,
-        membership: &Membership<'_>,
-        said: &Said<'_>,
+        membership: &MembershipView<'_>,
+        input: &StepInput<'_>,
         subscription_changed: bool,
-        turn: &mut Turn<'_>,
-    ) -> Result<Draft, Refused> {
-        let topics = said.topics;
-        let mut draft = Draft { records: Vec::new(), patterns: None, epoch: self.epoch };
-        if self.epoch > 0 && !subscription_changed && self.seen_topics.as_ref() == Some(topics) {
-            return Ok(draft);
+        ctx: &mut CallContext<'_>,
+    ) -> Result<PendingStep, HeartbeatError> {
+        let topics = input.topics;
+        let mut step = PendingStep { records: Vec::new(), patterns: None, epoch: self.epoch };
+        if self.epoch > 0 && !subscription_changed && self.checked_topics.as_ref() == Some(topics) {
+            return Ok(step);
         }
-        let mut patterns = membership.resolve_patterns(topics, said.compile, turn.now.wall_ms)?;
+        let mut patterns = membership.resolve_patterns(topics, input.compile, ctx.now.wall_ms)?;
         let mut pattern_records = Vec::new();
         for (pattern, resolved) in &mut patterns {
             match self.patterns.get(pattern) {
-                Some(known) if known.topics == resolved.topics => *resolved = known.clone(),
+                Some(existing) if existing.topics == resolved.topics => *resolved = existing.clone(),
                 _ => {
                     let (pattern, value) = (pattern.clone(), Some(resolved.clone()));
                     pattern_records.push(ConsumerRecord::Pattern { pattern, value });
@@ -264,131 +279,135 @@ impl ConsumerGroup {
         }
         let metadata_hash = membership.metadata_hash(topics, &patterns);
         if self.epoch == 0 || subscription_changed || matches_changed || metadata_hash != self.metadata_hash {
-            draft.epoch = self.epoch.max(EPOCH_BEFORE_FIRST).saturating_add(1);
-            let epoch = ConsumerGroupEpoch { epoch: draft.epoch, metadata_hash };
-            draft.records.push(ConsumerRecord::Epoch(Some(epoch)));
-            turn.totals.consumer_rebalances += 1;
+            step.epoch = self.epoch.max(EPOCH_BEFORE_FIRST).saturating_add(1);
+            let epoch = ConsumerGroupEpoch { epoch: step.epoch, metadata_hash };
+            step.records.push(ConsumerRecord::Epoch(Some(epoch)));
+            ctx.totals.consumer_rebalances += 1;
         }
-        draft.records.extend(pattern_records);
-        draft.patterns = Some(patterns);
-        Ok(draft)
+        step.records.extend(pattern_records);
+        step.patterns = Some(patterns);
+        Ok(step)
     }
 
     /// Transfers the predecessor's assignments to a static member that rejoined with a new member ID.
-    fn draft_replacement(&self, known: &Known, draft: &mut Draft) {
-        let Some(predecessor) = &known.replaces else { return };
-        let member_id = known.member_id.to_string();
-        draft.records.extend([
-            ConsumerRecord::Target { member_id: member_id.clone(), value: Some(known.target.clone()) },
-            ConsumerRecord::Current { member_id, value: Some(known.current.clone()) },
+    fn plan_replacement(&self, existing: &MemberSnapshot, step: &mut PendingStep) {
+        let Some(predecessor) = &existing.replaces else { return };
+        let member_id = existing.member_id.to_string();
+        step.records.extend([
+            ConsumerRecord::Target { member_id: member_id.clone(), value: Some(existing.target.clone()) },
+            ConsumerRecord::Current { member_id, value: Some(existing.current.clone()) },
         ]);
-        draft.records.extend(super::departure::tombstones(predecessor));
+        step.records.extend(super::leave::member_tombstones(predecessor));
     }
 
     /// Computes a new target assignment. Returns this member's target and a record for every member whose target
     /// changed.
-    fn draft_targets(
+    fn plan_targets(
         &self,
-        membership: &Membership<'_>,
+        membership: &MembershipView<'_>,
         topics: &Topics,
         patterns: &BTreeMap<String, ResolvedPattern>,
         epoch: i32,
-        turn: &Turn<'_>,
+        ctx: &CallContext<'_>,
     ) -> (Assignment, Vec<ConsumerRecord>) {
-        let mut mine = Assignment::new();
+        let mut own_target = Assignment::new();
         let mut records = Vec::new();
-        for (member_id, target) in membership.assign(topics, patterns, turn.config.default_assignor()) {
+        for (member_id, target) in membership.assign(topics, patterns, ctx.config.default_assignor()) {
             let is_this_member = member_id == membership.member_id;
-            let known = self.members.get(member_id).map(|member| &member.target);
-            let before = if is_this_member { Some(membership.target) } else { known };
+            let existing = self.members.get(member_id).map(|member| &member.target);
+            let before = if is_this_member { Some(membership.target) } else { existing };
             if is_this_member {
-                mine.clone_from(&target);
+                own_target.clone_from(&target);
             }
-            let is_unlogged = is_this_member && known.is_none() && membership.replaced.is_none();
+            let is_unlogged = is_this_member && existing.is_none() && membership.replaced.is_none();
             if is_unlogged || before != Some(&target) {
                 records.push(ConsumerRecord::Target { member_id: member_id.to_owned(), value: Some(target) });
             }
         }
-        records.push(ConsumerRecord::TargetEpoch(Some((epoch, turn.now.wall_ms))));
-        (mine, records)
+        records.push(ConsumerRecord::TargetEpoch(Some((epoch, ctx.now.wall_ms))));
+        (own_target, records)
     }
 
     /// Rejects records that the log would not accept. A failed append unloads the coordinator, and every retry would
     /// do so again.
-    pub(super) fn refuse_large_records(&self, records: &[ConsumerRecord], turn: &Turn<'_>) -> Result<(), Refused> {
-        let limit = turn.config.max_record_bytes.saturating_sub(self.id.len());
+    pub(super) fn check_record_sizes(
+        &self,
+        records: &[ConsumerRecord],
+        ctx: &CallContext<'_>,
+    ) -> Result<(), HeartbeatError> {
+        let limit = ctx.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
             Some(largest) if largest > limit => {
                 let message = format!(
                     "A group metadata record would be {largest} bytes, which exceeds the limit of {limit} bytes."
                 );
-                Err(Refused::new(ErrorCode::INVALID_REQUEST, message))
+                Err(HeartbeatError::new(ErrorCode::INVALID_REQUEST, message))
             }
             _ => Ok(()),
         }
     }
 
     /// Logs the step, restarts the member's timers and builds the response.
-    fn conclude(
+    fn finish_heartbeat(
         &mut self,
-        known: &Known,
+        existing: &MemberSnapshot,
         request: &ConsumerHeartbeatRequest,
-        step: Step,
-        turn: &mut Turn<'_>,
+        compute_step: Step,
+        ctx: &mut CallContext<'_>,
     ) -> ConsumerHeartbeatResponse {
-        let Step { records, next } = step;
-        self.log_step(records, &request.topics, turn);
-        let current = next.as_ref().unwrap_or(&known.current);
-        let heartbeat_interval_ms = self.restart_timers(known, request, current, next.is_some(), turn);
+        let Step { records, next } = compute_step;
+        self.log_step(records, &request.topics, ctx);
+        let current = next.as_ref().unwrap_or(&existing.current);
+        let heartbeat_interval_ms = self.restart_timers(existing, request, current, next.is_some(), ctx);
         let has_subscription = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
         let is_full_request =
             request.rebalance_timeout_ms.is_some() && has_subscription && request.owned_partitions.is_some();
-        let is_told =
-            request.member_epoch == JOIN_EPOCH || is_full_request || current.assigned != known.current.assigned;
+        let includes_assignment =
+            request.member_epoch == JOIN_EPOCH || is_full_request || current.assigned != existing.current.assigned;
         ConsumerHeartbeatResponse {
             error: ErrorCode::NONE,
             error_message: None,
-            member_id: Some(known.member_id.to_string()),
+            member_id: Some(existing.member_id.to_string()),
             member_epoch: current.member_epoch,
             heartbeat_interval_ms,
-            assignment: is_told.then(|| plain(&current.assigned)),
+            assignment: includes_assignment.then(|| without_epochs(&current.assigned)),
         }
     }
 
-    pub(super) fn log_step(&mut self, records: Vec<ConsumerRecord>, topics: &Topics, turn: &mut Turn<'_>) {
+    pub(super) fn log_step(&mut self, records: Vec<ConsumerRecord>, topics: &Topics, ctx: &mut CallContext<'_>) {
         for record in records {
-            turn.log(self.record(record));
+            ctx.log(self.record(record));
         }
-        self.seen_topics = Some(topics.kept());
-        self.latest_topics = topics.kept();
+        self.checked_topics = Some(topics.without_visibility());
+        self.latest_topics = topics.without_visibility();
     }
 
     /// Restarts the member's timers and returns its next heartbeat interval.
     fn restart_timers(
         &mut self,
-        known: &Known,
+        existing: &MemberSnapshot,
         request: &ConsumerHeartbeatRequest,
         current: &CurrentAssignment,
-        has_moved: bool,
-        turn: &Turn<'_>,
+        assignment_changed: bool,
+        ctx: &CallContext<'_>,
     ) -> i32 {
-        let now_ms = turn.now.monotonic_ms;
-        let session_timeout_ms = request.session_timeout_ms.unwrap_or(turn.config.consumer_session_timeout_ms);
-        let heartbeat_interval_ms = request.heartbeat_interval_ms.unwrap_or(turn.config.consumer_heartbeat_interval_ms);
-        let rebalance_timeout_ms = request.rebalance_timeout_ms.unwrap_or(known.metadata.rebalance_timeout_ms);
-        let timers = self.timers.entry(Arc::clone(&known.member_id)).or_default();
-        timers.session_deadline_ms = Some(turn.after_ms(session_timeout_ms));
+        let now_ms = ctx.now.monotonic_ms;
+        let session_timeout_ms = request.session_timeout_ms.unwrap_or(ctx.config.consumer_session_timeout_ms);
+        let heartbeat_interval_ms = request.heartbeat_interval_ms.unwrap_or(ctx.config.consumer_heartbeat_interval_ms);
+        let rebalance_timeout_ms = request.rebalance_timeout_ms.unwrap_or(existing.metadata.rebalance_timeout_ms);
+        let timers = self.timers.entry(Arc::clone(&existing.member_id)).or_default();
+        timers.session_deadline_ms = Some(ctx.after_ms(session_timeout_ms));
         // Clear the deadlines left over if the member previously used the classic protocol.
         (timers.join_deadline_ms, timers.sync_deadline_ms) = (None, None);
         if current.state != MemberState::UnrevokedPartitions {
             timers.revocation_deadline_ms = None;
-        } else if has_moved || timers.revocation_deadline_ms.is_none() {
-            timers.revocation_deadline_ms = Some(turn.after_ms(rebalance_timeout_ms));
+        } else if assignment_changed || timers.revocation_deadline_ms.is_none() {
+            timers.revocation_deadline_ms = Some(ctx.after_ms(rebalance_timeout_ms));
         }
         let interval_ms = u64::try_from(heartbeat_interval_ms).unwrap_or(0);
         let next_ms = if current.state == MemberState::UnreleasedPartitions {
             let waited_ms = now_ms.saturating_sub(*timers.waiting_since_ms.get_or_insert(now_ms));
-            (waited_ms / WAITING_SHARE).max(WAITING_INTERVAL_MIN_MS).min(interval_ms)
+            (waited_ms / WAITING_INTERVAL_DIVISOR).max(WAITING_INTERVAL_MIN_MS).min(interval_ms)
         } else {
             timers.waiting_since_ms = None;
             interval_ms
@@ -401,8 +420,8 @@ impl ConsumerGroup {
 }
 
 /// Validates the member epoch of a request.
-fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) -> Result<(), Refused> {
-    let (received, known) = (request.member_epoch, current.member_epoch);
+fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) -> Result<(), HeartbeatError> {
+    let (received, current_epoch) = (request.member_epoch, current.member_epoch);
     let is_subset = || {
         request.owned_partitions.as_ref().is_some_and(|owned| {
             owned.iter().all(|(topic, partitions)| {
@@ -413,19 +432,19 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
     };
     // A rejoining member owns nothing, and a member with the previous epoch may have missed the last response.
     let may_have_missed = received == JOIN_EPOCH || received == current.previous_member_epoch;
-    if received == known || (received < known && may_have_missed && is_subset()) {
+    if received == current_epoch || (received < current_epoch && may_have_missed && is_subset()) {
         return Ok(());
     }
-    let compared = if received > known { "greater" } else { "smaller" };
+    let compared = if received > current_epoch { "greater" } else { "smaller" };
     let message = format!(
         "The consumer group member has a {compared} member epoch ({received}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
+         coordinator ({current_epoch}). The member must abandon all its partitions and rejoin."
     );
-    Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+    Err(HeartbeatError::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
 /// Merges the request's fields into the member's known metadata.
-fn merged(known: &ConsumerMemberMetadata, request: &ConsumerHeartbeatRequest) -> ConsumerMemberMetadata {
+fn merge_metadata(existing: &ConsumerMemberMetadata, request: &ConsumerHeartbeatRequest) -> ConsumerMemberMetadata {
     let names = request.subscribed_topic_names.clone().map(|mut names| {
         names.sort();
         names.dedup();
@@ -433,17 +452,17 @@ fn merged(known: &ConsumerMemberMetadata, request: &ConsumerHeartbeatRequest) ->
     });
     let regex = match &request.subscribed_topic_regex {
         Some(pattern) => Some(pattern.clone()).filter(|pattern| !pattern.is_empty()),
-        None => known.subscribed_topic_regex.clone(),
+        None => existing.subscribed_topic_regex.clone(),
     };
     ConsumerMemberMetadata {
-        instance_id: request.instance_id.clone().or_else(|| known.instance_id.clone()),
-        rack_id: request.rack_id.clone().or_else(|| known.rack_id.clone()),
+        instance_id: request.instance_id.clone().or_else(|| existing.instance_id.clone()),
+        rack_id: request.rack_id.clone().or_else(|| existing.rack_id.clone()),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
-        subscribed_topic_names: names.unwrap_or_else(|| known.subscribed_topic_names.clone()),
+        subscribed_topic_names: names.unwrap_or_else(|| existing.subscribed_topic_names.clone()),
         subscribed_topic_regex: regex,
-        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(known.rebalance_timeout_ms),
-        server_assignor: request.server_assignor.clone().or_else(|| known.server_assignor.clone()),
+        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(existing.rebalance_timeout_ms),
+        server_assignor: request.server_assignor.clone().or_else(|| existing.server_assignor.clone()),
         classic: None,
     }
 }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 
-use super::Refused;
-use super::describe::plain;
-use super::embedded::{MALFORMED, read_assignment, read_subscription, with_ids, write_assignment};
+use super::HeartbeatError;
+use super::describe::without_epochs;
+use super::embedded_protocol::{MALFORMED, read_assignment, read_subscription, resolve_topic_ids, write_assignment};
 use super::record::{
     Assignment, ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment,
     MemberState, OwnedPartitions,
@@ -18,8 +18,8 @@ use super::record::{
 use super::state::{ConsumerGroup, Member, Timers};
 use super::topics::Topics;
 use crate::group::GroupRecord;
+use crate::group::call_context::CallContext;
 use crate::group::classic::ClassicGroup;
-use crate::group::turn::Turn;
 
 /// Converts a classic group to a consumer protocol group and returns it with the conversion records. Each member keeps
 /// its last assignment.
@@ -30,18 +30,18 @@ pub(super) fn upgrade(
     group_id: &str,
     classic: &ClassicGroup,
     topics: &Topics,
-    turn: &Turn<'_>,
-) -> Result<(ConsumerGroup, Vec<GroupRecord>), Refused> {
-    let refused = |why: &str| Err(Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, why.to_owned()));
-    if !turn.config.consumer_migration_policy.upgrades() || !classic.uses_consumer_protocol() {
-        return refused(&format!("Group {group_id} is not a consumer group."));
+    ctx: &CallContext<'_>,
+) -> Result<(ConsumerGroup, Vec<GroupRecord>), HeartbeatError> {
+    let reject = |reason: &str| Err(HeartbeatError::new(ErrorCode::GROUP_ID_NOT_FOUND, reason.to_owned()));
+    if !ctx.config.consumer_migration_policy.allows_upgrade() || !classic.uses_consumer_protocol() {
+        return reject(&format!("Group {group_id} is not a consumer group."));
     }
-    if classic.members().count() > turn.config.consumer_max_size {
-        return refused(&format!("Group {group_id} has more members than group.consumer.max.size allows."));
+    if classic.members().count() > ctx.config.consumer_max_size {
+        return reject(&format!("Group {group_id} has more members than group.consumer.max.size allows."));
     }
-    let records = match upgrade_records(classic, topics, turn) {
+    let records = match upgrade_records(classic, topics, ctx) {
         Ok(records) => records,
-        Err(why) => return refused(&format!("Cannot upgrade classic group {group_id} to consumer group {why}")),
+        Err(reason) => return reject(&format!("Cannot upgrade classic group {group_id} to consumer group {reason}")),
     };
     let mut group = ConsumerGroup::new(group_id.into());
     records.iter().for_each(|record| group.apply(record));
@@ -51,15 +51,15 @@ pub(super) fn upgrade(
         .filter_map(|(id, member)| Some((Arc::clone(id), member.metadata.classic.as_ref()?.session_timeout_ms)))
         .collect();
     for (member_id, session_timeout_ms) in members {
-        let deadline_ms = turn.after_ms(session_timeout_ms);
+        let deadline_ms = ctx.after_ms(session_timeout_ms);
         group.timers.insert(member_id, Timers { session_deadline_ms: Some(deadline_ms), ..Timers::default() });
         group.wake_at(deadline_ms);
     }
     let tombstone = GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None };
     let records = records.into_iter().map(|record| group.record(record));
     let records: Vec<GroupRecord> = classic.is_logged().then_some(tombstone).into_iter().chain(records).collect();
-    if !is_one_batch(&records, turn) {
-        return refused(&format!(
+    if !fits_in_one_batch(&records, ctx) {
+        return reject(&format!(
             "Group {group_id} is too large to convert to a consumer group: its records do not fit in one batch."
         ));
     }
@@ -70,21 +70,22 @@ pub(super) fn upgrade(
 fn upgrade_records(
     classic: &ClassicGroup,
     topics: &Topics,
-    turn: &Turn<'_>,
+    ctx: &CallContext<'_>,
 ) -> Result<Vec<ConsumerRecord>, &'static str> {
     let epoch = classic.generation_id();
-    let mut given = Vec::new();
+    let mut decoded = Vec::new();
     for (id, member, subscription) in classic.upgradable_members() {
         let assigned = read_assignment(member.logged_assignment(), topics, epoch)?;
-        given.push((id, member, read_subscription(&subscription).ok_or(MALFORMED)?, assigned));
+        decoded.push((id, member, read_subscription(&subscription).ok_or(MALFORMED)?, assigned));
     }
-    let mut taken: BTreeSet<(Uuid, i32)> = given.iter().flat_map(|(.., assigned)| each(assigned)).collect();
+    let mut taken: BTreeSet<(Uuid, i32)> =
+        decoded.iter().flat_map(|(.., assigned)| topic_partitions(assigned)).collect();
     let (mut members, mut targets, mut currents) = (Vec::new(), Vec::new(), Vec::new());
-    for (id, member, subscription, mut assigned) in given {
-        targets.push(ConsumerRecord::Target { member_id: id.clone(), value: Some(plain(&assigned)) });
+    for (id, member, subscription, mut assigned) in decoded {
+        targets.push(ConsumerRecord::Target { member_id: id.clone(), value: Some(without_epochs(&assigned)) });
         // A cooperative member keeps consuming the partitions it owned when it joined until it receives its new
         // assignment.
-        for (topic, partitions) in with_ids(&subscription.owned, topics) {
+        for (topic, partitions) in resolve_topic_ids(&subscription.owned, topics) {
             for partition in partitions.into_iter().filter(|partition| taken.insert((topic, *partition))) {
                 assigned.entry(topic).or_default().insert(partition, epoch);
             }
@@ -120,90 +121,89 @@ fn upgrade_records(
     // The metadata hash can stay 0, because the joining member bumps the epoch anyway.
     records.push(ConsumerRecord::Epoch(Some(ConsumerGroupEpoch { epoch, metadata_hash: 0 })));
     records.extend(targets);
-    records.push(ConsumerRecord::TargetEpoch(Some((epoch, turn.now.wall_ms))));
+    records.push(ConsumerRecord::TargetEpoch(Some((epoch, ctx.now.wall_ms))));
     records.extend(currents);
     Ok(records)
 }
 
 /// Returns the partitions that a member owns, including those pending revocation. Its target cannot be used instead,
 /// because other members may still own those partitions.
-fn readable(member: &Member) -> Assignment {
+fn owned_partitions(member: &Member) -> Assignment {
     let mut all = member.current.assigned.clone();
     for (topic, partitions) in &member.current.pending_revocation {
         all.entry(*topic).or_default().extend(partitions);
     }
-    plain(&all)
+    without_epochs(&all)
 }
 
-fn each(owned: &OwnedPartitions) -> impl Iterator<Item = (Uuid, i32)> {
+fn topic_partitions(owned: &OwnedPartitions) -> impl Iterator<Item = (Uuid, i32)> {
     owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
 
 /// Whether `records` fit in one batch together with the records already logged by this call.
-fn is_one_batch(records: &[GroupRecord], turn: &Turn<'_>) -> bool {
-    let all = turn.out.records.iter().chain(records);
-    all.map(GroupRecord::size_bytes).sum::<usize>() <= turn.config.max_record_bytes
+fn fits_in_one_batch(records: &[GroupRecord], ctx: &CallContext<'_>) -> bool {
+    let all = ctx.out.records.iter().chain(records);
+    all.map(GroupRecord::size_bytes).sum::<usize>() <= ctx.config.max_record_bytes
 }
 
 impl ConsumerGroup {
     /// Whether this member is the only one that uses the consumer protocol.
-    pub(super) fn is_last_consumer(&self, member_id: &str) -> bool {
-        let speaks_classic = |member: &Member| member.metadata.classic.is_some();
-        self.members.get(member_id).is_some_and(|member| !speaks_classic(member))
-            && self.members.iter().all(|(id, member)| **id == *member_id || speaks_classic(member))
+    pub(super) fn is_last_non_classic_member(&self, member_id: &str) -> bool {
+        let uses_classic = |member: &Member| member.metadata.classic.is_some();
+        self.members.get(member_id).is_some_and(|member| !uses_classic(member))
+            && self.members.iter().all(|(id, member)| **id == *member_id || uses_classic(member))
     }
 
-    /// If `gone` includes the last consumer protocol member, logs a downgrade and returns the new classic group.
+    /// If `removed` includes the last consumer protocol member, logs a downgrade and returns the new classic group.
     /// `was_replaced` means that a classic member has already replaced that member.
     pub(super) fn downgrade(
         &mut self,
-        gone: &[Arc<str>],
+        removed: &[Arc<str>],
         was_replaced: bool,
-        turn: &mut Turn<'_>,
+        ctx: &mut CallContext<'_>,
     ) -> Option<ClassicGroup> {
-        let speaks_classic =
-            |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.metadata.classic.is_some());
-        let stay: Vec<&Arc<str>> = self.members.keys().filter(|id| !gone.contains(id)).collect();
-        let was_last = was_replaced || gone.iter().any(|id| self.members.contains_key(id) && !speaks_classic(id));
+        let uses_classic = |id: &Arc<str>| self.members.get(id).is_some_and(|member| member.metadata.classic.is_some());
+        let remaining: Vec<&Arc<str>> = self.members.keys().filter(|id| !removed.contains(id)).collect();
+        let was_last = was_replaced || removed.iter().any(|id| self.members.contains_key(id) && !uses_classic(id));
         if !was_last
-            || stay.is_empty()
-            || !stay.iter().all(|id| speaks_classic(id))
-            || !turn.config.consumer_migration_policy.downgrades()
-            || stay.len() > turn.config.max_size
+            || remaining.is_empty()
+            || !remaining.iter().all(|id| uses_classic(id))
+            || !ctx.config.consumer_migration_policy.allows_downgrade()
+            || remaining.len() > ctx.config.max_size
         {
             return None;
         }
-        let members = stay.iter().map(|id| (&***id, &self.members[&***id].metadata));
-        let mut classic = ClassicGroup::downgraded(Arc::clone(&self.id), self.epoch, members, turn)?;
-        let assignments: BTreeMap<String, Bytes> = stay
+        let members = remaining.iter().map(|id| (&***id, &self.members[&***id].metadata));
+        let mut classic = ClassicGroup::from_consumer_group(Arc::clone(&self.id), self.epoch, members, ctx)?;
+        let assignments: BTreeMap<String, Bytes> = remaining
             .iter()
             .filter_map(|id| {
                 let member = &self.members[&***id];
-                let speaks = member.metadata.classic.as_ref()?;
-                Some((id.to_string(), write_assignment(&readable(member), &self.latest_topics, speaks)))
+                let classic_member = member.metadata.classic.as_ref()?;
+                Some((id.to_string(), write_assignment(&owned_partitions(member), &self.latest_topics, classic_member)))
             })
             .collect();
-        let is_settled = was_replaced && self.is_settled();
-        let mut records = self.end_records();
-        records.push(classic.downgrade_record(&assignments, is_settled, turn));
-        if !is_one_batch(&records, turn) {
+        let is_reconciled = was_replaced && self.is_reconciled();
+        let mut records = self.group_tombstones();
+        records.push(classic.downgrade_record(&assignments, is_reconciled, ctx));
+        if !fits_in_one_batch(&records, ctx) {
             return None;
         }
-        records.into_iter().for_each(|record| turn.log(record));
+        records.into_iter().for_each(|record| ctx.log(record));
         Some(classic)
     }
 
     /// Whether every member has reached its target assignment at the group epoch.
-    fn is_settled(&self) -> bool {
+    fn is_reconciled(&self) -> bool {
         self.members.values().all(|member| {
             member.current.state == MemberState::Stable
                 && member.current.member_epoch == self.epoch
-                && plain(&member.current.assigned) == member.target
+                && without_epochs(&member.current.assigned) == member.target
         })
     }
 
     /// Returns the tombstones that delete the group and its members, but not its offsets.
-    fn end_records(&self) -> Vec<GroupRecord> {
+    fn group_tombstones(&self) -> Vec<GroupRecord> {
         let ids = || self.members.keys().map(|id| id.to_string());
         let mut records: Vec<ConsumerRecord> = Vec::new();
         records.extend(ids().map(|member_id| ConsumerRecord::Current { member_id, value: None }));

@@ -6,22 +6,22 @@
 //! that it has reached. It advances only after the member has revoked the partitions it must give up, so two members
 //! never own the same partition.
 //!
-//! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`departure`] produce the records,
+//! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`leave`] produce the records,
 //! using [`subscription`] to resolve subscriptions, [`assignor`] to compute targets and [`reconcile`] to advance one
 //! member. The group epoch is always bumped first, so after any prefix of the records the next heartbeat restores a
 //! consistent group.
 //!
 //! A group may also contain classic members. [`migration`] converts groups between the protocols, [`classic_member`]
-//! handles classic requests, and [`embedded`] decodes subscriptions and encodes assignments for them.
+//! handles classic requests, and [`embedded_protocol`] decodes subscriptions and encodes assignments for them.
 
 mod assignor;
 mod classic_member;
 mod commit;
-mod departure;
 mod describe;
-mod door;
-mod embedded;
+mod dispatch;
+mod embedded_protocol;
 mod heartbeat;
+mod leave;
 mod migration;
 mod reconcile;
 mod record;
@@ -33,24 +33,24 @@ mod topics;
 use protocol::ErrorCode;
 
 pub use assignor::Assignor;
-pub(crate) use commit::CommitRight;
+pub(crate) use commit::CommitScope;
 pub(crate) use describe::describe;
-pub(crate) use door::{consumer_heartbeat, heartbeat_refused};
+pub(crate) use dispatch::{consumer_heartbeat, heartbeat_error_response};
 pub use record::*;
 pub(crate) use state::ConsumerGroup;
 pub use state::ConsumerGroupState;
-pub use topics::{PatternCompiler, Sight, TopicMatcher, Topics};
+pub use topics::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 
 /// A request error: the error code and a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub(crate) struct HeartbeatError {
     pub(crate) error: ErrorCode,
     pub(crate) message: String,
 }
 
-impl Refused {
-    pub(crate) fn new(error: ErrorCode, message: String) -> Refused {
-        Refused { error, message }
+impl HeartbeatError {
+    pub(crate) fn new(error: ErrorCode, message: String) -> HeartbeatError {
+        HeartbeatError { error, message }
     }
 }
 

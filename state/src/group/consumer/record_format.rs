@@ -240,14 +240,14 @@ mod tests {
     use super::*;
     use crate::group::GroupRecord;
 
-    fn assert_reads_as_written(record: ConsumerRecord) {
+    fn assert_round_trips(record: ConsumerRecord) {
         let record = GroupRecord::Consumer { group_id: "g".into(), record };
         let (key, value) = record.encode().unwrap();
         assert_eq!(GroupRecord::decode(&key, value.as_deref(), None), Ok(record));
     }
 
     #[test]
-    fn records_are_read_as_they_were_written() {
+    fn records_round_trip() {
         let topic = Uuid([7; 16]);
         let member_id = || "m".to_owned();
         let metadata = ConsumerMemberMetadata {
@@ -272,27 +272,27 @@ mod tests {
             pending_revocation: [(topic, [(2, 4)].into())].into(),
         };
         for value in [Some(ConsumerGroupEpoch { epoch: 3, metadata_hash: -9 }), None] {
-            assert_reads_as_written(ConsumerRecord::Epoch(value));
+            assert_round_trips(ConsumerRecord::Epoch(value));
         }
         for value in [Some(metadata), None] {
-            assert_reads_as_written(ConsumerRecord::Member { member_id: member_id(), value });
+            assert_round_trips(ConsumerRecord::Member { member_id: member_id(), value });
         }
         for value in [Some((3, 1_000)), None] {
-            assert_reads_as_written(ConsumerRecord::TargetEpoch(value));
+            assert_round_trips(ConsumerRecord::TargetEpoch(value));
         }
         for value in [Some([(topic, vec![0, 1])].into()), None] {
-            assert_reads_as_written(ConsumerRecord::Target { member_id: member_id(), value });
+            assert_round_trips(ConsumerRecord::Target { member_id: member_id(), value });
         }
         for value in [Some(current), None] {
-            assert_reads_as_written(ConsumerRecord::Current { member_id: member_id(), value });
+            assert_round_trips(ConsumerRecord::Current { member_id: member_id(), value });
         }
         for value in [Some(ResolvedPattern { topics: vec!["c1".into()], timestamp_ms: 7 }), None] {
-            assert_reads_as_written(ConsumerRecord::Pattern { pattern: "c.*".into(), value });
+            assert_round_trips(ConsumerRecord::Pattern { pattern: "c.*".into(), value });
         }
     }
 
     #[test]
-    fn partitions_without_an_epoch_have_that_of_their_member() {
+    fn missing_assignment_epochs_default_to_the_member_epoch() {
         let topic_id = Uuid([7; 16]);
         let partitions = CurrentTopicPartitions { topic_id, partitions: vec![4], assignment_epochs: None };
         assert_eq!(read_owned(vec![partitions], 9), [(topic_id, [(4, 9)].into())].into());

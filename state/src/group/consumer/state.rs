@@ -11,11 +11,11 @@ use super::record::{
     OwnedPartitions, ResolvedPattern,
 };
 use super::topics::Topics;
+use crate::group::call_context::CallContext;
 use crate::group::footprint::{
     ASSIGNED_PARTITION_BYTES, ASSIGNED_TOPIC_BYTES, MEMBERSHIP_BYTES, member_bytes, names_bytes, subscription_bytes,
     text_bytes,
 };
-use crate::group::turn::Turn;
 use crate::group::{GroupConfig, GroupRecord};
 
 /// The state of a consumer protocol group.
@@ -94,7 +94,7 @@ pub(crate) struct ConsumerGroup {
     pub(super) owners: BTreeMap<(Uuid, i32), Arc<str>>,
     pub(super) patterns: BTreeMap<String, ResolvedPattern>,
     /// The topic metadata that the hash and patterns were last checked against. Not logged.
-    pub(super) seen_topics: Option<Topics>,
+    pub(super) checked_topics: Option<Topics>,
     /// The topic metadata of the latest request, used to name topics in classic members' assignments. Not logged.
     pub(super) latest_topics: Topics,
     /// Not logged. A member has an entry once it has sent a request or has been loaded.
@@ -114,7 +114,7 @@ impl ConsumerGroup {
             static_members: BTreeMap::new(),
             owners: BTreeMap::new(),
             patterns: BTreeMap::new(),
-            seen_topics: None,
+            checked_topics: None,
             latest_topics: Topics::default(),
             timers: BTreeMap::new(),
             wake_ms: None,
@@ -137,14 +137,14 @@ impl ConsumerGroup {
 
     /// Computes the group state by scanning all members.
     pub(crate) fn state(&self) -> ConsumerGroupState {
-        let is_there = |member: &Member| {
+        let is_reconciled = |member: &Member| {
             member.current.state == MemberState::Stable && member.current.member_epoch == self.assignment_epoch
         };
         if self.members.is_empty() {
             ConsumerGroupState::Empty
         } else if self.epoch > self.assignment_epoch {
             ConsumerGroupState::Assigning
-        } else if self.members.values().all(is_there) {
+        } else if self.members.values().all(is_reconciled) {
             ConsumerGroupState::Stable
         } else {
             ConsumerGroupState::Reconciling
@@ -176,7 +176,7 @@ impl ConsumerGroup {
     }
 
     /// Whether the group has no logged state and none is about to be logged.
-    pub(crate) fn is_forgotten(&self) -> bool {
+    pub(crate) fn has_no_state(&self) -> bool {
         self.epoch == 0 && self.members.is_empty() && self.timers.is_empty()
     }
 
@@ -201,7 +201,7 @@ impl ConsumerGroup {
             // The registry deletes the group.
             ConsumerRecord::Epoch(None) => {}
             ConsumerRecord::Member { member_id, value: Some(value) } => self.apply_member(member_id, value),
-            ConsumerRecord::Member { member_id, value: None } => self.apply_departure(member_id),
+            ConsumerRecord::Member { member_id, value: None } => self.apply_member_tombstone(member_id),
             ConsumerRecord::TargetEpoch(value) => self.assignment_epoch = value.map_or(0, |(epoch, _)| epoch),
             ConsumerRecord::Target { member_id, value: Some(target) } => {
                 self.members.entry(Arc::from(member_id.as_str())).or_default().target = target.clone();
@@ -234,7 +234,7 @@ impl ConsumerGroup {
         self.members.entry(id).or_default().metadata = value.clone();
     }
 
-    fn apply_departure(&mut self, member_id: &str) {
+    fn apply_member_tombstone(&mut self, member_id: &str) {
         self.release(member_id);
         self.timers.remove(member_id);
         let Some(member) = self.members.remove(member_id) else { return };
@@ -249,35 +249,35 @@ impl ConsumerGroup {
     fn release(&mut self, member_id: &str) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let current = std::mem::take(&mut member.current);
-        for place in places(&current) {
-            if self.owners.get(&place).is_some_and(|owner| **owner == *member_id) {
-                self.owners.remove(&place);
+        for key in owned_topic_partitions(&current) {
+            if self.owners.get(&key).is_some_and(|owner| **owner == *member_id) {
+                self.owners.remove(&key);
             }
         }
     }
 
     fn claim(&mut self, member_id: &str, current: &CurrentAssignment) {
         let id = self.members.get_key_value(member_id).map_or_else(|| Arc::from(member_id), |(id, _)| Arc::clone(id));
-        for place in places(current) {
-            self.owners.insert(place, Arc::clone(&id));
+        for key in owned_topic_partitions(current) {
+            self.owners.insert(key, Arc::clone(&id));
         }
         self.members.entry(id).or_default().current = current.clone();
     }
 
     /// Gives every member a full session timeout and revocation timeout after the coordinator loads.
-    pub(crate) fn on_loaded(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn on_loaded(&mut self, ctx: &mut CallContext<'_>) {
         for (member_id, member) in &self.members {
-            let timeout_ms = session_timeout_ms(member, turn.config);
-            let speaks_classic = member.metadata.classic.is_some();
-            let is_revoking = member.current.state == MemberState::UnrevokedPartitions && !speaks_classic;
+            let timeout_ms = session_timeout_ms(member, ctx.config);
+            let uses_classic = member.metadata.classic.is_some();
+            let is_revoking = member.current.state == MemberState::UnrevokedPartitions && !uses_classic;
             let timers = Timers {
-                session_deadline_ms: Some(turn.after_ms(timeout_ms)),
-                revocation_deadline_ms: is_revoking.then(|| turn.after_ms(member.metadata.rebalance_timeout_ms)),
+                session_deadline_ms: Some(ctx.after_ms(timeout_ms)),
+                revocation_deadline_ms: is_revoking.then(|| ctx.after_ms(member.metadata.rebalance_timeout_ms)),
                 ..Timers::default()
             };
             self.timers.insert(Arc::clone(member_id), timers);
         }
-        self.find_next_wake();
+        self.recompute_next_wake();
     }
 
     /// Ensures that `expire` is called no later than `deadline_ms`.
@@ -291,7 +291,7 @@ impl ConsumerGroup {
 
     /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
     /// once per session timeout.
-    pub(super) fn find_next_wake(&mut self) {
+    pub(super) fn recompute_next_wake(&mut self) {
         self.wake_ms = self.timers.values().flat_map(Timers::deadlines).min();
     }
 }
@@ -301,7 +301,7 @@ fn session_timeout_ms(member: &Member, config: &GroupConfig) -> i32 {
     member.metadata.classic.as_ref().map_or(config.consumer_session_timeout_ms, |classic| classic.session_timeout_ms)
 }
 
-fn places(current: &CurrentAssignment) -> impl Iterator<Item = (Uuid, i32)> {
+fn owned_topic_partitions(current: &CurrentAssignment) -> impl Iterator<Item = (Uuid, i32)> {
     let all = |owned: &OwnedPartitions| -> Vec<(Uuid, i32)> {
         owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition))).collect()
     };

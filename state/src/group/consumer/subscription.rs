@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 
-use super::Refused;
-use super::assignor::{Assignor, Candidate, Input};
+use super::HeartbeatError;
+use super::assignor::{Assignor, GroupSpec, MemberSpec};
 use super::record::{Assignment, ConsumerMemberMetadata, ResolvedPattern};
 use super::state::{ConsumerGroup, Member};
 use super::topics::{PatternCompiler, Topics};
 
 /// A view of the group's members as they will be once the current request's records are applied.
-pub(super) struct Membership<'a> {
+pub(super) struct MembershipView<'a> {
     pub(super) group: &'a ConsumerGroup,
     /// The requesting member.
     pub(super) member_id: &'a str,
@@ -24,15 +24,16 @@ pub(super) struct Membership<'a> {
     pub(super) replaced: Option<&'a str>,
 }
 
-impl<'a> Membership<'a> {
+impl<'a> MembershipView<'a> {
     /// Iterates over each member's ID, metadata and previous target, in member ID order.
     fn iter(&self) -> impl Iterator<Item = (&'a str, &'a ConsumerMemberMetadata, &'a Assignment)> {
         let replaced = self.replaced;
-        let is_in = move |(id, _): &(&Arc<str>, &Member)| Some(&***id) != replaced;
+        let is_retained = move |(id, _): &(&Arc<str>, &Member)| Some(&***id) != replaced;
         let member = |(id, member): (&'a Arc<str>, &'a Member)| (&**id, &member.metadata, &member.target);
         let before =
-            self.group.members.range::<str, _>((Unbounded, Excluded(self.member_id))).filter(is_in).map(member);
-        let after = self.group.members.range::<str, _>((Excluded(self.member_id), Unbounded)).filter(is_in).map(member);
+            self.group.members.range::<str, _>((Unbounded, Excluded(self.member_id))).filter(is_retained).map(member);
+        let after =
+            self.group.members.range::<str, _>((Excluded(self.member_id), Unbounded)).filter(is_retained).map(member);
         before.chain(std::iter::once((self.member_id, self.metadata, self.target))).chain(after)
     }
 
@@ -46,7 +47,7 @@ impl<'a> Membership<'a> {
         topics: &Topics,
         compile: PatternCompiler,
         timestamp_ms: i64,
-    ) -> Result<BTreeMap<String, ResolvedPattern>, Refused> {
+    ) -> Result<BTreeMap<String, ResolvedPattern>, HeartbeatError> {
         let mut resolved = BTreeMap::new();
         for (member_id, metadata, _) in self.iter() {
             let Some(pattern) = &metadata.subscribed_topic_regex else { continue };
@@ -58,7 +59,7 @@ impl<'a> Membership<'a> {
                 Err(reason) if member_id == self.member_id => {
                     let message =
                         format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {reason}.");
-                    return Err(Refused::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
+                    return Err(HeartbeatError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
                 }
                 Err(_) => Vec::new(),
             };
@@ -92,38 +93,38 @@ impl<'a> Membership<'a> {
         default: Assignor,
     ) -> Vec<(&'a str, Assignment)> {
         let members: Vec<_> = self.iter().collect();
-        let wanted = self.topics_of_members(&members, topics, patterns);
-        let all: BTreeSet<(Uuid, usize)> = wanted.iter().flat_map(|topics| topics.iter().copied()).collect();
+        let subscribed = self.subscribed_topics(&members, topics, patterns);
+        let all: BTreeSet<(Uuid, usize)> = subscribed.iter().flat_map(|topics| topics.iter().copied()).collect();
         let all: Vec<(Uuid, usize)> = all.into_iter().collect();
-        let mut candidates: Vec<Candidate<'_>> = Vec::with_capacity(members.len());
-        for (place, (member_id, metadata, previous)) in members.iter().enumerate() {
-            let topics = match candidates.last() {
-                Some(last) if Arc::ptr_eq(&wanted[place], &wanted[place - 1]) => Arc::clone(&last.topics),
-                _ => wanted[place].iter().filter_map(|topic| all.binary_search(topic).ok()).collect(),
+        let mut member_specs: Vec<MemberSpec<'_>> = Vec::with_capacity(members.len());
+        for (index, (member_id, metadata, previous)) in members.iter().enumerate() {
+            let topics = match member_specs.last() {
+                Some(last) if Arc::ptr_eq(&subscribed[index], &subscribed[index - 1]) => Arc::clone(&last.topics),
+                _ => subscribed[index].iter().filter_map(|topic| all.binary_search(topic).ok()).collect(),
             };
             let instance_id = metadata.instance_id.as_deref();
-            candidates.push(Candidate { member_id, instance_id, topics, previous });
+            member_specs.push(MemberSpec { member_id, instance_id, topics, previous });
         }
-        let assignor = elected(members.iter().map(|(_, metadata, _)| *metadata)).unwrap_or(default);
-        let assignments = assignor.assign(&Input { members: candidates, topics: all });
+        let assignor = most_preferred_assignor(members.iter().map(|(_, metadata, _)| *metadata)).unwrap_or(default);
+        let assignments = assignor.assign(&GroupSpec { members: member_specs, topics: all });
         members.into_iter().map(|(member_id, _, _)| member_id).zip(assignments).collect()
     }
 
     /// Returns each member's topics, sorted by ID. Consecutive members with the same subscription share one list.
-    fn topics_of_members(
+    fn subscribed_topics(
         &self,
         members: &[(&str, &ConsumerMemberMetadata, &Assignment)],
         topics: &Topics,
         patterns: &BTreeMap<String, ResolvedPattern>,
     ) -> Vec<Arc<[(Uuid, usize)]>> {
-        let mut wanted: Vec<Arc<[(Uuid, usize)]>> = Vec::with_capacity(members.len());
-        for (place, (_, metadata, _)) in members.iter().enumerate() {
-            let says_the_same = |before: &ConsumerMemberMetadata| {
+        let mut subscribed: Vec<Arc<[(Uuid, usize)]>> = Vec::with_capacity(members.len());
+        for (index, (_, metadata, _)) in members.iter().enumerate() {
+            let has_same_subscription = |before: &ConsumerMemberMetadata| {
                 before.subscribed_topic_names == metadata.subscribed_topic_names
                     && before.subscribed_topic_regex == metadata.subscribed_topic_regex
             };
-            let topics = match wanted.last() {
-                Some(last) if says_the_same(members[place - 1].1) => Arc::clone(last),
+            let topics = match subscribed.last() {
+                Some(last) if has_same_subscription(members[index - 1].1) => Arc::clone(last),
                 _ => {
                     let matched = metadata.subscribed_topic_regex.as_ref().and_then(|pattern| patterns.get(pattern));
                     let matched = matched.iter().flat_map(|pattern| &pattern.topics);
@@ -132,21 +133,21 @@ impl<'a> Membership<'a> {
                     ids.into_iter().collect()
                 }
             };
-            wanted.push(topics);
+            subscribed.push(topics);
         }
-        wanted
+        subscribed
     }
 }
 
 impl ConsumerGroup {
     /// The assignor that most members prefer, or `None` if no member has a preference.
     pub(super) fn preferred_assignor(&self) -> Option<Assignor> {
-        elected(self.members.values().map(|member| &member.metadata))
+        most_preferred_assignor(self.members.values().map(|member| &member.metadata))
     }
 }
 
 /// The assignor with the most votes.
-fn elected<'a>(members: impl Iterator<Item = &'a ConsumerMemberMetadata>) -> Option<Assignor> {
+fn most_preferred_assignor<'a>(members: impl Iterator<Item = &'a ConsumerMemberMetadata>) -> Option<Assignor> {
     let mut votes = BTreeMap::<Assignor, usize>::new();
     for assignor in members.filter_map(|metadata| Assignor::from_name(metadata.server_assignor.as_deref()?)) {
         *votes.entry(assignor).or_default() += 1;

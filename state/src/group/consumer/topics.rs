@@ -8,30 +8,30 @@ use protocol::Uuid;
 use crate::cluster::Image;
 
 /// A predicate for whether the requester is authorized to see a topic.
-pub type Sight = Arc<dyn Fn(&str) -> bool + Send + Sync>;
+pub type TopicVisibility = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// A snapshot of the cluster's topics as seen by a requester. Two values are equal if they share the same image.
 #[derive(Clone, Default)]
 pub struct Topics {
     image: Arc<Image>,
     /// `None` means that all topics are visible.
-    sight: Option<Sight>,
+    visibility: Option<TopicVisibility>,
 }
 
 impl Topics {
     /// The topics of an image.
     pub fn new(image: Arc<Image>) -> Topics {
-        Topics { image, sight: None }
+        Topics { image, visibility: None }
     }
 
-    /// Restricts pattern matching to the topics that `sight` allows.
+    /// Restricts pattern matching to the topics that `visibility` allows.
     #[must_use]
-    pub fn seen_by(self, sight: Sight) -> Topics {
-        Topics { sight: Some(sight), ..self }
+    pub fn with_visibility(self, visibility: TopicVisibility) -> Topics {
+        Topics { visibility: Some(visibility), ..self }
     }
 
     /// Returns a copy without the requester's visibility filter, suitable for storing.
-    pub(crate) fn kept(&self) -> Topics {
+    pub(crate) fn without_visibility(&self) -> Topics {
         Topics::new(Arc::clone(&self.image))
     }
 
@@ -41,15 +41,15 @@ impl Topics {
     }
 
     /// The name of a topic.
-    pub(crate) fn name_of(&self, id: Uuid) -> Option<&str> {
+    pub(crate) fn topic_name(&self, id: Uuid) -> Option<&str> {
         self.image.topic_by_id(id).map(|topic| &*topic.name)
     }
 
     /// Returns the visible topic names that match, sorted.
     pub(crate) fn matching(&self, matches: impl Fn(&str) -> bool) -> Vec<String> {
-        let is_seen = |name: &str| self.sight.as_ref().is_none_or(|sight| sight(name));
+        let is_visible = |name: &str| self.visibility.as_ref().is_none_or(|visibility| visibility(name));
         let names = self.image.topics().map(|topic| &*topic.name);
-        names.filter(|name| matches(name) && is_seen(name)).map(str::to_owned).collect()
+        names.filter(|name| matches(name) && is_visible(name)).map(str::to_owned).collect()
     }
 }
 

@@ -3,16 +3,16 @@
 use super::*;
 
 #[test]
-fn a_new_member_is_told_its_id_first() {
-    let mut shell = Shell::new();
-    let asked = shell.join(JoinRequest { require_known_member_id: true, ..old_join("m") });
-    let response = shell.joined(asked);
+fn new_member_first_gets_member_id_required() {
+    let mut fixture = Fixture::new();
+    let request_id = fixture.join(JoinRequest { require_known_member_id: true, ..legacy_join("m") });
+    let response = fixture.join_response(request_id);
     assert_eq!((response.error, response.member_id.as_str()), (ErrorCode::MEMBER_ID_REQUIRED, "m"));
-    assert_eq!(shell.machine.counts().pending_members, 1);
+    assert_eq!(fixture.machine.counts().pending_members, 1);
 
-    let asked = shell.join(rejoin("m"));
-    shell.pass_ms(3_000);
-    let response = shell.joined(asked);
+    let request_id = fixture.join(rejoin("m"));
+    fixture.advance_ms(3_000);
+    let response = fixture.join_response(request_id);
     assert_eq!((response.error, response.generation_id, response.member_id.as_str()), (ErrorCode::NONE, 1, "m"));
     assert_eq!((response.leader.as_str(), response.protocol_name.as_deref()), ("m", Some("range")));
     assert_eq!(response.protocol_type.as_deref(), Some("consumer"));
@@ -20,63 +20,63 @@ fn a_new_member_is_told_its_id_first() {
 }
 
 #[test]
-fn an_unused_id_expires_and_the_group_with_it() {
-    let mut shell = Shell::new();
-    shell.join(JoinRequest { require_known_member_id: true, ..old_join("m") });
-    assert_eq!(shell.state(), ClassicGroupState::Empty);
-    shell.pass_ms(10_000);
-    assert_eq!(shell.state(), ClassicGroupState::Dead);
-    assert_eq!(shell.machine.counts(), GroupCounts::default());
-    let asked = shell.join(rejoin("m"));
-    assert_eq!(shell.joined(asked).error, ErrorCode::UNKNOWN_MEMBER_ID);
-    assert!(shell.log.is_empty());
+fn unused_pending_member_id_expires_with_its_group() {
+    let mut fixture = Fixture::new();
+    fixture.join(JoinRequest { require_known_member_id: true, ..legacy_join("m") });
+    assert_eq!(fixture.state(), ClassicGroupState::Empty);
+    fixture.advance_ms(10_000);
+    assert_eq!(fixture.state(), ClassicGroupState::Dead);
+    assert_eq!(fixture.machine.counts(), GroupCounts::default());
+    let request_id = fixture.join(rejoin("m"));
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::UNKNOWN_MEMBER_ID);
+    assert!(fixture.log.is_empty());
 }
 
 #[test]
-fn a_rebalance_waits_for_those_who_were_told_their_id() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(1);
-    shell.join(JoinRequest { require_known_member_id: true, ..old_join("new") });
-    assert_eq!(shell.state(), ClassicGroupState::Stable, "it is not in yet");
-    let leader = shell.join(rejoin(&ids[0]));
-    assert!(shell.is_parked(leader));
-    let new = shell.join(rejoin("new"));
-    assert_eq!(shell.joined(leader).members.len(), 2);
-    assert_eq!(shell.joined(new).members.len(), 0, "only the leader learns who is in");
+fn rebalance_waits_for_pending_members() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(1);
+    fixture.join(JoinRequest { require_known_member_id: true, ..legacy_join("new") });
+    assert_eq!(fixture.state(), ClassicGroupState::Stable, "it is not in yet");
+    let leader = fixture.join(rejoin(&ids[0]));
+    assert!(fixture.is_parked(leader));
+    let new = fixture.join(rejoin("new"));
+    assert_eq!(fixture.join_response(leader).members.len(), 2);
+    assert_eq!(fixture.join_response(new).members.len(), 0, "only the leader learns who is in");
 }
 
 #[test]
-fn the_first_rebalance_waits_while_members_keep_coming() {
-    let mut shell = Shell::new();
-    let first = shell.join(JoinRequest { rebalance_timeout_ms: 7_000, ..old_join("a") });
-    shell.pass_ms(2_900);
-    let second = shell.join(JoinRequest { rebalance_timeout_ms: 7_000, ..old_join("b") });
-    shell.pass_ms(200);
-    assert!(shell.is_parked(first), "b extended the wait");
-    shell.pass_ms(2_000);
-    let third = shell.join(JoinRequest { rebalance_timeout_ms: 7_000, ..old_join("c") });
-    shell.pass_ms(900);
-    assert!(shell.is_parked(first), "c extended it again, by the rest of the rebalance timeout");
-    shell.join(JoinRequest { rebalance_timeout_ms: 7_000, ..old_join("d") });
-    shell.pass_ms(1_000);
-    for asked in [first, second, third] {
-        assert_eq!(shell.joined(asked).generation_id, 1);
+fn initial_rebalance_delay_is_extended_by_new_members() {
+    let mut fixture = Fixture::new();
+    let first = fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("a") });
+    fixture.advance_ms(2_900);
+    let second = fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("b") });
+    fixture.advance_ms(200);
+    assert!(fixture.is_parked(first), "b extended the wait");
+    fixture.advance_ms(2_000);
+    let third = fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("c") });
+    fixture.advance_ms(900);
+    assert!(fixture.is_parked(first), "c extended it again, by the rest of the rebalance timeout");
+    fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("d") });
+    fixture.advance_ms(1_000);
+    for request_id in [first, second, third] {
+        assert_eq!(fixture.join_response(request_id).generation_id, 1);
     }
-    assert_eq!(shell.group().members.len(), 4);
+    assert_eq!(fixture.group().members.len(), 4);
 }
 
 #[test]
-fn without_a_delay_the_first_join_is_answered_at_once() {
-    let mut shell = Shell::with(GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() });
-    let asked = shell.join(old_join("a"));
-    assert_eq!(shell.machine.next_deadline_ms(), Some(shell.now.monotonic_ms));
-    shell.pass_ms(0);
-    assert_eq!(shell.joined(asked).error, ErrorCode::NONE);
+fn first_join_completes_immediately_without_initial_delay() {
+    let mut fixture = Fixture::with_config(GroupConfig { initial_rebalance_delay_ms: 0, ..GroupConfig::default() });
+    let request_id = fixture.join(legacy_join("a"));
+    assert_eq!(fixture.machine.next_deadline_ms(), Some(fixture.now.monotonic_ms));
+    fixture.advance_ms(0);
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::NONE);
 }
 
 #[test]
-fn what_cannot_work_is_refused() {
-    let base = || JoinRequest { require_known_member_id: true, ..old_join("m") };
+fn invalid_join_requests_are_rejected() {
+    let base = || JoinRequest { require_known_member_id: true, ..legacy_join("m") };
     let cases = [
         (JoinRequest { group_id: String::new(), ..base() }, ErrorCode::INVALID_GROUP_ID),
         (JoinRequest { session_timeout_ms: 5_999, ..base() }, ErrorCode::INVALID_SESSION_TIMEOUT),
@@ -86,153 +86,157 @@ fn what_cannot_work_is_refused() {
         (JoinRequest { protocol_type: String::new(), ..base() }, ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
     ];
     for (request, error) in cases {
-        let mut shell = Shell::new();
-        let asked = shell.join(request);
-        assert_eq!(shell.joined(asked).error, error);
-        assert_eq!(shell.machine.counts(), GroupCounts::default(), "nothing is left behind");
+        let mut fixture = Fixture::new();
+        let request_id = fixture.join(request);
+        assert_eq!(fixture.join_response(request_id).error, error);
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "nothing is left behind");
     }
 }
 
 #[test]
 fn a_member_must_share_a_protocol_with_all_others() {
-    let mut shell = Shell::new();
-    shell.stable(2);
+    let mut fixture = Fixture::new();
+    fixture.form_stable_group(2);
     let sticky = vec![("sticky".into(), Bytes::new())];
-    let asked = shell.join(JoinRequest { protocols: sticky, ..old_join("x") });
-    assert_eq!(shell.joined(asked).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    let asked = shell.join(JoinRequest { protocol_type: "connect".into(), ..old_join("x") });
-    assert_eq!(shell.joined(asked).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    assert_eq!(shell.state(), ClassicGroupState::Stable);
+    let request_id = fixture.join(JoinRequest { protocols: sticky, ..legacy_join("x") });
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    let request_id = fixture.join(JoinRequest { protocol_type: "connect".into(), ..legacy_join("x") });
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(fixture.state(), ClassicGroupState::Stable);
 }
 
 #[test]
 fn members_vote_for_the_protocol() {
-    let mut shell = Shell::new();
+    let mut fixture = Fixture::new();
     let protocols = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), Bytes::new())).collect::<Vec<_>>();
-    let asked = [
-        shell.join(JoinRequest { protocols: protocols(&["a", "b", "c"]), ..old_join("m1") }),
-        shell.join(JoinRequest { protocols: protocols(&["x", "c", "b"]), ..old_join("m2") }),
-        shell.join(JoinRequest { protocols: protocols(&["c", "b"]), ..old_join("m3") }),
+    let request_id = [
+        fixture.join(JoinRequest { protocols: protocols(&["a", "b", "c"]), ..legacy_join("m1") }),
+        fixture.join(JoinRequest { protocols: protocols(&["x", "c", "b"]), ..legacy_join("m2") }),
+        fixture.join(JoinRequest { protocols: protocols(&["c", "b"]), ..legacy_join("m3") }),
     ];
-    shell.pass_ms(6_000);
-    for asked in asked {
-        assert_eq!(shell.joined(asked).protocol_name.as_deref(), Some("c"), "a and x are not known to all");
+    fixture.advance_ms(6_000);
+    for request_id in request_id {
+        assert_eq!(
+            fixture.join_response(request_id).protocol_name.as_deref(),
+            Some("c"),
+            "a and x are not known to all"
+        );
     }
 }
 
 #[test]
-fn equal_votes_are_decided_by_the_leader() {
-    let mut shell = Shell::new();
+fn leader_breaks_protocol_vote_ties() {
+    let mut fixture = Fixture::new();
     let protocols = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), Bytes::new())).collect::<Vec<_>>();
-    let asked = shell.join(JoinRequest { protocols: protocols(&["z", "a"]), ..old_join("m1") });
-    shell.join(JoinRequest { protocols: protocols(&["a", "z"]), ..old_join("m2") });
-    shell.pass_ms(6_000);
-    assert_eq!(shell.joined(asked).protocol_name.as_deref(), Some("z"));
+    let request_id = fixture.join(JoinRequest { protocols: protocols(&["z", "a"]), ..legacy_join("m1") });
+    fixture.join(JoinRequest { protocols: protocols(&["a", "z"]), ..legacy_join("m2") });
+    fixture.advance_ms(6_000);
+    assert_eq!(fixture.join_response(request_id).protocol_name.as_deref(), Some("z"));
 }
 
 #[test]
-fn a_follower_that_joins_again_unchanged_is_told_where_things_stand() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
-    let asked = shell.join(rejoin(&ids[1]));
-    let response = shell.joined(asked);
+fn unchanged_follower_rejoin_returns_the_current_generation() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
+    let request_id = fixture.join(rejoin(&ids[1]));
+    let response = fixture.join_response(request_id);
     assert_eq!((response.error, response.generation_id), (ErrorCode::NONE, 1));
     assert_eq!((response.leader.as_str(), response.members.len()), ("member-0", 0));
-    assert_eq!(shell.state(), ClassicGroupState::Stable);
+    assert_eq!(fixture.state(), ClassicGroupState::Stable);
 }
 
 #[test]
-fn a_leader_that_joins_again_starts_a_rebalance() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
-    let leader = shell.join(rejoin(&ids[0]));
-    assert_eq!(shell.state(), ClassicGroupState::PreparingRebalance);
-    assert_eq!(shell.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);
-    let follower = shell.join(rejoin(&ids[1]));
-    assert_eq!(shell.joined(leader).generation_id, 2);
-    assert_eq!(shell.joined(follower).generation_id, 2);
+fn leader_rejoin_starts_a_rebalance() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
+    let leader = fixture.join(rejoin(&ids[0]));
+    assert_eq!(fixture.state(), ClassicGroupState::PreparingRebalance);
+    assert_eq!(fixture.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);
+    let follower = fixture.join(rejoin(&ids[1]));
+    assert_eq!(fixture.join_response(leader).generation_id, 2);
+    assert_eq!(fixture.join_response(follower).generation_id, 2);
 }
 
 #[test]
-fn a_longer_topic_list_starts_a_rebalance() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
+fn changed_subscription_starts_a_rebalance() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
     let changed = vec![("range".into(), subscription(&["t", "u"]))];
-    let follower = shell.join(JoinRequest { protocols: changed.clone(), ..rejoin(&ids[1]) });
-    assert_eq!(shell.state(), ClassicGroupState::PreparingRebalance);
-    let leader = shell.join(rejoin(&ids[0]));
-    assert_eq!(shell.joined(follower).generation_id, 2);
-    let members = shell.joined(leader).members;
+    let follower = fixture.join(JoinRequest { protocols: changed.clone(), ..rejoin(&ids[1]) });
+    assert_eq!(fixture.state(), ClassicGroupState::PreparingRebalance);
+    let leader = fixture.join(rejoin(&ids[0]));
+    assert_eq!(fixture.join_response(follower).generation_id, 2);
+    let members = fixture.join_response(leader).members;
     assert_eq!(members[1].metadata, changed[0].1, "the leader sees the new list");
 }
 
 #[test]
-fn a_lost_join_answer_is_repeated_before_the_assignment() {
-    let mut shell = Shell::new();
-    let asked = shell.join(old_join("m"));
-    shell.pass_ms(3_000);
-    let lost = shell.joined(asked);
-    let asked = shell.join(rejoin("m"));
-    assert_eq!(shell.joined(asked), lost);
+fn lost_join_response_is_resent_before_the_assignment() {
+    let mut fixture = Fixture::new();
+    let request_id = fixture.join(legacy_join("m"));
+    fixture.advance_ms(3_000);
+    let lost = fixture.join_response(request_id);
+    let request_id = fixture.join(rejoin("m"));
+    assert_eq!(fixture.join_response(request_id), lost);
 }
 
 #[test]
-fn joining_twice_answers_the_first_request_too() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
-    let first = shell.join(rejoin(&ids[0]));
-    let second = shell.join(rejoin(&ids[0]));
-    assert_eq!(shell.joined(first).error, ErrorCode::REBALANCE_IN_PROGRESS);
-    let other = shell.join(rejoin(&ids[1]));
-    assert_eq!(shell.joined(second).error, ErrorCode::NONE);
-    assert_eq!(shell.joined(other).error, ErrorCode::NONE);
+fn second_join_fails_the_first_parked_join() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
+    let first = fixture.join(rejoin(&ids[0]));
+    let second = fixture.join(rejoin(&ids[0]));
+    assert_eq!(fixture.join_response(first).error, ErrorCode::REBALANCE_IN_PROGRESS);
+    let other = fixture.join(rejoin(&ids[1]));
+    assert_eq!(fixture.join_response(second).error, ErrorCode::NONE);
+    assert_eq!(fixture.join_response(other).error, ErrorCode::NONE);
 }
 
 #[test]
-fn whoever_does_not_rejoin_in_time_is_out() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(3);
-    let asked = shell.join(rejoin(&ids[0]));
+fn member_that_misses_the_rebalance_timeout_is_removed() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(3);
+    let request_id = fixture.join(rejoin(&ids[0]));
     // Both other members keep heartbeating, but one never rejoins.
     for _ in 0..5 {
-        shell.pass_ms(9_000);
-        assert_eq!(shell.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);
-        assert_eq!(shell.heartbeat(&ids[2], 1), ErrorCode::REBALANCE_IN_PROGRESS);
+        fixture.advance_ms(9_000);
+        assert_eq!(fixture.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);
+        assert_eq!(fixture.heartbeat(&ids[2], 1), ErrorCode::REBALANCE_IN_PROGRESS);
     }
-    let second = shell.join(rejoin(&ids[1]));
-    shell.pass_ms(9_000);
-    assert_eq!(shell.heartbeat(&ids[2], 1), ErrorCode::REBALANCE_IN_PROGRESS);
-    shell.pass_ms(6_000);
-    assert_eq!(shell.joined(asked).members.len(), 2);
-    assert_eq!(shell.joined(second).generation_id, 2);
-    assert_eq!(shell.heartbeat(&ids[2], 1), ErrorCode::UNKNOWN_MEMBER_ID);
+    let second = fixture.join(rejoin(&ids[1]));
+    fixture.advance_ms(9_000);
+    assert_eq!(fixture.heartbeat(&ids[2], 1), ErrorCode::REBALANCE_IN_PROGRESS);
+    fixture.advance_ms(6_000);
+    assert_eq!(fixture.join_response(request_id).members.len(), 2);
+    assert_eq!(fixture.join_response(second).generation_id, 2);
+    assert_eq!(fixture.heartbeat(&ids[2], 1), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
 fn a_leader_that_does_not_rejoin_is_replaced() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
     let changed = vec![("range".into(), subscription(&["u"]))];
-    let asked = shell.join(JoinRequest { protocols: changed, ..rejoin(&ids[1]) });
+    let request_id = fixture.join(JoinRequest { protocols: changed, ..rejoin(&ids[1]) });
     for _ in 0..7 {
-        shell.pass_ms(8_900);
-        shell.heartbeat(&ids[0], 1);
+        fixture.advance_ms(8_900);
+        fixture.heartbeat(&ids[0], 1);
     }
-    let response = shell.joined(asked);
+    let response = fixture.join_response(request_id);
     assert_eq!((response.leader.as_str(), response.members.len()), (ids[1].as_str(), 1));
 }
 
 #[test]
-fn a_new_member_may_not_stay_parked_forever() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(1);
+fn parked_new_member_times_out() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(1);
     // The rebalance waits up to an hour for a leader that heartbeats but does not rejoin.
-    let slow = JoinRequest { rebalance_timeout_ms: 3_600_000, ..old_join("new") };
-    let asked = shell.join(slow);
+    let slow = JoinRequest { rebalance_timeout_ms: 3_600_000, ..legacy_join("new") };
+    let request_id = fixture.join(slow);
     for _ in 0..34 {
-        shell.pass_ms(9_000);
-        shell.heartbeat(&ids[0], 1);
+        fixture.advance_ms(9_000);
+        fixture.heartbeat(&ids[0], 1);
     }
-    assert_eq!(shell.joined(asked).error, ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(shell.group().members.len(), 1);
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.group().members.len(), 1);
 }

@@ -6,9 +6,9 @@ mod limits;
 mod membership;
 mod migration;
 mod offsets;
+mod rebalance_time;
 mod reload;
 mod retention;
-mod settling;
 mod static_members;
 mod transactions;
 
@@ -18,31 +18,31 @@ use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 
 use super::*;
-use crate::machine::{Machine, Now, Output, Reply, ReplyTo, When};
+use crate::machine::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 
 /// Drives one coordinator and provides helpers for sending client requests.
-struct Shell {
+struct Fixture {
     machine: GroupCoordinator,
     config: GroupConfig,
     now: Now,
     log: Vec<GroupRecord>,
-    asked: u64,
+    last_request_id: u64,
     replies: BTreeMap<u64, Reply<GroupResponse>>,
 }
 
-impl Shell {
-    fn new() -> Shell {
-        Shell::with(GroupConfig::default())
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture::with_config(GroupConfig::default())
     }
 
-    fn with(config: GroupConfig) -> Shell {
+    fn with_config(config: GroupConfig) -> Fixture {
         let now = Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000 };
         let mut machine = GroupCoordinator::new(config.clone());
         machine.on_loaded(now);
-        Shell { machine, config, now, log: Vec::new(), asked: 0, replies: BTreeMap::new() }
+        Fixture { machine, config, now, log: Vec::new(), last_request_id: 0, replies: BTreeMap::new() }
     }
 
-    fn take(&mut self, out: Output<GroupCoordinator>) {
+    fn apply_output(&mut self, out: Output<GroupCoordinator>) {
         for record in out.records {
             self.machine.apply(&record);
             self.log.push(record);
@@ -55,24 +55,24 @@ impl Shell {
 
     /// Sends a request that may be parked.
     fn send(&mut self, request: GroupRequest) -> u64 {
-        self.asked += 1;
-        let out = self.machine.handle(self.now, ReplyTo(self.asked), request);
-        self.take(out);
-        self.asked
+        self.last_request_id += 1;
+        let out = self.machine.handle(self.now, ReplyTo(self.last_request_id), request);
+        self.apply_output(out);
+        self.last_request_id
     }
 
     /// Takes the response to a request, if it has been sent.
-    fn answer(&mut self, asked: u64) -> Option<GroupResponse> {
-        self.replies.remove(&asked).map(|reply| reply.response)
+    fn take_response(&mut self, last_request_id: u64) -> Option<GroupResponse> {
+        self.replies.remove(&last_request_id).map(|reply| reply.response)
     }
 
-    fn ask(&mut self, request: GroupRequest) -> GroupResponse {
-        let asked = self.send(request);
-        self.answer(asked).expect("answered at once")
+    fn call(&mut self, request: GroupRequest) -> GroupResponse {
+        let last_request_id = self.send(request);
+        self.take_response(last_request_id).expect("answered at once")
     }
 
     /// Advances the clock, calling `expire` at every deadline.
-    fn pass_ms(&mut self, ms: u64) {
+    fn advance_ms(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         loop {
             let next_ms = self.machine.next_deadline_ms().unwrap_or(u64::MAX).max(self.now.monotonic_ms);
@@ -83,13 +83,13 @@ impl Shell {
                 return;
             }
             let out = self.machine.expire(self.now);
-            self.take(out);
+            self.apply_output(out);
         }
     }
 
     /// Replaces the coordinator with one loaded from the log.
     fn reload(&mut self) {
-        self.machine = GroupCoordinator::new(self.config.clone()).with_patterns(consumers::prefix);
+        self.machine = GroupCoordinator::new(self.config.clone()).with_patterns(consumers::compile_prefix);
         for record in &self.log {
             self.machine.apply(record);
         }
@@ -100,31 +100,31 @@ impl Shell {
         self.send(GroupRequest::Join(request))
     }
 
-    fn joined(&mut self, asked: u64) -> JoinResponse {
-        match self.answer(asked) {
+    fn join_response(&mut self, last_request_id: u64) -> JoinResponse {
+        match self.take_response(last_request_id) {
             Some(GroupResponse::Join(response)) => response,
-            other => panic!("join {asked}: {other:?}"),
+            other => panic!("join {last_request_id}: {other:?}"),
         }
     }
 
-    fn all_joined(&mut self, asked: [u64; 2]) {
-        for asked in asked {
-            assert_eq!(self.joined(asked).error, ErrorCode::NONE);
+    fn assert_all_joined(&mut self, request_ids: [u64; 2]) {
+        for request_ids in request_ids {
+            assert_eq!(self.join_response(request_ids).error, ErrorCode::NONE);
         }
     }
 
-    fn is_parked(&self, asked: u64) -> bool {
-        !self.replies.contains_key(&asked)
+    fn is_parked(&self, last_request_id: u64) -> bool {
+        !self.replies.contains_key(&last_request_id)
     }
 
     fn sync(&mut self, member_id: &str, generation_id: i32, assignments: &[(&str, &'static str)]) -> u64 {
         self.send(GroupRequest::Sync(sync(member_id, generation_id, assignments)))
     }
 
-    fn synced(&mut self, asked: u64) -> (ErrorCode, Bytes) {
-        match self.answer(asked) {
+    fn sync_response(&mut self, last_request_id: u64) -> (ErrorCode, Bytes) {
+        match self.take_response(last_request_id) {
             Some(GroupResponse::Sync(response)) => (response.error, response.assignment),
-            other => panic!("sync {asked}: {other:?}"),
+            other => panic!("sync {last_request_id}: {other:?}"),
         }
     }
 
@@ -133,14 +133,14 @@ impl Shell {
     }
 
     fn heartbeat_as(&mut self, member_id: &str, generation_id: i32, instance: Option<&str>) -> ErrorCode {
-        let asked = self.send(GroupRequest::Heartbeat(HeartbeatRequest {
+        let last_request_id = self.send(GroupRequest::Heartbeat(HeartbeatRequest {
             group_id: "g".into(),
             generation_id,
             member_id: member_id.into(),
             group_instance_id: instance.map(str::to_owned),
         }));
-        assert_eq!(self.replies[&asked].when, When::Now, "a heartbeat waits for nothing");
-        match self.answer(asked) {
+        assert_eq!(self.replies[&last_request_id].when, SendWhen::Now, "a heartbeat waits for nothing");
+        match self.take_response(last_request_id) {
             Some(GroupResponse::Heartbeat(error)) => error,
             other => panic!("{other:?}"),
         }
@@ -152,7 +152,7 @@ impl Shell {
             group_instance_id: instance.map(str::to_owned),
             reason: None,
         });
-        match self.ask(GroupRequest::Leave(LeaveRequest { group_id: "g".into(), members: members.collect() })) {
+        match self.call(GroupRequest::Leave(LeaveRequest { group_id: "g".into(), members: members.collect() })) {
             GroupResponse::Leave(response) => response.members.iter().map(|member| member.error).collect(),
             other => panic!("{other:?}"),
         }
@@ -166,7 +166,7 @@ impl Shell {
     }
 
     fn commit(&mut self, request: OffsetCommitRequest) -> ErrorCode {
-        match self.ask(GroupRequest::OffsetCommit(request)) {
+        match self.call(GroupRequest::OffsetCommit(request)) {
             GroupResponse::OffsetCommit(topics) => topics[0].partitions[0].1,
             other => panic!("{other:?}"),
         }
@@ -176,7 +176,7 @@ impl Shell {
         let topics = Some(vec![partitions(topic, &[partition])]);
         let groups = vec![OffsetFetchGroup { group_id: group_id.into(), member_id: None, member_epoch: -1, topics }];
         let topics = Topics::default();
-        match self.ask(GroupRequest::OffsetFetch(OffsetFetchRequest { groups, require_stable, topics })) {
+        match self.call(GroupRequest::OffsetFetch(OffsetFetchRequest { groups, require_stable, topics })) {
             GroupResponse::OffsetFetch(groups) => {
                 let fetched = &groups[0].topics[0].partitions[0];
                 (fetched.committed_offset, fetched.error)
@@ -186,7 +186,7 @@ impl Shell {
     }
 
     fn delete_group(&mut self, group_id: &str) -> ErrorCode {
-        match self.ask(GroupRequest::DeleteGroups(vec![group_id.into()])) {
+        match self.call(GroupRequest::DeleteGroups(vec![group_id.into()])) {
             GroupResponse::DeleteGroups(results) => results[0].1,
             other => panic!("{other:?}"),
         }
@@ -201,15 +201,16 @@ impl Shell {
     }
 
     /// Forms a stable group in generation 1 of dynamic members `member-0` (the leader), `member-1` and so on.
-    fn stable(&mut self, members: usize) -> Vec<String> {
-        let asked: Vec<u64> = (0..members).map(|i| self.join(old_join(&format!("member-{i}")))).collect();
-        self.pass_ms(2 * 3_000);
-        let ids: Vec<String> = asked.into_iter().map(|asked| self.joined(asked).member_id).collect();
+    fn form_stable_group(&mut self, members: usize) -> Vec<String> {
+        let last_request_id: Vec<u64> = (0..members).map(|i| self.join(legacy_join(&format!("member-{i}")))).collect();
+        self.advance_ms(2 * 3_000);
+        let ids: Vec<String> =
+            last_request_id.into_iter().map(|last_request_id| self.join_response(last_request_id).member_id).collect();
         assert_eq!(self.state(), ClassicGroupState::CompletingRebalance);
         let assignments: Vec<(&str, &str)> = ids.iter().map(|id| (id.as_str(), "some")).collect();
         let syncs: Vec<u64> = ids.iter().map(|id| self.sync(id, 1, &assignments)).collect();
-        for asked in syncs {
-            assert_eq!(self.synced(asked), (ErrorCode::NONE, Bytes::from_static(b"some")));
+        for last_request_id in syncs {
+            assert_eq!(self.sync_response(last_request_id), (ErrorCode::NONE, Bytes::from_static(b"some")));
         }
         assert_eq!(self.state(), ClassicGroupState::Stable);
         ids
@@ -217,7 +218,7 @@ impl Shell {
 }
 
 /// A first JoinGroup below version 4, which is admitted immediately with the generated ID.
-fn old_join(fresh_member_id: &str) -> JoinRequest {
+fn legacy_join(fresh_member_id: &str) -> JoinRequest {
     JoinRequest {
         group_id: "g".into(),
         member_id: String::new(),
@@ -237,11 +238,15 @@ fn old_join(fresh_member_id: &str) -> JoinRequest {
 }
 
 fn rejoin(member_id: &str) -> JoinRequest {
-    JoinRequest { member_id: member_id.into(), ..old_join("unused") }
+    JoinRequest { member_id: member_id.into(), ..legacy_join("unused") }
 }
 
 fn static_join(fresh_member_id: &str, instance: &str) -> JoinRequest {
-    JoinRequest { group_instance_id: Some(instance.into()), require_known_member_id: true, ..old_join(fresh_member_id) }
+    JoinRequest {
+        group_instance_id: Some(instance.into()),
+        require_known_member_id: true,
+        ..legacy_join(fresh_member_id)
+    }
 }
 
 fn sync(member_id: &str, generation_id: i32, assignments: &[(&str, &'static str)]) -> SyncRequest {
@@ -252,7 +257,10 @@ fn sync(member_id: &str, generation_id: i32, assignments: &[(&str, &'static str)
         group_instance_id: None,
         protocol_type: None,
         protocol_name: None,
-        assignments: assignments.iter().map(|(id, what)| ((*id).into(), Bytes::from_static(what.as_bytes()))).collect(),
+        assignments: assignments
+            .iter()
+            .map(|(id, assignment)| ((*id).into(), Bytes::from_static(assignment.as_bytes())))
+            .collect(),
         topics: Topics::default(),
     }
 }
@@ -273,7 +281,7 @@ fn commit(group_id: &str, topic: &str, partition: i32, offset: i64) -> OffsetCom
         group_id: group_id.into(),
         committer: Committer { generation_id: -1, member_id: String::new(), group_instance_id: None },
         retention_time_ms: None,
-        knows_group_id_not_found: false,
+        supports_group_id_not_found: false,
         topics: vec![commit_topic(topic, partition, offset)],
     }
 }
@@ -292,6 +300,6 @@ fn commit_topic(topic: &str, partition_index: i32, committed_offset: i64) -> Com
     }
 }
 
-fn partitions(topic: &str, partition_indexes: &[i32]) -> PartitionsOfTopic {
-    PartitionsOfTopic { name: topic.into(), topic_id: Uuid::ZERO, partition_indexes: partition_indexes.to_vec() }
+fn partitions(topic: &str, partition_indexes: &[i32]) -> TopicPartitionIndexes {
+    TopicPartitionIndexes { name: topic.into(), topic_id: Uuid::ZERO, partition_indexes: partition_indexes.to_vec() }
 }

@@ -4,80 +4,80 @@ use super::*;
 
 #[test]
 fn a_member_commits_in_its_generation() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
-    assert_eq!(shell.commit_as(&ids[1], 1, 42), ErrorCode::NONE);
-    assert_eq!(shell.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
-    assert_eq!(shell.commit_as(&ids[1], 0, 43), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(shell.commit_as(&ids[1], 2, 43), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(shell.commit_as("stranger", 1, 43), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(shell.commit_as("", -1, 43), ErrorCode::UNKNOWN_MEMBER_ID, "the group has members");
-    assert_eq!(shell.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
+    assert_eq!(fixture.commit_as(&ids[1], 1, 42), ErrorCode::NONE);
+    assert_eq!(fixture.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
+    assert_eq!(fixture.commit_as(&ids[1], 0, 43), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(fixture.commit_as(&ids[1], 2, 43), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(fixture.commit_as("stranger", 1, 43), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.commit_as("", -1, 43), ErrorCode::UNKNOWN_MEMBER_ID, "the group has members");
+    assert_eq!(fixture.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
 }
 
 #[test]
 fn committing_is_allowed_while_preparing_and_not_while_completing() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(2);
-    let leader = shell.join(rejoin(&ids[0]));
-    assert_eq!(shell.commit_as(&ids[1], 1, 42), ErrorCode::NONE, "a consumer commits before it joins again");
-    let follower = shell.join(rejoin(&ids[1]));
-    shell.all_joined([leader, follower]);
-    assert_eq!(shell.commit_as(&ids[1], 2, 43), ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(shell.commit_as(&ids[1], 1, 43), ErrorCode::ILLEGAL_GENERATION);
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(2);
+    let leader = fixture.join(rejoin(&ids[0]));
+    assert_eq!(fixture.commit_as(&ids[1], 1, 42), ErrorCode::NONE, "a consumer commits before it joins again");
+    let follower = fixture.join(rejoin(&ids[1]));
+    fixture.assert_all_joined([leader, follower]);
+    assert_eq!(fixture.commit_as(&ids[1], 2, 43), ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(fixture.commit_as(&ids[1], 1, 43), ErrorCode::ILLEGAL_GENERATION);
 }
 
 #[test]
-fn a_commit_is_a_sign_of_life() {
-    let mut shell = Shell::new();
-    let ids = shell.stable(1);
+fn commit_extends_the_session() {
+    let mut fixture = Fixture::new();
+    let ids = fixture.form_stable_group(1);
     for _ in 0..5 {
-        shell.pass_ms(8_000);
-        assert_eq!(shell.commit_as(&ids[0], 1, 1), ErrorCode::NONE);
+        fixture.advance_ms(8_000);
+        assert_eq!(fixture.commit_as(&ids[0], 1, 1), ErrorCode::NONE);
     }
 }
 
 #[test]
-fn without_a_group_anybody_may_commit() {
-    let mut shell = Shell::new();
+fn commit_without_membership_creates_a_simple_group() {
+    let mut fixture = Fixture::new();
     for group_id in ["simple", ""] {
-        assert_eq!(shell.commit(commit(group_id, "t", 0, 7)), ErrorCode::NONE);
-        assert_eq!(shell.fetch(group_id, "t", 0, true), (7, ErrorCode::NONE));
+        assert_eq!(fixture.commit(commit(group_id, "t", 0, 7)), ErrorCode::NONE);
+        assert_eq!(fixture.fetch(group_id, "t", 0, true), (7, ErrorCode::NONE));
     }
-    let group = shell.machine.describe(&["simple".into()]).remove(0);
+    let group = fixture.machine.describe(&["simple".into()]).remove(0);
     assert_eq!((group.state, group.protocol_type.as_str()), (ClassicGroupState::Empty, ""));
 }
 
 #[test]
-fn a_member_of_an_unknown_group_is_told_in_words_it_knows() {
-    let mut shell = Shell::new();
+fn commit_to_unknown_group_returns_a_version_dependent_error() {
+    let mut fixture = Fixture::new();
     let mut request = commit("g", "t", 0, 1);
     request.committer = Committer { generation_id: 3, member_id: "m".into(), group_instance_id: None };
-    assert_eq!(shell.commit(request.clone()), ErrorCode::ILLEGAL_GENERATION);
-    request.knows_group_id_not_found = true;
-    assert_eq!(shell.commit(request), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(shell.machine.counts(), GroupCounts::default());
+    assert_eq!(fixture.commit(request.clone()), ErrorCode::ILLEGAL_GENERATION);
+    request.supports_group_id_not_found = true;
+    assert_eq!(fixture.commit(request), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(fixture.machine.counts(), GroupCounts::default());
 }
 
 #[test]
-fn each_partition_is_judged_by_itself() {
-    let mut shell = Shell::new();
+fn commit_errors_are_per_partition() {
+    let mut fixture = Fixture::new();
     let mut request = commit("s", "t", 0, 1);
     let mut long = request.topics[0].partitions[0].clone();
     (long.partition_index, long.committed_metadata) = (1, Some("x".repeat(4097)));
     request.topics[0].partitions.push(long);
-    let GroupResponse::OffsetCommit(topics) = shell.ask(GroupRequest::OffsetCommit(request)) else { panic!() };
+    let GroupResponse::OffsetCommit(topics) = fixture.call(GroupRequest::OffsetCommit(request)) else { panic!() };
     assert_eq!(topics[0].partitions, [(0, ErrorCode::NONE), (1, ErrorCode::OFFSET_METADATA_TOO_LARGE)]);
-    assert_eq!(shell.log.len(), 1);
+    assert_eq!(fixture.log.len(), 1);
 }
 
 #[test]
-fn metadata_is_measured_as_java_does() {
-    let mut shell = Shell::new();
+fn offset_metadata_length_is_measured_in_utf16_units() {
+    let mut fixture = Fixture::new();
     let mut with = |metadata: String| {
         let mut request = commit("s", "t", 0, 1);
         request.topics[0].partitions[0].committed_metadata = Some(metadata);
-        shell.commit(request)
+        fixture.commit(request)
     };
     assert_eq!(with("\u{e9}".repeat(4096)), ErrorCode::NONE, "8192 bytes, but 4096 units of UTF-16");
     assert_eq!(with("\u{e9}".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE);
@@ -87,9 +87,9 @@ fn metadata_is_measured_as_java_does() {
 
 #[test]
 fn all_or_some_offsets_are_fetched() {
-    let mut shell = Shell::new();
-    shell.commit(commit("s", "t", 3, 30));
-    shell.commit(commit("s", "u", 0, 7));
+    let mut fixture = Fixture::new();
+    fixture.commit(commit("s", "t", 3, 30));
+    fixture.commit(commit("s", "u", 0, 7));
     let fetch = |group_id: &str, topics| OffsetFetchGroup {
         group_id: group_id.into(),
         member_id: None,
@@ -98,7 +98,7 @@ fn all_or_some_offsets_are_fetched() {
     };
     let groups = vec![fetch("s", None), fetch("s", Some(vec![partitions("t", &[3, 4])])), fetch("none", None)];
     let request = OffsetFetchRequest { groups, require_stable: true, topics: Topics::default() };
-    let GroupResponse::OffsetFetch(groups) = shell.ask(GroupRequest::OffsetFetch(request)) else { panic!() };
+    let GroupResponse::OffsetFetch(groups) = fixture.call(GroupRequest::OffsetFetch(request)) else { panic!() };
     let all: Vec<_> = groups[0].topics.iter().map(|t| (t.name.as_str(), t.partitions[0].committed_offset)).collect();
     assert_eq!(all, [("t", 30), ("u", 7)]);
     let some = &groups[1].topics[0].partitions;
@@ -116,102 +116,102 @@ fn all_or_some_offsets_are_fetched() {
 
 #[test]
 fn offsets_of_topics_in_use_are_not_deleted() {
-    let mut shell = Shell::new();
-    let delete = |shell: &mut Shell, group_id: &str, topic: &str| {
+    let mut fixture = Fixture::new();
+    let delete = |fixture: &mut Fixture, group_id: &str, topic: &str| {
         let request = OffsetDeleteRequest { group_id: group_id.into(), topics: vec![partitions(topic, &[0, 9])] };
-        match shell.ask(GroupRequest::OffsetDelete(request)) {
+        match fixture.call(GroupRequest::OffsetDelete(request)) {
             GroupResponse::OffsetDelete(response) => {
                 (response.error, response.topics.first().map(|(_, partitions)| partitions[0].1))
             }
             other => panic!("{other:?}"),
         }
     };
-    assert_eq!(delete(&mut shell, "", "t"), (ErrorCode::INVALID_GROUP_ID, None));
-    assert_eq!(delete(&mut shell, "g", "t"), (ErrorCode::GROUP_ID_NOT_FOUND, None));
-    shell.commit(commit("g", "t", 0, 1));
-    shell.commit(commit("g", "old", 0, 1));
-    let ids = shell.stable(1);
-    assert_eq!(delete(&mut shell, "g", "t"), (ErrorCode::NONE, Some(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)));
-    assert_eq!(delete(&mut shell, "g", "old"), (ErrorCode::NONE, Some(ErrorCode::NONE)));
-    assert_eq!(shell.fetch("g", "old", 0, false).0, -1);
-    shell.leave(&[(&ids[0], None)]);
-    assert_eq!(delete(&mut shell, "g", "t"), (ErrorCode::NONE, Some(ErrorCode::NONE)));
-    assert_eq!(shell.fetch("g", "t", 0, false).0, -1);
-    assert_eq!(shell.machine.totals().offset_deletions, 2);
+    assert_eq!(delete(&mut fixture, "", "t"), (ErrorCode::INVALID_GROUP_ID, None));
+    assert_eq!(delete(&mut fixture, "g", "t"), (ErrorCode::GROUP_ID_NOT_FOUND, None));
+    fixture.commit(commit("g", "t", 0, 1));
+    fixture.commit(commit("g", "old", 0, 1));
+    let ids = fixture.form_stable_group(1);
+    assert_eq!(delete(&mut fixture, "g", "t"), (ErrorCode::NONE, Some(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)));
+    assert_eq!(delete(&mut fixture, "g", "old"), (ErrorCode::NONE, Some(ErrorCode::NONE)));
+    assert_eq!(fixture.fetch("g", "old", 0, false).0, -1);
+    fixture.leave(&[(&ids[0], None)]);
+    assert_eq!(delete(&mut fixture, "g", "t"), (ErrorCode::NONE, Some(ErrorCode::NONE)));
+    assert_eq!(fixture.fetch("g", "t", 0, false).0, -1);
+    assert_eq!(fixture.machine.totals().offset_deletions, 2);
 }
 
 #[test]
 fn offsets_of_opaque_groups_are_deleted_only_when_empty() {
-    let mut shell = Shell::new();
-    let asked = shell.join(JoinRequest { protocol_type: "connect".into(), ..old_join("w") });
-    shell.pass_ms(3_000);
-    shell.joined(asked);
+    let mut fixture = Fixture::new();
+    let request_id = fixture.join(JoinRequest { protocol_type: "connect".into(), ..legacy_join("w") });
+    fixture.advance_ms(3_000);
+    fixture.join_response(request_id);
     let request = OffsetDeleteRequest { group_id: "g".into(), topics: vec![partitions("t", &[0])] };
-    let GroupResponse::OffsetDelete(response) = shell.ask(GroupRequest::OffsetDelete(request)) else { panic!() };
+    let GroupResponse::OffsetDelete(response) = fixture.call(GroupRequest::OffsetDelete(request)) else { panic!() };
     assert_eq!(response.error, ErrorCode::NON_EMPTY_GROUP);
 }
 
 #[test]
 fn an_unreadable_subscription_protects_every_topic() {
-    let mut shell = Shell::new();
-    shell.commit(commit("g", "other", 0, 1));
-    let asked =
-        shell.join(JoinRequest { protocols: vec![("range".into(), Bytes::from_static(b"?"))], ..old_join("m") });
-    shell.pass_ms(3_000);
-    shell.joined(asked);
+    let mut fixture = Fixture::new();
+    fixture.commit(commit("g", "other", 0, 1));
+    let request_id =
+        fixture.join(JoinRequest { protocols: vec![("range".into(), Bytes::from_static(b"?"))], ..legacy_join("m") });
+    fixture.advance_ms(3_000);
+    fixture.join_response(request_id);
     let request = OffsetDeleteRequest { group_id: "g".into(), topics: vec![partitions("other", &[0])] };
-    let GroupResponse::OffsetDelete(response) = shell.ask(GroupRequest::OffsetDelete(request)) else { panic!() };
+    let GroupResponse::OffsetDelete(response) = fixture.call(GroupRequest::OffsetDelete(request)) else { panic!() };
     assert_eq!(response.topics[0].1, [(0, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)]);
 }
 
 #[test]
-fn deleting_a_topic_forgets_its_offsets_everywhere() {
-    let mut shell = Shell::new();
-    shell.commit(commit("s1", "t", 0, 1));
-    shell.commit(commit("s2", "t", 5, 1));
-    shell.commit(commit("s2", "u", 0, 9));
+fn deleting_a_topic_removes_its_offsets_from_all_groups() {
+    let mut fixture = Fixture::new();
+    fixture.commit(commit("s1", "t", 0, 1));
+    fixture.commit(commit("s2", "t", 5, 1));
+    fixture.commit(commit("s2", "u", 0, 9));
     let deleted = GroupRequest::TopicsDeleted(vec![("t".into(), Uuid([7; 16]))]);
-    assert_eq!(shell.ask(deleted), GroupResponse::TopicsDeleted);
-    assert_eq!((shell.fetch("s2", "t", 5, false).0, shell.fetch("s2", "u", 0, false).0), (-1, 9));
-    shell.reload();
-    assert_eq!((shell.fetch("s2", "t", 5, false).0, shell.machine.counts().offsets), (-1, 1));
+    assert_eq!(fixture.call(deleted), GroupResponse::TopicsDeleted);
+    assert_eq!((fixture.fetch("s2", "t", 5, false).0, fixture.fetch("s2", "u", 0, false).0), (-1, 9));
+    fixture.reload();
+    assert_eq!((fixture.fetch("s2", "t", 5, false).0, fixture.machine.counts().offsets), (-1, 1));
 }
 
 /// As in Kafka, the group can still be described and deleted, and the next expiration scan removes it.
 #[test]
-fn a_group_without_its_last_offset_is_empty_until_somebody_deletes_it() {
-    let forget = |shell: &mut Shell, how: &str| match how {
+fn group_without_offsets_stays_empty_until_deleted_or_expired() {
+    let remove_offset = |fixture: &mut Fixture, how: &str| match how {
         "offsets" => {
             let request = OffsetDeleteRequest { group_id: "s".into(), topics: vec![partitions("t", &[0])] };
-            shell.ask(GroupRequest::OffsetDelete(request));
+            fixture.call(GroupRequest::OffsetDelete(request));
         }
-        _ => drop(shell.ask(GroupRequest::TopicsDeleted(vec![("t".into(), Uuid([7; 16]))]))),
+        _ => drop(fixture.call(GroupRequest::TopicsDeleted(vec![("t".into(), Uuid([7; 16]))]))),
     };
     for (how, reloads) in [("offsets", false), ("offsets", true), ("topic", false), ("topic", true)] {
-        let mut shell = Shell::new();
-        let state = |shell: &Shell| shell.machine.describe(&["s".into()])[0].state;
-        shell.commit(commit("s", "t", 0, 1));
-        forget(&mut shell, how);
+        let mut fixture = Fixture::new();
+        let state = |fixture: &Fixture| fixture.machine.describe(&["s".into()])[0].state;
+        fixture.commit(commit("s", "t", 0, 1));
+        remove_offset(&mut fixture, how);
         if reloads {
-            shell.reload();
+            fixture.reload();
         }
-        assert_eq!((shell.machine.counts().offsets, state(&shell)), (0, ClassicGroupState::Empty), "{how}");
-        assert_eq!(shell.delete_group("s"), ErrorCode::NONE, "{how}");
-        assert_eq!(shell.delete_group("s"), ErrorCode::GROUP_ID_NOT_FOUND, "{how}");
-        shell.commit(commit("s", "t", 0, 1));
-        forget(&mut shell, how);
-        shell.pass_ms(10 * 60_000);
-        assert_eq!(shell.machine.counts(), GroupCounts::default(), "{how}");
-        shell.reload();
-        assert_eq!(shell.machine.counts(), GroupCounts::default(), "{how}");
+        assert_eq!((fixture.machine.counts().offsets, state(&fixture)), (0, ClassicGroupState::Empty), "{how}");
+        assert_eq!(fixture.delete_group("s"), ErrorCode::NONE, "{how}");
+        assert_eq!(fixture.delete_group("s"), ErrorCode::GROUP_ID_NOT_FOUND, "{how}");
+        fixture.commit(commit("s", "t", 0, 1));
+        remove_offset(&mut fixture, how);
+        fixture.advance_ms(10 * 60_000);
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{how}");
+        fixture.reload();
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{how}");
     }
 }
 
 /// The broker may have crashed before it notified the coordinator of the first topic's deletion.
 #[test]
-fn a_topic_made_anew_inherits_no_offsets() {
+fn recreated_topic_inherits_no_offsets() {
     let topics = consumers::topics(&[3]);
-    let mut shell = Shell::new();
+    let mut fixture = Fixture::new();
     let of = |topic_id, partition| {
         let mut request = commit("s", "a", partition, 10 + i64::from(partition));
         request.topics[0].topic_id = topic_id;
@@ -219,37 +219,37 @@ fn a_topic_made_anew_inherits_no_offsets() {
     };
     let (before, now) = (Uuid([99; 16]), consumers::id(1));
     for (partition, topic_id) in [(0, before), (1, now), (2, Uuid::ZERO)] {
-        assert_eq!(shell.commit(of(topic_id, partition)), ErrorCode::NONE);
+        assert_eq!(fixture.commit(of(topic_id, partition)), ErrorCode::NONE);
     }
     for reloads in [false, true] {
         if reloads {
-            shell.reload();
+            fixture.reload();
         }
-        for asked in [Some(vec![partitions("a", &[0, 1, 2])]), None] {
+        for requested in [Some(vec![partitions("a", &[0, 1, 2])]), None] {
             let groups =
-                vec![OffsetFetchGroup { group_id: "s".into(), member_id: None, member_epoch: -1, topics: asked }];
+                vec![OffsetFetchGroup { group_id: "s".into(), member_id: None, member_epoch: -1, topics: requested }];
             let request = OffsetFetchRequest { groups, require_stable: false, topics: topics.clone() };
-            let GroupResponse::OffsetFetch(groups) = shell.ask(GroupRequest::OffsetFetch(request)) else { panic!() };
+            let GroupResponse::OffsetFetch(groups) = fixture.call(GroupRequest::OffsetFetch(request)) else { panic!() };
             let found = groups[0].topics[0].partitions.iter().filter(|partition| partition.committed_offset != -1);
             let found: Vec<i64> = found.map(|partition| partition.committed_offset).collect();
             assert_eq!(found, [11, 12], "of the topic that is there, or from before topics were noted");
         }
     }
     // The notification of the first topic's deletion arrives late.
-    shell.ask(GroupRequest::TopicsDeleted(vec![("a".into(), before)]));
-    assert_eq!(shell.machine.counts().offsets, 1);
+    fixture.call(GroupRequest::TopicsDeleted(vec![("a".into(), before)]));
+    assert_eq!(fixture.machine.counts().offsets, 1);
 }
 
 #[test]
 fn only_empty_groups_are_deleted() {
-    let mut shell = Shell::new();
-    assert_eq!(shell.delete_group("g"), ErrorCode::GROUP_ID_NOT_FOUND);
-    let ids = shell.stable(1);
-    shell.commit_as(&ids[0], 1, 5);
-    assert_eq!(shell.delete_group("g"), ErrorCode::NON_EMPTY_GROUP);
-    shell.leave(&[(&ids[0], None)]);
-    assert_eq!(shell.delete_group("g"), ErrorCode::NONE);
-    assert_eq!(shell.machine.counts(), GroupCounts::default());
-    shell.reload();
-    assert_eq!(shell.machine.counts(), GroupCounts::default());
+    let mut fixture = Fixture::new();
+    assert_eq!(fixture.delete_group("g"), ErrorCode::GROUP_ID_NOT_FOUND);
+    let ids = fixture.form_stable_group(1);
+    fixture.commit_as(&ids[0], 1, 5);
+    assert_eq!(fixture.delete_group("g"), ErrorCode::NON_EMPTY_GROUP);
+    fixture.leave(&[(&ids[0], None)]);
+    assert_eq!(fixture.delete_group("g"), ErrorCode::NONE);
+    assert_eq!(fixture.machine.counts(), GroupCounts::default());
+    fixture.reload();
+    assert_eq!(fixture.machine.counts(), GroupCounts::default());
 }

@@ -6,11 +6,11 @@ const V0: TransactionVersion = TransactionVersion::V0;
 const V2: TransactionVersion = TransactionVersion::V2;
 
 /// Prepares the commit of a transaction with three partitions.
-fn committing(shell: &mut Shell, version: TransactionVersion) -> (ProducerResponse, Markers) {
-    let producer = shell.init();
-    (0..3).for_each(|partition| assert_eq!(shell.add(producer, version, partition), ErrorCode::NONE));
-    let next = shell.end(producer, version, true);
-    (next, shell.order())
+fn prepare_commit(fixture: &mut Fixture, version: TransactionVersion) -> (ProducerResponse, Markers) {
+    let producer = fixture.init();
+    (0..3).for_each(|partition| assert_eq!(fixture.add(producer, version, partition), ErrorCode::NONE));
+    let next = fixture.end(producer, version, true);
+    (next, fixture.take_marker_write())
 }
 
 fn result(partition: i32, result: MarkerResult) -> (String, i32, MarkerResult) {
@@ -18,122 +18,122 @@ fn result(partition: i32, result: MarkerResult) -> (String, i32, MarkerResult) {
 }
 
 #[test]
-fn it_is_over_when_every_partition_knows() {
-    let mut shell = Shell::new();
-    let (_, order) = committing(&mut shell, V2);
-    assert_eq!(order.coordinator_epoch, COORDINATOR_EPOCH);
-    assert_eq!(order.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([0, 1, 2]))]));
-    let not_leader = MarkerResult::Answered(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    shell.answer_each(&order, vec![result(0, WRITTEN), result(2, not_leader)]);
-    assert_eq!(shell.state(), TransactionState::PrepareCommit);
-    assert!(shell.orders().is_empty(), "after a pause");
-    shell.pass_ms(100);
-    let again = shell.order();
+fn transaction_completes_when_all_markers_are_written() {
+    let mut fixture = Fixture::new();
+    let (_, write) = prepare_commit(&mut fixture, V2);
+    assert_eq!(write.coordinator_epoch, COORDINATOR_EPOCH);
+    assert_eq!(write.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([0, 1, 2]))]));
+    let not_leader = MarkerResult::Response(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    fixture.respond_each(&write, vec![result(0, WRITTEN), result(2, not_leader)]);
+    assert_eq!(fixture.state(), TransactionState::PrepareCommit);
+    assert!(fixture.take_marker_writes().is_empty(), "after a pause");
+    fixture.advance_ms(100);
+    let again = fixture.take_marker_write();
     assert_eq!(again.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([1, 2]))]));
-    assert!(again.attempt > order.attempt);
-    shell.answer(&again, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::CompleteCommit);
-    assert_eq!((shell.machine.totals().marker_orders, shell.machine.totals().marker_retries), (2, 1));
+    assert!(again.attempt > write.attempt);
+    fixture.respond(&again, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::CompleteCommit);
+    assert_eq!((fixture.machine.totals().marker_attempts, fixture.machine.totals().marker_retries), (2, 1));
 }
 
 #[test]
-fn an_order_without_an_answer_is_not_repeated() {
-    let mut shell = Shell::new();
-    committing(&mut shell, V0);
-    shell.pass_ms(3_600_000);
-    assert!(shell.orders().is_empty(), "it may still arrive");
+fn marker_write_without_a_result_is_not_retried() {
+    let mut fixture = Fixture::new();
+    prepare_commit(&mut fixture, V0);
+    fixture.advance_ms(3_600_000);
+    assert!(fixture.take_marker_writes().is_empty(), "it may still arrive");
 }
 
 #[test]
-fn pauses_grow_up_to_a_limit() {
-    let mut shell = Shell::new();
-    let (_, mut order) = committing(&mut shell, V2);
-    for pause_ms in [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000] {
-        shell.answer(&order, MarkerResult::Answered(ErrorCode::NOT_ENOUGH_REPLICAS));
-        shell.pass_ms(pause_ms - 1);
-        assert!(shell.orders().is_empty(), "{pause_ms}");
-        shell.pass_ms(1);
-        order = shell.order();
+fn marker_retry_backoff_grows_up_to_a_limit() {
+    let mut fixture = Fixture::new();
+    let (_, mut write) = prepare_commit(&mut fixture, V2);
+    for backoff_ms in [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000] {
+        fixture.respond(&write, MarkerResult::Response(ErrorCode::NOT_ENOUGH_REPLICAS));
+        fixture.advance_ms(backoff_ms - 1);
+        assert!(fixture.take_marker_writes().is_empty(), "{backoff_ms}");
+        fixture.advance_ms(1);
+        write = fixture.take_marker_write();
     }
-    shell.answer(&order, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::CompleteCommit);
+    fixture.respond(&write, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::CompleteCommit);
 }
 
 #[test]
-fn an_answer_to_an_older_order_says_nothing() {
-    let mut shell = Shell::new();
-    let (producer, first) = committing(&mut shell, V0);
-    shell.answer(&first, WRITTEN);
-    shell.add(producer, V0, 0);
-    shell.end(producer, V0, true);
-    let second = shell.order();
-    shell.answer(&first, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::PrepareCommit, "same producer, same epoch, another transaction");
-    shell.answer(&second, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::CompleteCommit);
-    let logged = shell.log.len();
-    shell.answer(&second, WRITTEN);
-    assert_eq!(shell.log.len(), logged, "answered twice");
+fn result_of_an_older_attempt_is_ignored() {
+    let mut fixture = Fixture::new();
+    let (producer, first) = prepare_commit(&mut fixture, V0);
+    fixture.respond(&first, WRITTEN);
+    fixture.add(producer, V0, 0);
+    fixture.end(producer, V0, true);
+    let second = fixture.take_marker_write();
+    fixture.respond(&first, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::PrepareCommit, "same producer, same epoch, another transaction");
+    fixture.respond(&second, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::CompleteCommit);
+    let logged = fixture.log.len();
+    fixture.respond(&second, WRITTEN);
+    assert_eq!(fixture.log.len(), logged, "answered twice");
 }
 
 #[test]
-fn an_answer_to_the_machine_before_says_nothing() {
-    let mut shell = Shell::new();
-    let (_, before) = committing(&mut shell, V0);
-    shell.reload();
-    shell.pass_ms(0);
-    let order = shell.order();
-    assert_eq!(order.partitions, before.partitions, "who knew of it is not in the log");
-    shell.answer(&before, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::PrepareCommit);
-    shell.answer(&order, WRITTEN);
-    assert_eq!(shell.state(), TransactionState::CompleteCommit);
+fn result_from_before_a_reload_is_ignored() {
+    let mut fixture = Fixture::new();
+    let (_, before) = prepare_commit(&mut fixture, V0);
+    fixture.reload();
+    fixture.advance_ms(0);
+    let write = fixture.take_marker_write();
+    assert_eq!(write.partitions, before.partitions, "who knew of it is not in the log");
+    fixture.respond(&before, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::PrepareCommit);
+    fixture.respond(&write, WRITTEN);
+    assert_eq!(fixture.state(), TransactionState::CompleteCommit);
 }
 
 #[test]
-fn partitions_that_need_no_marker_hold_nobody_up() {
-    let mut shell = Shell::new();
-    let (_, order) = committing(&mut shell, V2);
-    shell.answer_each(
-        &order,
+fn partitions_that_need_no_marker_do_not_block_completion() {
+    let mut fixture = Fixture::new();
+    let (_, write) = prepare_commit(&mut fixture, V2);
+    fixture.respond_each(
+        &write,
         vec![
             result(0, MarkerResult::PartitionDeleted),
-            result(1, MarkerResult::Answered(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT)),
-            result(2, MarkerResult::Answered(ErrorCode::INVALID_PRODUCER_EPOCH)),
+            result(1, MarkerResult::Response(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT)),
+            result(2, MarkerResult::Response(ErrorCode::INVALID_PRODUCER_EPOCH)),
         ],
     );
-    assert_eq!(shell.state(), TransactionState::CompleteCommit);
+    assert_eq!(fixture.state(), TransactionState::CompleteCommit);
 }
 
 #[test]
-fn a_coordinator_that_is_replaced_stops() {
-    let mut shell = Shell::new();
-    let (_, order) = committing(&mut shell, V2);
-    shell.answer(&order, MarkerResult::Answered(ErrorCode::TRANSACTION_COORDINATOR_FENCED));
-    shell.pass_ms(3_600_000);
-    assert!(shell.orders().is_empty());
-    assert_eq!(shell.state(), TransactionState::PrepareCommit, "the other one completes it");
+fn fenced_coordinator_stops_writing_markers() {
+    let mut fixture = Fixture::new();
+    let (_, write) = prepare_commit(&mut fixture, V2);
+    fixture.respond(&write, MarkerResult::Response(ErrorCode::TRANSACTION_COORDINATOR_FENCED));
+    fixture.advance_ms(3_600_000);
+    assert!(fixture.take_marker_writes().is_empty());
+    assert_eq!(fixture.state(), TransactionState::PrepareCommit, "the other one completes it");
 }
 
 #[test]
-fn an_unknown_partition_may_only_be_unknown_there() {
-    let mut shell = Shell::new();
-    let (_, order) = committing(&mut shell, V2);
-    shell.answer(&order, MarkerResult::Answered(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
-    shell.pass_ms(100);
-    assert_eq!(shell.order().partitions, order.partitions);
+fn unknown_partition_error_is_retried() {
+    let mut fixture = Fixture::new();
+    let (_, write) = prepare_commit(&mut fixture, V2);
+    fixture.respond(&write, MarkerResult::Response(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+    fixture.advance_ms(100);
+    assert_eq!(fixture.take_marker_write().partitions, write.partitions);
 }
 
 #[test]
 fn an_abort_without_partitions_is_completed_after_a_crash_in_its_middle() {
-    let mut shell = Shell::new();
-    let producer = shell.init();
-    let next = shell.end(producer, V2, false);
-    assert_eq!((next.error, shell.state()), (ErrorCode::NONE, TransactionState::CompleteAbort));
-    shell.log.pop();
-    shell.reload();
-    assert_eq!(shell.state(), TransactionState::PrepareAbort);
-    shell.pass_ms(0);
-    assert_eq!(shell.state(), TransactionState::CompleteAbort);
-    assert!(shell.orders().is_empty());
+    let mut fixture = Fixture::new();
+    let producer = fixture.init();
+    let next = fixture.end(producer, V2, false);
+    assert_eq!((next.error, fixture.state()), (ErrorCode::NONE, TransactionState::CompleteAbort));
+    fixture.log.pop();
+    fixture.reload();
+    assert_eq!(fixture.state(), TransactionState::PrepareAbort);
+    fixture.advance_ms(0);
+    assert_eq!(fixture.state(), TransactionState::CompleteAbort);
+    assert!(fixture.take_marker_writes().is_empty());
 }

@@ -5,20 +5,20 @@ mod end;
 mod init;
 mod markers;
 mod partitions;
-mod time;
+mod timeouts;
 
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
 
 use super::*;
-use crate::machine::{Machine, Now, Output, ReplyTo, When};
+use crate::machine::{Machine, Now, Output, ReplyTo, SendWhen};
 
 const COORDINATOR_EPOCH: i32 = 4;
 const TIMEOUT_MS: i32 = 60_000;
 
 /// Drives one coordinator and provides helpers for sending producer requests.
-struct Shell {
+struct Fixture {
     machine: TransactionCoordinator,
     config: TransactionConfig,
     now: Now,
@@ -28,47 +28,47 @@ struct Shell {
     next_producer_id: i64,
 }
 
-impl Shell {
-    fn new() -> Shell {
-        Shell::with(TransactionConfig::default())
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture::with_config(TransactionConfig::default())
     }
 
     /// A coordinator with the given `transaction.version`, for levels below 2.
-    fn with_version(transaction_version: TransactionVersion) -> Shell {
-        Shell::with(TransactionConfig { transaction_version, ..TransactionConfig::default() })
+    fn with_version(transaction_version: TransactionVersion) -> Fixture {
+        Fixture::with_config(TransactionConfig { transaction_version, ..TransactionConfig::default() })
     }
 
-    fn with(config: TransactionConfig) -> Shell {
+    fn with_config(config: TransactionConfig) -> Fixture {
         let now = Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000 };
         let machine = TransactionCoordinator::default();
         let (log, effects) = (Vec::new(), Vec::new());
-        let mut shell = Shell { machine, config, now, log, effects, loads: 0, next_producer_id: 100 };
-        shell.reload();
-        shell
+        let mut fixture = Fixture { machine, config, now, log, effects, loads: 0, next_producer_id: 100 };
+        fixture.reload();
+        fixture
     }
 
-    fn take(&mut self, out: Output<TransactionCoordinator>) -> Option<TransactionResponse> {
+    fn apply_output(&mut self, out: Output<TransactionCoordinator>) -> Option<TransactionResponse> {
         for record in out.records {
             self.machine.apply(&record);
             self.log.push(record);
         }
         self.effects.extend(out.effects);
-        assert!(out.replies.len() <= 1 && out.replies.iter().all(|reply| reply.when == When::Committed));
+        assert!(out.replies.len() <= 1 && out.replies.iter().all(|reply| reply.when == SendWhen::Committed));
         out.replies.into_iter().next().map(|reply| reply.response)
     }
 
-    fn ask(&mut self, request: TransactionRequest) -> TransactionResponse {
+    fn call(&mut self, request: TransactionRequest) -> TransactionResponse {
         let out = self.machine.handle(self.now, ReplyTo(1), request);
-        self.take(out).expect("answered at once")
+        self.apply_output(out).expect("answered at once")
     }
 
     fn expire(&mut self) {
         let out = self.machine.expire(self.now);
-        assert!(self.take(out).is_none(), "nobody asked");
+        assert!(self.apply_output(out).is_none(), "nobody asked");
     }
 
     /// Advances the clock, calling `expire` at every deadline.
-    fn pass_ms(&mut self, ms: u64) {
+    fn advance_ms(&mut self, ms: u64) {
         let end_ms = self.now.monotonic_ms + ms;
         loop {
             let next_ms = self.machine.next_deadline_ms().unwrap_or(u64::MAX).max(self.now.monotonic_ms);
@@ -103,7 +103,7 @@ impl Shell {
     fn init_after(&mut self, producer_id: i64, producer_epoch: i16) -> ProducerResponse {
         let mut request = InitProducerIdRequest { producer_id, producer_epoch, ..init_request() };
         for _ in 0..2 {
-            match self.ask(TransactionRequest::InitProducerId(request.clone())) {
+            match self.call(TransactionRequest::InitProducerId(request.clone())) {
                 TransactionResponse::InitProducerId(response) => return response,
                 TransactionResponse::ProducerIdNeeded => request.fresh_producer_id = Some(self.fresh_producer_id()),
                 other => panic!("{other:?}"),
@@ -119,7 +119,7 @@ impl Shell {
 
     fn add(&mut self, producer: ProducerResponse, version: TransactionVersion, partition: i32) -> ErrorCode {
         let request = add_request(producer, version, partition);
-        match self.ask(TransactionRequest::AddPartitions(request)) {
+        match self.call(TransactionRequest::AddPartitions(request)) {
             TransactionResponse::AddPartitions(error) => error,
             other => panic!("{other:?}"),
         }
@@ -128,7 +128,7 @@ impl Shell {
     fn end(&mut self, producer: ProducerResponse, version: TransactionVersion, committed: bool) -> ProducerResponse {
         let mut request = end_request(producer, version, committed);
         for _ in 0..2 {
-            match self.ask(TransactionRequest::EndTxn(request.clone())) {
+            match self.call(TransactionRequest::EndTxn(request.clone())) {
                 TransactionResponse::EndTxn(response) => return response,
                 TransactionResponse::ProducerIdNeeded => request.fresh_producer_id = Some(self.fresh_producer_id()),
                 other => panic!("{other:?}"),
@@ -138,41 +138,44 @@ impl Shell {
     }
 
     /// Takes the marker writes requested since the last call.
-    fn orders(&mut self) -> Vec<Markers> {
-        let order = |effect| match effect {
-            TransactionEffect::WriteMarkers(order) => Some(order),
+    fn take_marker_writes(&mut self) -> Vec<Markers> {
+        let marker_write = |effect| match effect {
+            TransactionEffect::WriteMarkers(marker_write) => Some(marker_write),
             TransactionEffect::ProducerIdNeeded => None,
         };
-        std::mem::take(&mut self.effects).into_iter().filter_map(order).collect()
+        std::mem::take(&mut self.effects).into_iter().filter_map(marker_write).collect()
     }
 
-    fn order(&mut self) -> Markers {
-        let mut orders = self.orders();
-        assert_eq!(orders.len(), 1, "{orders:?}");
-        orders.remove(0)
+    fn take_marker_write(&mut self) -> Markers {
+        let mut writes = self.take_marker_writes();
+        assert_eq!(writes.len(), 1, "{writes:?}");
+        writes.remove(0)
     }
 
-    /// Reports the same result for every partition of `order`.
-    fn answer(&mut self, order: &Markers, result: MarkerResult) {
-        let results = order
+    /// Reports the same result for every partition of `take_marker_write`.
+    fn respond(&mut self, take_marker_write: &Markers, result: MarkerResult) {
+        let results = take_marker_write
             .partitions
             .iter()
             .flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index, result)))
             .collect();
-        self.answer_each(order, results);
+        self.respond_each(take_marker_write, results);
     }
 
-    fn answer_each(&mut self, order: &Markers, results: Vec<(String, i32, MarkerResult)>) {
-        let answer =
-            MarkersWritten { transactional_id: order.transactional_id.clone(), attempt: order.attempt, results };
-        assert_eq!(self.ask(TransactionRequest::MarkersWritten(answer)), TransactionResponse::Taken);
+    fn respond_each(&mut self, take_marker_write: &Markers, results: Vec<(String, i32, MarkerResult)>) {
+        let written = MarkersWritten {
+            transactional_id: take_marker_write.transactional_id.clone(),
+            attempt: take_marker_write.attempt,
+            results,
+        };
+        assert_eq!(self.call(TransactionRequest::MarkersWritten(written)), TransactionResponse::Acknowledged);
     }
 
     /// Completes the pending marker write successfully.
     fn write_markers(&mut self) -> Markers {
-        let order = self.order();
-        self.answer(&order, WRITTEN);
-        order
+        let take_marker_write = self.take_marker_write();
+        self.respond(&take_marker_write, WRITTEN);
+        take_marker_write
     }
 
     /// Runs a complete transaction with one partition, including its markers.
@@ -208,13 +211,13 @@ impl Shell {
     }
 }
 
-const WRITTEN: MarkerResult = MarkerResult::Answered(ErrorCode::NONE);
+const WRITTEN: MarkerResult = MarkerResult::Response(ErrorCode::NONE);
 
 fn producer(producer_id: i64, producer_epoch: i16) -> ProducerResponse {
     ProducerResponse { error: ErrorCode::NONE, producer_id, producer_epoch }
 }
 
-fn refused(error: ErrorCode) -> ProducerResponse {
+fn error_response(error: ErrorCode) -> ProducerResponse {
     ProducerResponse::failed(error)
 }
 
@@ -225,7 +228,7 @@ fn init_request() -> InitProducerIdRequest {
         producer_id: -1,
         producer_epoch: -1,
         fresh_producer_id: None,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     }
 }
 
@@ -240,7 +243,7 @@ fn add_request(producer: ProducerResponse, version: TransactionVersion, partitio
         producer_epoch: producer.producer_epoch,
         partitions: one_partition(partition),
         client_transaction_version: version,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     }
 }
 
@@ -252,6 +255,6 @@ fn end_request(producer: ProducerResponse, version: TransactionVersion, committe
         committed,
         client_transaction_version: version,
         fresh_producer_id: None,
-        knows_producer_fenced: true,
+        supports_producer_fenced: true,
     }
 }

@@ -46,8 +46,8 @@ pub(super) const PLANTS: &[Plant] = &[
     Plant {
         name: "commit-answered-at-once",
         file: "broker/src/coordinator/runtime.rs",
-        find: "When::Now => drop(sender.send(reply.response)),",
-        replace: "When::Now | When::Committed => drop(sender.send(reply.response)),",
+        find: "SendWhen::Now => drop(sender.send(reply.response)),",
+        replace: "SendWhen::Now | SendWhen::Committed => drop(sender.send(reply.response)),",
         package: "broker",
         target: "lib",
         test: "coordinator::runtime::tests::a_decision_is_told_when_the_disk_has_it_and_a_sign_of_life_at_once",

@@ -2,12 +2,12 @@
 //!
 //! [`Assignor::assign`] is deterministic: it depends only on its input, including the order of members and topics.
 
-mod general;
+mod owner_table;
 mod range;
-mod table;
 #[cfg(test)]
 mod tests;
-mod uniform;
+mod uniform_heterogeneous;
+mod uniform_homogeneous;
 
 use std::sync::Arc;
 
@@ -44,46 +44,46 @@ impl Assignor {
 
     /// Returns each member's assignment, in member order. Every partition of a subscribed topic goes to exactly one of
     /// its subscribers.
-    pub(crate) fn assign(self, input: &Input<'_>) -> Vec<Assignment> {
+    pub(crate) fn assign(self, input: &GroupSpec<'_>) -> Vec<Assignment> {
         match self {
             _ if input.members.is_empty() => Vec::new(),
-            Assignor::Uniform if input.is_homogeneous() => uniform::assign(input),
-            Assignor::Uniform => general::assign(input),
+            Assignor::Uniform if input.is_homogeneous() => uniform_homogeneous::assign(input),
+            Assignor::Uniform => uniform_heterogeneous::assign(input),
             Assignor::Range => range::assign(input),
         }
     }
 }
 
 /// A member as input to an assignor.
-pub(crate) struct Candidate<'a> {
+pub(crate) struct MemberSpec<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
-    /// The subscribed topics, as ascending indexes into [`Input::topics`].
+    /// The subscribed topics, as ascending indexes into [`GroupSpec::topics`].
     pub(crate) topics: Arc<[usize]>,
     /// The member's previous target assignment.
     pub(crate) previous: &'a Assignment,
 }
 
 /// The input of an assignor.
-pub(crate) struct Input<'a> {
-    pub(crate) members: Vec<Candidate<'a>>,
+pub(crate) struct GroupSpec<'a> {
+    pub(crate) members: Vec<MemberSpec<'a>>,
     /// Topic IDs and partition counts, sorted by ID.
     pub(crate) topics: Vec<(Uuid, usize)>,
 }
 
-impl Input<'_> {
+impl GroupSpec<'_> {
     /// Whether all members subscribe to the same topics.
     fn is_homogeneous(&self) -> bool {
         let same =
-            |pair: &[Candidate<'_>]| Arc::ptr_eq(&pair[0].topics, &pair[1].topics) || pair[0].topics == pair[1].topics;
+            |pair: &[MemberSpec<'_>]| Arc::ptr_eq(&pair[0].topics, &pair[1].topics) || pair[0].topics == pair[1].topics;
         self.members.windows(2).all(same)
     }
 
     /// Returns each topic's subscribers, in member order.
     fn subscribers(&self) -> Vec<Vec<usize>> {
         let mut subscribers = vec![Vec::new(); self.topics.len()];
-        for (member, candidate) in self.members.iter().enumerate() {
-            for &topic in candidate.topics.iter() {
+        for (member, member_spec) in self.members.iter().enumerate() {
+            for &topic in member_spec.topics.iter() {
                 subscribers[topic].push(member);
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::Uuid;
 
-use super::{Assignor, Candidate, Input};
+use super::{Assignor, GroupSpec, MemberSpec};
 use crate::group::consumer::record::Assignment;
 
 fn id(topic: usize) -> Uuid {
@@ -26,13 +26,13 @@ impl Group {
             (member_id.clone(), Arc::clone(topics), previous.clone())
         };
         let owned: Vec<_> = self.members.iter().map(candidate).collect();
-        let members = owned.iter().map(|(member_id, topics, previous)| Candidate {
+        let members = owned.iter().map(|(member_id, topics, previous)| MemberSpec {
             member_id,
             instance_id: None,
             topics: Arc::clone(topics),
             previous,
         });
-        let assignments = assignor.assign(&Input { members: members.collect(), topics });
+        let assignments = assignor.assign(&GroupSpec { members: members.collect(), topics });
         for ((_, previous), assignment) in self.members.values_mut().zip(assignments) {
             *previous = assignment;
         }
@@ -60,20 +60,21 @@ impl Group {
 
     /// Checks that every subscribed partition is assigned to a subscriber.
     fn check_complete(&self) {
-        let wanted: BTreeSet<usize> = self.members.values().flat_map(|(topics, _)| topics.iter().copied()).collect();
+        let subscribed: BTreeSet<usize> =
+            self.members.values().flat_map(|(topics, _)| topics.iter().copied()).collect();
         let owners = self.owners();
-        assert_eq!(owners.len(), wanted.iter().map(|&topic| self.topics[topic]).sum::<usize>());
+        assert_eq!(owners.len(), subscribed.iter().map(|&topic| self.topics[topic]).sum::<usize>());
         for (topics, assignment) in self.members.values() {
-            let wanted: BTreeSet<Uuid> = topics.iter().map(|&topic| id(topic)).collect();
-            assert!(assignment.keys().all(|topic| wanted.contains(topic)));
+            let subscribed: BTreeSet<Uuid> = topics.iter().map(|&topic| id(topic)).collect();
+            assert!(assignment.keys().all(|topic| subscribed.contains(topic)));
         }
     }
 
     /// Checks that no member has two more partitions than another member that could take one of them.
-    fn check_even(&self) {
+    fn check_balanced(&self) {
         for ((topic, _), owner) in self.owners() {
             for (other, (topics, _)) in &self.members {
-                let could_take = topics.iter().any(|&wanted| id(wanted) == topic);
+                let could_take = topics.iter().any(|&subscribed| id(subscribed) == topic);
                 assert!(!could_take || self.count(owner) <= self.count(other) + 1, "{owner} has more than {other}");
             }
         }
@@ -85,7 +86,7 @@ fn all_topics(group: &Group) -> Arc<[usize]> {
 }
 
 #[test]
-fn uniform_is_even_and_sticky_whatever_happens() {
+fn uniform_assignor_is_balanced_and_sticky() {
     for seed in 0..300 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut group =
@@ -96,8 +97,8 @@ fn uniform_is_even_and_sticky_whatever_happens() {
             if group.members.is_empty() || random.bool() {
                 group.join(format!("{}-{step}", random.u8(..)), &all);
             } else {
-                let gone = random.choice(group.members.keys()).unwrap().clone();
-                group.members.remove(&gone);
+                let leaving = random.choice(group.members.keys()).unwrap().clone();
+                group.members.remove(&leaving);
             }
             group.assign(Assignor::Uniform);
             if group.members.is_empty() {
@@ -116,15 +117,14 @@ fn uniform_is_even_and_sticky_whatever_happens() {
 /// share.
 fn check_sticky(before: &Group, after: &Group) {
     let (old, new) = (before.owners(), after.owners());
-    let moved =
-        old.iter().filter(|(place, owner)| after.members.contains_key(**owner) && new[*place] != **owner).count();
+    let moved = old.iter().filter(|(key, owner)| after.members.contains_key(**owner) && new[*key] != **owner).count();
     let least = new.len() / after.members.len();
-    let mut more = new.len() % after.members.len();
+    let mut extra = new.len() % after.members.len();
     let mut must_move = 0;
     for member_id in before.members.keys().filter(|member_id| after.members.contains_key(*member_id)) {
         let had = before.count(member_id);
-        let share = if had > least && more > 0 {
-            more -= 1;
+        let share = if had > least && extra > 0 {
+            extra -= 1;
             least + 1
         } else {
             least
@@ -135,18 +135,18 @@ fn check_sticky(before: &Group, after: &Group) {
 }
 
 #[test]
-fn different_subscriptions_are_as_even_as_they_can_be_by_single_moves() {
+fn heterogeneous_assignment_cannot_be_improved_by_one_move() {
     for seed in 0..300 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut group =
             Group { topics: (0..random.usize(2..7)).map(|_| random.usize(1..20)).collect(), ..Group::default() };
         for step in 0..12 {
-            let wanted: Arc<[usize]> = (0..group.topics.len()).filter(|_| random.bool()).collect();
-            group.join(format!("member-{}", random.u8(..12)), &wanted);
+            let subscribed: Arc<[usize]> = (0..group.topics.len()).filter(|_| random.bool()).collect();
+            group.join(format!("member-{}", random.u8(..12)), &subscribed);
             group.assign(Assignor::Uniform);
             println!("seed {seed} step {step}: {} members", group.members.len());
             group.check_complete();
-            group.check_even();
+            group.check_balanced();
             let settled = group.clone();
             group.assign(Assignor::Uniform);
             assert_eq!(settled.owners(), group.owners(), "what is even stays");
@@ -155,7 +155,7 @@ fn different_subscriptions_are_as_even_as_they_can_be_by_single_moves() {
 }
 
 #[test]
-fn range_gives_the_same_range_of_each_topic() {
+fn range_assignor_copartitions_topics() {
     let mut group = Group { topics: vec![7, 7, 2], ..Group::default() };
     let all = all_topics(&group);
     for member in ["a", "b", "c"] {
@@ -170,13 +170,13 @@ fn range_gives_the_same_range_of_each_topic() {
 }
 
 #[test]
-fn static_members_come_first_in_a_range_and_by_their_own_names() {
+fn range_assignor_orders_static_members_first_by_instance_id() {
     let nothing = Assignment::new();
     let topics: Arc<[usize]> = [0].into();
     let member =
-        |member_id, instance_id| Candidate { member_id, instance_id, topics: Arc::clone(&topics), previous: &nothing };
+        |member_id, instance_id| MemberSpec { member_id, instance_id, topics: Arc::clone(&topics), previous: &nothing };
     let members = vec![member("a", None), member("b", Some("2")), member("c", Some("1"))];
-    let assignments = Assignor::Range.assign(&Input { members, topics: vec![(id(0), 3)] });
+    let assignments = Assignor::Range.assign(&GroupSpec { members, topics: vec![(id(0), 3)] });
     let first: Vec<i32> = assignments.iter().map(|assignment| assignment[&id(0)][0]).collect();
     assert_eq!(first, [2, 1, 0]);
 }
@@ -186,7 +186,7 @@ const ATTEMPTS: usize = if cfg!(debug_assertions) { 1 } else { 5 };
 
 /// Times an assignment from the same starting state and uses the fastest attempt.
 #[allow(clippy::disallowed_methods, reason = "the one place that measures")]
-fn timed(group: &mut Group, assignor: Assignor, what: &str) {
+fn timed(group: &mut Group, assignor: Assignor, label: &str) {
     let attempt = || {
         let mut group = group.clone();
         let started = std::time::Instant::now();
@@ -195,14 +195,14 @@ fn timed(group: &mut Group, assignor: Assignor, what: &str) {
     };
     let (took, assigned) = (0..ATTEMPTS).map(|_| attempt()).min_by_key(|(took, _)| *took).expect("there are some");
     *group = assigned;
-    println!("{what}: {} members, 10000 partitions: {took:?}", group.members.len());
+    println!("{label}: {} members, 10000 partitions: {took:?}", group.members.len());
     group.check_complete();
-    assert!(cfg!(debug_assertions) || took.as_millis() <= 100, "{what}: {took:?}");
+    assert!(cfg!(debug_assertions) || took.as_millis() <= 100, "{label}: {took:?}");
 }
 
 /// The time limit applies to release builds only; debug builds just check termination.
 #[test]
-fn a_thousand_members_and_ten_thousand_partitions_take_no_time() {
+fn assigning_10000_partitions_to_1000_members_is_fast() {
     let mut group = Group { topics: vec![1_000; 10], ..Group::default() };
     let all = all_topics(&group);
     (0..999).for_each(|member| group.join(format!("member-{member:04}"), &all));
@@ -212,8 +212,8 @@ fn a_thousand_members_and_ten_thousand_partitions_take_no_time() {
     group.join("zzz".to_owned(), &(0..5).collect());
     timed(&mut group, Assignor::Uniform, "uniform, one subscribes to less");
     let other: Arc<[usize]> = (5..10).collect();
-    for place in (0..999).step_by(2) {
-        group.join(format!("member-{place:04}"), &other);
+    for key in (0..999).step_by(2) {
+        group.join(format!("member-{key:04}"), &other);
     }
     timed(&mut group, Assignor::Uniform, "uniform, half subscribe to less");
 }

@@ -6,9 +6,9 @@ use protocol::ErrorCode;
 
 use super::record::{ConsumerGroupEpoch, ConsumerRecord, CurrentAssignment, OwnedPartitions};
 use super::state::ConsumerGroup;
-use super::{LEAVE_STATIC_EPOCH, Refused};
+use super::{HeartbeatError, LEAVE_STATIC_EPOCH};
+use crate::group::call_context::CallContext;
 use crate::group::classic::ClassicGroup;
-use crate::group::turn::Turn;
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 impl ConsumerGroup {
@@ -21,39 +21,41 @@ impl ConsumerGroup {
     pub(crate) fn leave(
         &mut self,
         request: &ConsumerHeartbeatRequest,
-        turn: &mut Turn<'_>,
-    ) -> Result<(ConsumerHeartbeatResponse, Option<ClassicGroup>), Refused> {
+        ctx: &mut CallContext<'_>,
+    ) -> Result<(ConsumerHeartbeatResponse, Option<ClassicGroup>), HeartbeatError> {
         let member_id = request.member_id.as_str();
         let mut downgraded = None;
         if let Some(instance_id) = &request.instance_id {
             let owner = self.static_members.get(instance_id).ok_or_else(|| {
-                Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
+                HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
             })?;
             if **owner != *member_id {
                 let message =
                     format!("Static member {member_id} with instance id {instance_id} was fenced by member {owner}.");
-                return Err(Refused::new(ErrorCode::FENCED_INSTANCE_ID, message));
+                return Err(HeartbeatError::new(ErrorCode::FENCED_INSTANCE_ID, message));
             }
         }
         let Some((id, member)) = self.members.get_key_value(member_id) else {
             let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            return Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
+            return Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         };
         if request.member_epoch == LEAVE_STATIC_EPOCH {
-            let away = CurrentAssignment {
+            let left_temporarily = CurrentAssignment {
                 member_epoch: LEAVE_STATIC_EPOCH,
                 previous_member_epoch: member.current.member_epoch,
                 pending_revocation: OwnedPartitions::new(),
                 ..member.current.clone()
             };
-            turn.log(self.record(ConsumerRecord::Current { member_id: member_id.to_owned(), value: Some(away) }));
+            ctx.log(
+                self.record(ConsumerRecord::Current { member_id: member_id.to_owned(), value: Some(left_temporarily) }),
+            );
             if let Some(timers) = self.timers.get_mut(member_id) {
                 timers.revocation_deadline_ms = None;
             }
         } else {
-            let gone = vec![Arc::clone(id)];
-            self.latest_topics = request.topics.kept();
-            downgraded = self.remove(&gone, RebalanceReason::MemberLeft, turn);
+            let removed = vec![Arc::clone(id)];
+            self.latest_topics = request.topics.without_visibility();
+            downgraded = self.remove_members(&removed, RebalanceReason::MemberLeft, ctx);
         }
         let response = ConsumerHeartbeatResponse {
             error: ErrorCode::NONE,
@@ -67,24 +69,24 @@ impl ConsumerGroup {
     }
 
     /// Removes the members whose deadlines have passed. Returns the new classic group if this causes a downgrade.
-    pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) -> Option<ClassicGroup> {
-        let now_ms = turn.now.monotonic_ms;
+    pub(crate) fn expire(&mut self, ctx: &mut CallContext<'_>) -> Option<ClassicGroup> {
+        let now_ms = ctx.now.monotonic_ms;
         let due = self.timers.iter().filter(|(_, timers)| timers.deadlines().any(|deadline_ms| deadline_ms <= now_ms));
-        let dead: Vec<Arc<str>> = due.map(|(member_id, _)| Arc::clone(member_id)).collect();
+        let expired: Vec<Arc<str>> = due.map(|(member_id, _)| Arc::clone(member_id)).collect();
         let mut downgraded = None;
-        if !dead.is_empty() {
-            turn.totals.expired_members += dead.len() as u64;
+        if !expired.is_empty() {
+            ctx.totals.expired_members += expired.len() as u64;
             let has_session_expired = |member_id: &Arc<str>| {
                 let deadline_ms = self.timers.get(member_id).and_then(|timers| timers.session_deadline_ms);
                 deadline_ms.is_some_and(|deadline_ms| deadline_ms <= now_ms)
             };
-            let reason = match dead.iter().any(has_session_expired) {
+            let reason = match expired.iter().any(has_session_expired) {
                 true => RebalanceReason::SessionTimeout,
                 false => RebalanceReason::RebalanceTimeout,
             };
-            downgraded = self.remove(&dead, reason, turn);
+            downgraded = self.remove_members(&expired, reason, ctx);
         }
-        self.find_next_wake();
+        self.recompute_next_wake();
         downgraded
     }
 
@@ -92,51 +94,51 @@ impl ConsumerGroup {
     /// even if later records are lost.
     ///
     /// If only classic members remain, the group is downgraded and the new classic group is returned.
-    pub(super) fn remove(
+    pub(super) fn remove_members(
         &mut self,
-        gone: &[Arc<str>],
+        removed: &[Arc<str>],
         reason: RebalanceReason,
-        turn: &mut Turn<'_>,
+        ctx: &mut CallContext<'_>,
     ) -> Option<ClassicGroup> {
-        if let Some(downgraded) = self.downgrade(gone, false, turn) {
+        if let Some(downgraded) = self.downgrade(removed, false, ctx) {
             self.timers.clear();
             return Some(downgraded);
         }
         let epoch = ConsumerGroupEpoch { epoch: self.epoch.saturating_add(1), metadata_hash: self.metadata_hash };
-        let members = self.members.len().saturating_sub(gone.len());
-        turn.report(&self.id, RebalanceStage::EpochBumped(reason), epoch.epoch, members);
-        turn.log(self.record(ConsumerRecord::Epoch(Some(epoch))));
-        turn.totals.consumer_rebalances += 1;
-        for member_id in gone {
+        let members = self.members.len().saturating_sub(removed.len());
+        ctx.report_rebalance(&self.id, RebalanceStage::EpochBumped(reason), epoch.epoch, members);
+        ctx.log(self.record(ConsumerRecord::Epoch(Some(epoch))));
+        ctx.totals.consumer_rebalances += 1;
+        for member_id in removed {
             self.timers.remove(member_id);
-            for record in tombstones(member_id) {
-                turn.log(self.record(record));
+            for record in member_tombstones(member_id) {
+                ctx.log(self.record(record));
             }
         }
-        let is_gone = |member_id: &Arc<str>| gone.contains(member_id);
+        let is_removed = |member_id: &Arc<str>| removed.contains(member_id);
         let patterns_in_use = |pattern: &String| {
             self.members
                 .iter()
-                .any(|(id, member)| !is_gone(id) && member.metadata.subscribed_topic_regex.as_ref() == Some(pattern))
+                .any(|(id, member)| !is_removed(id) && member.metadata.subscribed_topic_regex.as_ref() == Some(pattern))
         };
         for pattern in self.patterns.keys().filter(|pattern| !patterns_in_use(pattern)) {
-            turn.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
+            ctx.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
         }
         None
     }
 
     /// Logs the tombstones that delete the group, which must be empty.
-    pub(crate) fn log_end(&self, turn: &mut Turn<'_>) {
+    pub(crate) fn log_tombstones(&self, ctx: &mut CallContext<'_>) {
         for pattern in self.patterns.keys() {
-            turn.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
+            ctx.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
         }
-        turn.log(self.record(ConsumerRecord::TargetEpoch(None)));
-        turn.log(self.record(ConsumerRecord::Epoch(None)));
+        ctx.log(self.record(ConsumerRecord::TargetEpoch(None)));
+        ctx.log(self.record(ConsumerRecord::Epoch(None)));
     }
 }
 
 /// Returns the tombstones that delete a member.
-pub(super) fn tombstones(member_id: &str) -> [ConsumerRecord; 3] {
+pub(super) fn member_tombstones(member_id: &str) -> [ConsumerRecord; 3] {
     let member_id = || member_id.to_owned();
     [
         ConsumerRecord::Current { member_id: member_id(), value: None },

@@ -34,14 +34,14 @@ pub(super) fn read_subscription(metadata: &Bytes) -> Option<Subscription> {
 }
 
 /// Resolves topic names to IDs, dropping topics that no longer exist.
-pub(super) fn with_ids(owned: &[TopicPartition], topics: &Topics) -> Vec<(Uuid, Vec<i32>)> {
+pub(super) fn resolve_topic_ids(owned: &[TopicPartition], topics: &Topics) -> Vec<(Uuid, Vec<i32>)> {
     owned.iter().filter_map(|owned| Some((topics.get(&owned.topic)?.0, owned.partitions.clone()))).collect()
 }
 
 /// The end of the error message for an embedded protocol that cannot be decoded.
 pub(super) const MALFORMED: &str = "because the embedded consumer protocol is malformed.";
 /// An upgrade would lose the assignor's user data, which clients such as Kafka Streams depend on.
-const OF_A_CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds its own user data.";
+const CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds its own user data.";
 
 /// Decodes an assignment and marks its partitions as assigned at `epoch`. Empty bytes are an empty assignment.
 ///
@@ -58,7 +58,7 @@ pub(super) fn read_assignment(
     }
     let read: ConsumerProtocolAssignment = internal::decode_or_newer(assignment.clone()).map_err(|_| MALFORMED)?;
     if read.user_data.is_some_and(|data| !data.is_empty()) {
-        return Err(OF_A_CUSTOM_ASSIGNOR);
+        return Err(CUSTOM_ASSIGNOR);
     }
     for topic in read.assigned_partitions {
         let Some((id, count)) = topics.get(&topic.topic) else { continue };
@@ -73,15 +73,15 @@ pub(super) fn read_assignment(
 /// Encodes an assignment in the member's protocol version, dropping topics that no longer exist.
 pub(super) fn write_assignment(assigned: &Assignment, topics: &Topics, member: &ClassicMember) -> Bytes {
     let named = assigned.iter().filter_map(|(topic, partitions)| {
-        let topic = topics.name_of(*topic)?.to_owned();
+        let topic = topics.topic_name(*topic)?.to_owned();
         Some(TopicPartition { topic, partitions: partitions.clone() })
     });
     let value = ConsumerProtocolAssignment { assigned_partitions: named.collect(), ..Default::default() };
-    internal::encode(&value, version_of(member))
+    internal::encode(&value, protocol_version(member))
 }
 
 /// The member's embedded protocol version, capped at the newest supported version.
-fn version_of(member: &ClassicMember) -> i16 {
+fn protocol_version(member: &ClassicMember) -> i16 {
     let metadata = member.protocols.first().map(|(_, metadata)| metadata.as_ref()).unwrap_or_default();
     let version = internal::version_of(metadata).unwrap_or(0);
     version.clamp(0, NEWEST_ASSIGNMENT_VERSION)
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn an_assignment_has_the_version_of_its_member() {
+    fn assignment_is_encoded_in_the_members_version() {
         for version in 0..=3 {
             let member =
                 ClassicMember { session_timeout_ms: 1, protocols: vec![("range".into(), subscription(version))] };
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_was_given_where_nothing_is_written() {
+    fn empty_bytes_decode_as_an_empty_assignment() {
         assert_eq!(read_assignment(&Bytes::new(), &Topics::default(), 1), Ok(OwnedPartitions::new()));
         assert_eq!(read_assignment(&Bytes::from_static(b"?"), &Topics::default(), 1), Err(MALFORMED));
     }

@@ -129,12 +129,12 @@ impl Image {
             credentials: (**credentials).clone(),
         });
         let tokens = self.tokens().map(|token| Record::DelegationToken((**token).clone()));
-        let who_may_do_what = acls.chain(scram).chain(tokens);
-        std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas).chain(who_may_do_what)
+        let security_records = acls.chain(scram).chain(tokens);
+        std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas).chain(security_records)
     }
 
     /// Adds a record's content. An image is restored by adding all its records to an empty image.
-    pub fn add(&mut self, record: Record) -> Result<(), InvalidRecord> {
+    pub fn add_record(&mut self, record: Record) -> Result<(), InvalidRecord> {
         match record {
             Record::Cluster {
                 cluster_id,

@@ -1,30 +1,30 @@
 //! The working state of an assignor.
 
-use super::Input;
+use super::GroupSpec;
 use crate::group::consumer::record::Assignment;
 
 /// The owner of each partition, by topic index and partition index.
-pub(super) struct Table {
+pub(super) struct OwnerTable {
     /// `None` for an unassigned partition.
     pub(super) owners: Vec<Vec<Option<usize>>>,
     /// The number of partitions of each member.
     pub(super) counts: Vec<usize>,
 }
 
-impl Table {
+impl OwnerTable {
     /// Starts from the previous assignment, keeping the partitions that still exist and are still subscribed. If two
     /// members had the same partition, the first keeps it.
-    pub(super) fn retaining(input: &Input<'_>) -> Table {
+    pub(super) fn from_previous(input: &GroupSpec<'_>) -> OwnerTable {
         let owners = input.topics.iter().map(|(_, partitions)| vec![None; *partitions]).collect();
-        let mut table = Table { owners, counts: vec![0; input.members.len()] };
-        for (member, candidate) in input.members.iter().enumerate() {
-            for (topic_id, partitions) in candidate.previous {
+        let mut table = OwnerTable { owners, counts: vec![0; input.members.len()] };
+        for (member, member_spec) in input.members.iter().enumerate() {
+            for (topic_id, partitions) in member_spec.previous {
                 let Ok(topic) = input.topics.binary_search_by_key(topic_id, |(id, _)| *id) else { continue };
-                if candidate.topics.binary_search(&topic).is_err() {
+                if member_spec.topics.binary_search(&topic).is_err() {
                     continue;
                 }
                 for &partition in partitions {
-                    let owner = usize::try_from(partition).ok().and_then(|place| table.owners[topic].get_mut(place));
+                    let owner = usize::try_from(partition).ok().and_then(|index| table.owners[topic].get_mut(index));
                     if let Some(owner @ None) = owner {
                         *owner = Some(member);
                         table.counts[member] += 1;
@@ -36,7 +36,7 @@ impl Table {
     }
 
     /// Converts the table into one assignment per member.
-    pub(super) fn into_assignments(self, input: &Input<'_>) -> Vec<Assignment> {
+    pub(super) fn into_assignments(self, input: &GroupSpec<'_>) -> Vec<Assignment> {
         let mut assignments = vec![Assignment::new(); input.members.len()];
         for ((topic_id, _), owners) in input.topics.iter().zip(&self.owners) {
             for (partition, owner) in (0..).zip(owners) {

@@ -6,27 +6,27 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-use super::Input;
-use super::table::Table;
+use super::GroupSpec;
+use super::owner_table::OwnerTable;
 use crate::group::consumer::record::Assignment;
 
 /// Maximum number of balancing rounds over all topics. The first rounds do nearly all the work; the limit keeps
 /// pathological subscriptions from stalling the coordinator.
 const ROUNDS_MAX: usize = 32;
 
-pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
-    let mut table = Table::retaining(input);
+pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
+    let mut table = OwnerTable::from_previous(input);
     let subscribers = input.subscribers();
     let mut order: Vec<usize> = (0..input.topics.len()).filter(|&topic| !subscribers[topic].is_empty()).collect();
     // Assign the topics with the fewest subscribers first.
     order.sort_by_key(|&topic| subscribers[topic].len());
     for &topic in &order {
-        hand_out(topic, &subscribers[topic], &mut table);
+        assign_unowned(topic, &subscribers[topic], &mut table);
     }
     for _ in 0..ROUNDS_MAX {
         let mut moved = false;
         for &topic in &order {
-            moved |= level(topic, &subscribers[topic], &mut table);
+            moved |= balance_topic(topic, &subscribers[topic], &mut table);
         }
         if !moved {
             break;
@@ -36,7 +36,7 @@ pub(super) fn assign(input: &Input<'_>) -> Vec<Assignment> {
 }
 
 /// Assigns a topic's unassigned partitions to its least loaded subscribers.
-fn hand_out(topic: usize, subscribers: &[usize], table: &mut Table) {
+fn assign_unowned(topic: usize, subscribers: &[usize], table: &mut OwnerTable) {
     let mut least: BinaryHeap<_> = subscribers.iter().map(|&member| Reverse((table.counts[member], member))).collect();
     for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
         let Some(Reverse((count, member))) = least.pop() else { return };
@@ -47,35 +47,35 @@ fn hand_out(topic: usize, subscribers: &[usize], table: &mut Table) {
 }
 
 /// Moves a topic's partitions between subscribers while that improves the balance. Returns whether any moved.
-fn level(topic: usize, subscribers: &[usize], table: &mut Table) -> bool {
+fn balance_topic(topic: usize, subscribers: &[usize], table: &mut OwnerTable) -> bool {
     let mut by_count: BTreeSet<(usize, usize)> =
         subscribers.iter().map(|&member| (table.counts[member], member)).collect();
     let mut owned: Vec<(usize, usize)> =
         table.owners[topic].iter().enumerate().filter_map(|(partition, owner)| Some(((*owner)?, partition))).collect();
     owned.sort_unstable();
-    let mut givers: BTreeSet<(usize, usize)> =
+    let mut donors: BTreeSet<(usize, usize)> =
         owned.iter().map(|&(member, _)| (table.counts[member], member)).collect();
     let mut moved = false;
-    while let (Some(&(most, giver)), Some(&(least, taker))) = (givers.last(), by_count.first()) {
+    while let (Some(&(most, donor)), Some(&(least, recipient))) = (donors.last(), by_count.first()) {
         if most < least + 2 {
             break;
         }
-        let place = owned.partition_point(|&(member, _)| member <= giver) - 1;
-        let (_, partition) = owned.remove(place);
-        table.owners[topic][partition] = Some(taker);
-        givers.remove(&(most, giver));
-        by_count.remove(&(most, giver));
-        by_count.remove(&(least, taker));
-        givers.remove(&(least, taker));
-        table.counts[giver] -= 1;
-        table.counts[taker] += 1;
-        by_count.extend([(most - 1, giver), (least + 1, taker)]);
-        if place > 0 && owned[place - 1].0 == giver {
-            givers.insert((most - 1, giver));
+        let index = owned.partition_point(|&(member, _)| member <= donor) - 1;
+        let (_, partition) = owned.remove(index);
+        table.owners[topic][partition] = Some(recipient);
+        donors.remove(&(most, donor));
+        by_count.remove(&(most, donor));
+        by_count.remove(&(least, recipient));
+        donors.remove(&(least, recipient));
+        table.counts[donor] -= 1;
+        table.counts[recipient] += 1;
+        by_count.extend([(most - 1, donor), (least + 1, recipient)]);
+        if index > 0 && owned[index - 1].0 == donor {
+            donors.insert((most - 1, donor));
         }
-        let back = owned.partition_point(|entry| *entry < (taker, partition));
-        owned.insert(back, (taker, partition));
-        givers.insert((least + 1, taker));
+        let insert_at = owned.partition_point(|entry| *entry < (recipient, partition));
+        owned.insert(insert_at, (recipient, partition));
+        donors.insert((least + 1, recipient));
         moved = true;
     }
     moved

@@ -2,7 +2,7 @@
 
 /// The entries are sorted by bucket, with about one bucket per entry.
 #[derive(Debug)]
-pub(crate) struct TextTable<V> {
+pub(crate) struct StringTable<V> {
     /// The start index of each bucket, followed by the end of the last. Empty if there are no entries.
     starts: Box<[u32]>,
     entries: Box<[Entry<V>]>,
@@ -15,11 +15,11 @@ struct Entry<V> {
     value: V,
 }
 
-impl<V> TextTable<V> {
+impl<V> StringTable<V> {
     /// Builds the table. The keys must be distinct.
-    pub(crate) fn new(texts: Vec<(&str, V)>) -> TextTable<V> {
+    pub(crate) fn new(texts: Vec<(&str, V)>) -> StringTable<V> {
         if texts.is_empty() {
-            return TextTable { starts: Box::default(), entries: Box::default() };
+            return StringTable { starts: Box::default(), entries: Box::default() };
         }
         let buckets = texts.len().next_power_of_two();
         let entry =
@@ -30,10 +30,10 @@ impl<V> TextTable<V> {
         for entry in &entries {
             starts[bucket(entry.hash, buckets) + 1] += 1;
         }
-        for place in 1..starts.len() {
-            starts[place] += starts[place - 1];
+        for index in 1..starts.len() {
+            starts[index] += starts[index - 1];
         }
-        TextTable { starts: starts.into(), entries: entries.into() }
+        StringTable { starts: starts.into(), entries: entries.into() }
     }
 
     #[inline]
@@ -66,11 +66,11 @@ fn hash(text: &[u8]) -> u64 {
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);
     let words = words.iter().chain([&last]);
-    words.fold(text.len() as u64, |hash, word| mixed(hash ^ u64::from_le_bytes(*word)))
+    words.fold(text.len() as u64, |hash, word| mix(hash ^ u64::from_le_bytes(*word)))
 }
 
 #[inline]
-fn mixed(word: u64) -> u64 {
+fn mix(word: u64) -> u64 {
     let product = u128::from(word ^ 0x9e37_79b9_7f4a_7c15) * 0xd6e8_feb8_6659_fd93;
     (product >> 64) as u64 ^ product as u64
 }
@@ -80,13 +80,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_is_found_and_no_other() {
-        assert_eq!(TextTable::<u32>::new(Vec::new()).get(b""), None);
+    fn lookup_finds_exactly_the_inserted_keys() {
+        assert_eq!(StringTable::<u32>::new(Vec::new()).get(b""), None);
         for count in [1, 2, 3, 100, 5_000] {
             let texts: Vec<String> = (0..count).map(|number| "x".repeat(number % 20) + &number.to_string()).collect();
-            let table = TextTable::new(texts.iter().enumerate().map(|(place, text)| (text.as_str(), place)).collect());
-            for (place, text) in texts.iter().enumerate() {
-                assert_eq!(table.get(text.as_bytes()), Some(&place));
+            let table =
+                StringTable::new(texts.iter().enumerate().map(|(index, text)| (text.as_str(), index)).collect());
+            for (index, text) in texts.iter().enumerate() {
+                assert_eq!(table.get(text.as_bytes()), Some(&index));
                 assert_eq!(table.get(format!("{text}y").as_bytes()), None);
             }
             assert_eq!(table.get(b""), None);

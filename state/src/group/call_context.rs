@@ -2,37 +2,37 @@
 
 use protocol::ErrorCode;
 
-use super::classic::{join_failed, sync_failed};
+use super::classic::{join_error_response, sync_error_response};
 use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals, RebalanceEvent, RebalanceStage};
-use crate::machine::{Now, Output, Reply, ReplyTo, When};
+use crate::machine::{Now, Output, Reply, ReplyTo, SendWhen};
 
 /// The per-call context, bundled to keep argument lists short.
-pub(crate) struct Turn<'a> {
+pub(crate) struct CallContext<'a> {
     pub(crate) now: Now,
     pub(crate) config: &'a GroupConfig,
     pub(crate) totals: &'a mut GroupTotals,
     pub(crate) out: &'a mut Output<GroupCoordinator>,
 }
 
-impl Turn<'_> {
+impl CallContext<'_> {
     /// Responds once everything logged so far is committed.
     pub(crate) fn reply(&mut self, to: ReplyTo, response: GroupResponse) {
-        self.out.replies.push(Reply { to, response, when: When::Committed });
+        self.out.replies.push(Reply { to, response, when: SendWhen::Committed });
     }
 
     /// Responds immediately.
     pub(crate) fn reply_now(&mut self, to: ReplyTo, response: GroupResponse) {
-        self.out.replies.push(Reply { to, response, when: When::Now });
+        self.out.replies.push(Reply { to, response, when: SendWhen::Now });
     }
 
     /// Sends a JoinGroup error response.
-    pub(crate) fn refuse_join(&mut self, to: ReplyTo, error: ErrorCode, member_id: &str) {
-        self.reply(to, GroupResponse::Join(join_failed(error, member_id)));
+    pub(crate) fn reject_join(&mut self, to: ReplyTo, error: ErrorCode, member_id: &str) {
+        self.reply(to, GroupResponse::Join(join_error_response(error, member_id)));
     }
 
     /// Sends a SyncGroup error response.
-    pub(crate) fn refuse_sync(&mut self, to: ReplyTo, error: ErrorCode) {
-        self.reply(to, GroupResponse::Sync(sync_failed(error)));
+    pub(crate) fn reject_sync(&mut self, to: ReplyTo, error: ErrorCode) {
+        self.reply(to, GroupResponse::Sync(sync_error_response(error)));
     }
 
     pub(crate) fn log(&mut self, record: GroupRecord) {
@@ -40,7 +40,7 @@ impl Turn<'_> {
     }
 
     /// Reports a step of a rebalance, for the broker's log.
-    pub(crate) fn report(&mut self, group_id: &str, stage: RebalanceStage, epoch: i32, members: usize) {
+    pub(crate) fn report_rebalance(&mut self, group_id: &str, stage: RebalanceStage, epoch: i32, members: usize) {
         self.out.effects.push(RebalanceEvent { group_id: group_id.to_owned(), stage, epoch, members });
     }
 

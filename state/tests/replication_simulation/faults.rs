@@ -2,18 +2,18 @@
 
 use state::cluster::{Command, ElectionKind, MetadataVersion, NO_LEADER, Reassignment};
 
-use crate::controller::Asker;
+use crate::controller::Proposer;
 use crate::log::Log;
 use crate::process::{Drain, Role};
 use crate::world::{Event, PARTITION, World};
 
 impl World {
-    pub(crate) fn make_trouble(&mut self) {
-        if !self.is_storm {
+    pub(crate) fn inject_fault(&mut self) {
+        if !self.faults_enabled {
             return;
         }
         let pause_ms = self.rng.u64(30..250);
-        self.push(pause_ms, Event::Trouble);
+        self.schedule(pause_ms, Event::Fault);
         let index = self.rng.usize(0..self.brokers.len());
         let kinds = if self.setup.version == MetadataVersion::V1 { 16 } else { 19 };
         match self.rng.u8(0..kinds) {
@@ -21,12 +21,12 @@ impl World {
             3..5 => self.cut_power(index),
             5 => self.wipe(index),
             6..9 => self.brokers[index].paused_until_ms = self.now_ms + self.rng.u64(20..900),
-            9..12 => self.brokers[index].cut_until_ms = self.now_ms + self.rng.u64(50..900),
+            9..12 => self.brokers[index].isolated_until_ms = self.now_ms + self.rng.u64(50..900),
             12 => self.drain(index, true),
             13 => self.reassign(),
             14 => {
                 let (kind, partitions) = (ElectionKind::Preferred, vec![PARTITION]);
-                self.propose(None, Command::ElectLeaders { kind, partitions }, Asker::Nobody);
+                self.propose(None, Command::ElectLeaders { kind, partitions }, Proposer::None);
             }
             15 => self.delete_records(),
             16 => self.kill_all(),
@@ -51,34 +51,37 @@ impl World {
 
     /// Kills a broker and silently rolls its volume back to an earlier state.
     fn roll_back(&mut self, index: usize) {
-        if self.brokers[index].process.is_some() && self.partition().leader != NO_LEADER && self.may_hurt(index) {
+        if self.brokers[index].process.is_some()
+            && self.partition().leader != NO_LEADER
+            && self.try_allow_disk_damage(index)
+        {
             self.end_process(index);
             let broker = &mut self.brokers[index];
             broker.log.truncate_to(self.rng.i64(broker.log.start()..=broker.log.end()));
             broker.checked = broker.checked.min(broker.log.end());
             broker.checkpoint = broker.checkpoint.min(broker.log.end());
             self.damaged.push(broker.id);
-            self.is_weak_rolled_back = true;
+            self.is_last_damaged_rolled_back = true;
             self.outcome.rollbacks += 1;
         }
     }
 
     pub(crate) fn end_process(&mut self, index: usize) {
-        let run = self.brokers[index].run();
-        self.push(1, Event::Hint { run, is_refused: false });
-        self.push(8, Event::Hint { run, is_refused: true });
+        let incarnation = self.brokers[index].incarnation();
+        self.schedule(1, Event::ConnectionFailure { incarnation, is_refused: false });
+        self.schedule(8, Event::ConnectionFailure { incarnation, is_refused: true });
         self.stop_machine(index);
     }
 
     fn stop_machine(&mut self, index: usize) {
         self.brokers[index].process = None;
         let pause_ms = self.rng.u64(20..500);
-        self.push(pause_ms, Event::Start(index));
+        self.schedule(pause_ms, Event::Start(index));
     }
 
     /// Cuts a broker's power. Its peers are not notified, and unflushed records may be lost.
     fn cut_power(&mut self, index: usize) {
-        if self.brokers[index].process.is_none() || (!self.setup.is_durable && !self.may_hurt(index)) {
+        if self.brokers[index].process.is_none() || (!self.setup.is_durable && !self.try_allow_disk_damage(index)) {
             return;
         }
         self.stop_machine(index);
@@ -91,11 +94,11 @@ impl World {
             broker.lost_records = true;
             self.damaged.push(broker.id);
         }
-        self.check_who_may_lead(Some(index));
+        self.check_eligible_leaders(Some(index));
     }
 
     fn wipe(&mut self, index: usize) {
-        if self.brokers[index].process.is_some() && self.may_hurt(index) {
+        if self.brokers[index].process.is_some() && self.try_allow_disk_damage(index) {
             self.end_process(index);
             let broker = &mut self.brokers[index];
             (broker.log, broker.checked, broker.checkpoint) = (Log::default(), 0, 0);
@@ -104,20 +107,22 @@ impl World {
         }
     }
 
-    pub(crate) fn is_weak_healed(&self) -> bool {
-        self.weak.is_none_or(|weak| self.partition().isr.contains(&weak) && !self.damaged.contains(&weak))
+    pub(crate) fn has_damaged_replica_recovered(&self) -> bool {
+        self.last_damaged
+            .is_none_or(|damaged_id| self.partition().isr.contains(&damaged_id) && !self.damaged.contains(&damaged_id))
     }
 
     /// Allows damage to one disk at a time: another only after the last damaged replica has caught up.
-    fn may_hurt(&mut self, index: usize) -> bool {
+    fn try_allow_disk_damage(&mut self, index: usize) -> bool {
         let id = self.brokers[index].id;
-        let may = self.setup.min_isr > 1 && (self.weak == Some(id) || self.is_weak_healed());
-        if may {
-            self.is_weak_rolled_back &= !self.is_weak_healed();
-            self.weak = Some(id);
-            self.outcome.disks_hurt += 1;
+        let is_allowed =
+            self.setup.min_isr > 1 && (self.last_damaged == Some(id) || self.has_damaged_replica_recovered());
+        if is_allowed {
+            self.is_last_damaged_rolled_back &= !self.has_damaged_replica_recovered();
+            self.last_damaged = Some(id);
+            self.outcome.disks_damaged += 1;
         }
-        may
+        is_allowed
     }
 
     /// Starts a leadership transfer, followed by a shutdown if `stops`.
@@ -136,7 +141,7 @@ impl World {
         ids.truncate(3);
         let replicas = (self.rng.u8(0..4) > 0).then_some(ids);
         let reassignment = Reassignment { partition: PARTITION, replicas };
-        self.propose(None, Command::ReassignPartitions(vec![reassignment]), Asker::Nobody);
+        self.propose(None, Command::ReassignPartitions(vec![reassignment]), Proposer::None);
     }
 
     /// Advances the leader's log start offset, at most to the high watermark, like DeleteRecords.
@@ -147,9 +152,9 @@ impl World {
             let log = &mut broker.log;
             if let Some(Role::Leader(leader)) = broker.process.as_mut().map(|process| &mut process.role) {
                 log.delete_until(self.rng.i64(log.start()..=high_watermark));
-                leader.grown(now_ms, log.range(is_durable));
+                leader.on_log_changed(now_ms, log.range(is_durable));
             }
         }
-        (0..self.brokers.len()).for_each(|index| self.check_shown(index));
+        (0..self.brokers.len()).for_each(|index| self.check_visible_records(index));
     }
 }

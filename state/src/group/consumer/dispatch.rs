@@ -4,11 +4,11 @@ use protocol::ErrorCode;
 
 use super::migration::upgrade;
 use super::topics::PatternCompiler;
-use super::{ConsumerGroup, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, Refused};
+use super::{ConsumerGroup, HeartbeatError, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH};
+use crate::group::call_context::CallContext;
 use crate::group::classic::{ClassicGroup, ClassicGroupState};
 use crate::group::footprint::heartbeat_growth;
-use crate::group::registry::{Growth, Registry};
-use crate::group::turn::Turn;
+use crate::group::registry::{GroupRegistry, Growth};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
 
 /// Handles a heartbeat. Joining a missing or empty group creates a consumer protocol group. Joining a classic group of
@@ -18,48 +18,48 @@ use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRec
 /// `GROUP_ID_NOT_FOUND` if the group does not exist or is a classic group that cannot be upgraded, `POLICY_VIOLATION`
 /// if there are too many groups, and any error from the group itself.
 pub(crate) fn consumer_heartbeat(
-    groups: &mut Registry,
+    groups: &mut GroupRegistry,
     request: &ConsumerHeartbeatRequest,
     compile: PatternCompiler,
-    turn: &mut Turn<'_>,
-) -> Result<ConsumerHeartbeatResponse, Refused> {
+    ctx: &mut CallContext<'_>,
+) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
     let group_id = request.group_id.as_str();
     if matches!(request.member_epoch, LEAVE_EPOCH | LEAVE_STATIC_EPOCH) {
-        return leave(groups, request, turn);
+        return leave(groups, request, ctx);
     }
-    let is_member = groups.consumer(group_id).is_some_and(|group| group.member(&request.member_id).is_some());
+    let is_member = groups.consumer_group(group_id).is_some_and(|group| group.member(&request.member_id).is_some());
     if !is_member && request.member_epoch == JOIN_EPOCH {
-        check_room(groups, group_id, turn)?;
+        check_limits(groups, group_id, ctx)?;
     }
     if is_member || request.member_epoch == JOIN_EPOCH {
         check_memory(groups, request)?;
     }
     if let Some(group) = groups.get_mut(group_id).and_then(|entry| entry.consumer.as_deref_mut()) {
-        return group.heartbeat(request, compile, turn);
+        return group.heartbeat(request, compile, ctx);
     }
     if request.member_epoch != JOIN_EPOCH {
         return Err(not_found(group_id));
     }
-    let (mut group, records) = new_group(groups, request, turn)?;
+    let (mut group, records) = new_group(groups, request, ctx)?;
     // The conversion records must precede the heartbeat's records in the log, or Kafka could not load the group.
-    let start = turn.out.records.len();
-    records.into_iter().for_each(|record| turn.log(record));
-    let response = group.heartbeat(request, compile, turn).inspect_err(|_| turn.out.records.truncate(start))?;
+    let start = ctx.out.records.len();
+    records.into_iter().for_each(|record| ctx.log(record));
+    let response = group.heartbeat(request, compile, ctx).inspect_err(|_| ctx.out.records.truncate(start))?;
     let entry = groups.get_or_create(group_id);
-    entry.classic.abandon(turn);
+    entry.classic.fail_parked_requests(ctx);
     entry.classic = ClassicGroup::new(group_id.into());
     entry.consumer = Some(Box::new(group));
     Ok(response)
 }
 
 fn leave(
-    groups: &mut Registry,
+    groups: &mut GroupRegistry,
     request: &ConsumerHeartbeatRequest,
-    turn: &mut Turn<'_>,
-) -> Result<ConsumerHeartbeatResponse, Refused> {
+    ctx: &mut CallContext<'_>,
+) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
     let entry = groups.get_mut(&request.group_id).ok_or_else(|| not_found(&request.group_id))?;
     let group = entry.consumer.as_deref_mut().ok_or_else(|| not_found(&request.group_id))?;
-    let (response, downgraded) = group.leave(request, turn)?;
+    let (response, downgraded) = group.leave(request, ctx)?;
     if let Some(classic) = downgraded {
         entry.classic = classic;
     }
@@ -68,14 +68,14 @@ fn leave(
 
 /// Creates a consumer protocol group, along with the records that convert or delete the existing classic group.
 fn new_group(
-    groups: &Registry,
+    groups: &GroupRegistry,
     request: &ConsumerHeartbeatRequest,
-    turn: &Turn<'_>,
-) -> Result<(ConsumerGroup, Vec<GroupRecord>), Refused> {
+    ctx: &CallContext<'_>,
+) -> Result<(ConsumerGroup, Vec<GroupRecord>), HeartbeatError> {
     let group_id = request.group_id.as_str();
     let classic = groups.get(group_id).map(|entry| &entry.classic);
     match classic.filter(|classic| classic.state() != ClassicGroupState::Empty) {
-        Some(classic) => upgrade(group_id, classic, &request.topics, turn),
+        Some(classic) => upgrade(group_id, classic, &request.topics, ctx),
         None => {
             let is_logged = classic.is_some_and(ClassicGroup::is_logged);
             let tombstone = GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None };
@@ -84,19 +84,19 @@ fn new_group(
     }
 }
 
-fn check_room(groups: &Registry, group_id: &str, turn: &Turn<'_>) -> Result<(), Refused> {
-    if !groups.has_room_for(group_id, turn.config) {
-        let message = format!("The coordinator has reached its limit of {} groups.", turn.config.max_groups);
-        return Err(Refused::new(ErrorCode::POLICY_VIOLATION, message));
+fn check_limits(groups: &GroupRegistry, group_id: &str, ctx: &CallContext<'_>) -> Result<(), HeartbeatError> {
+    if !groups.has_capacity_for(group_id, ctx.config) {
+        let message = format!("The coordinator has reached its limit of {} groups.", ctx.config.max_groups);
+        return Err(HeartbeatError::new(ErrorCode::POLICY_VIOLATION, message));
     }
-    if groups.member_count() >= turn.config.max_members {
-        let message = format!("The coordinator has reached its limit of {} members.", turn.config.max_members);
-        return Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+    if groups.member_count() >= ctx.config.max_members {
+        let message = format!("The coordinator has reached its limit of {} members.", ctx.config.max_members);
+        return Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(())
 }
 
-fn check_memory(groups: &mut Registry, request: &ConsumerHeartbeatRequest) -> Result<(), Refused> {
+fn check_memory(groups: &mut GroupRegistry, request: &ConsumerHeartbeatRequest) -> Result<(), HeartbeatError> {
     let old_bytes = groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
     let bytes = heartbeat_growth(request, old_bytes);
     let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
@@ -104,18 +104,18 @@ fn check_memory(groups: &mut Registry, request: &ConsumerHeartbeatRequest) -> Re
         return Ok(());
     }
     let message = "The broker has no memory for another group member. Raise ottla.memory.limit.".to_owned();
-    Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
 }
 
-fn not_found(group_id: &str) -> Refused {
-    Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
+fn not_found(group_id: &str) -> HeartbeatError {
+    HeartbeatError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
 }
 
 /// Builds a ConsumerGroupHeartbeat error response.
-pub(crate) fn heartbeat_refused(refused: Refused) -> ConsumerHeartbeatResponse {
+pub(crate) fn heartbeat_error_response(error: HeartbeatError) -> ConsumerHeartbeatResponse {
     ConsumerHeartbeatResponse {
-        error: refused.error,
-        error_message: Some(refused.message),
+        error: error.error,
+        error_message: Some(error.message),
         member_id: None,
         member_epoch: 0,
         heartbeat_interval_ms: 0,
