@@ -79,7 +79,7 @@ fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
     let (mut addresses, security) = source.answering_listener(port)?;
     use_loopback(&mut addresses);
     let tls = security.get("enable.ssl.certificate.verification").is_some();
-    let load = || ClientTls::load(&TlsSettings::of_client(&|key| security.get(key))?);
+    let load = || ClientTls::load(&TlsSettings::for_client(&|key| security.get(key))?);
     Ok((addresses, if tls { Some(load()?.config()) } else { None }))
 }
 

@@ -22,7 +22,7 @@ use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::BatchBuilder;
 use protocol::wire::{Decoder, Records};
-use security::{Authority, ClientTls, TlsSettings};
+use security::{CertificateAuthority, ClientTls, TlsSettings};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
@@ -95,7 +95,7 @@ unsafe impl GlobalAlloc for Counting {
 #[test]
 fn a_request_costs_few_allocations_however_many_records_it_has() {
     let directory = tempfile::tempdir().unwrap();
-    let authority = Authority::create("Tests", 1).unwrap();
+    let authority = CertificateAuthority::create("Tests", 1).unwrap();
     let issued = authority.issue("broker", &["localhost".to_owned()], 1).unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let set = vec![
@@ -176,7 +176,7 @@ fn held_by_idle_tls(address: SocketAddr, authority_pem: &str) -> i64 {
         "ssl.truststore.certificates" => Some(authority_pem.to_owned()),
         _ => None,
     };
-    let tls = ClientTls::load(&TlsSettings::of_client(&get).unwrap()).unwrap().config();
+    let tls = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
     let request = encode(&ApiVersionsRequest::default(), 0);
     let connect = || {
         let name = ServerName::try_from("localhost").unwrap();

@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use security::{Authority, Secret};
+use security::{CertificateAuthority, Secret};
 
 use crate::faces::BrokerSettings;
 use crate::failure::{Failure, Outcome};
@@ -186,16 +186,16 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
 }
 
 /// Loads the CA in `dir`, or creates one if there is none.
-fn authority(dir: &Path) -> Result<Authority, Failure> {
+fn authority(dir: &Path) -> Result<CertificateAuthority, Failure> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     match (certificate.exists(), key.exists()) {
         (true, true) => {
             let key = Secret::new(read_text(&key)?);
             let in_file = |reason| Failure::Input(format!("{}: {reason}", certificate.display()));
-            Authority::load(&read_text(&certificate)?, &key).map_err(in_file)
+            CertificateAuthority::load(&read_text(&certificate)?, &key).map_err(in_file)
         }
         (false, false) => {
-            let authority = Authority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
+            let authority = CertificateAuthority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
             write(&key, authority.key_pem().reveal().as_bytes(), true)?;
             write(&certificate, authority.certificate_pem().as_bytes(), false)?;
             say(&format!(

@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use security::escape::ShellOperand;
 use security::{
-    ClientTls, HttpLimits, HttpPlace, HttpRequest, Secret, TlsSettings, ask, basic_authorization, percent_encoded,
+    ClientTls, HttpLimits, HttpRequest, HttpUrl, Secret, TlsSettings, basic_authorization, http_request,
+    percent_encoded,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -23,7 +24,7 @@ const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const DEFAULT_URL: &str = "http://localhost:8083";
 const LOGIN: &str = "connect.basic.auth.user.info";
 /// The timeout is long because Connect responds slowly during a rebalance.
-const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), answer_max_bytes: 64 << 20 };
+const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), response_max_bytes: 64 << 20 };
 
 #[derive(Debug, Args)]
 pub(crate) struct ConnectorArgs {
@@ -100,7 +101,7 @@ struct Listed {
 
 /// The URL, TLS settings and credentials of the Connect REST API.
 struct Connect {
-    place: HttpPlace,
+    place: HttpUrl,
     tls: Option<ClientTls>,
     authorization: Option<Secret>,
 }
@@ -168,24 +169,24 @@ impl Connect {
     fn find(option: Option<&str>, properties: &Properties) -> Result<Connect, String> {
         let variable = std::env::var(URL_VARIABLE).ok().filter(|url| !url.trim().is_empty());
         let place = match (option, &variable) {
-            (Some(url), _) => HttpPlace::parse("--connect", url)?,
-            (None, Some(url)) => HttpPlace::parse(URL_VARIABLE, url)?,
-            (None, None) => HttpPlace::parse("--connect", DEFAULT_URL)?,
+            (Some(url), _) => HttpUrl::parse("--connect", url)?,
+            (None, Some(url)) => HttpUrl::parse(URL_VARIABLE, url)?,
+            (None, None) => HttpUrl::parse("--connect", DEFAULT_URL)?,
         };
         let get = |key: &str| properties.get(key).map(str::to_owned);
-        let tls = if place.is_tls { Some(ClientTls::load(&TlsSettings::of_client(&get)?)?) } else { None };
+        let tls = if place.is_tls { Some(ClientTls::load(&TlsSettings::for_client(&get)?)?) } else { None };
         let login = get(LOGIN).map(|login| basic_authorization(login.trim()));
         Ok(Connect { place, tls, authorization: login })
     }
 
     /// Sends a request and returns the response body.
     fn send(&self, method: &str, target: &str) -> Result<Vec<u8>, Failure> {
-        let (place, url) = (&self.place, &self.place.url);
-        let target = place.below(target);
+        let (place, url) = (&self.place, &self.place.text);
+        let target = place.join_path(target);
         // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: self.authorization.as_ref(), body };
-        let answer = ask(place, self.tls.as_ref().map(ClientTls::config), request, LIMITS);
+        let answer = http_request(place, self.tls.as_ref().map(ClientTls::config), request, LIMITS);
         let answer = answer.map_err(|why| {
             Failure::Input(format!("cannot reach Kafka Connect: {why}; set its URL with --connect or ${URL_VARIABLE}"))
         })?;
@@ -203,7 +204,7 @@ impl Connect {
     }
 
     fn read<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
-        let not_connects = |error| format!("{} did not return a Kafka Connect response: {error}", self.place.url);
+        let not_connects = |error| format!("{} did not return a Kafka Connect response: {error}", self.place.text);
         serde_json::from_slice(&self.send("GET", target)?).map_err(|error| Failure::Input(not_connects(error)))
     }
 }

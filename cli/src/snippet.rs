@@ -24,7 +24,7 @@ pub(crate) struct SnippetArgs {
 }
 
 pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) -> Outcome {
-    let (tls, login) = (&target.security.tls, &target.security.login);
+    let (tls, login) = (&target.security.tls, &target.security.sasl);
     let login = match login {
         Some(login) if login.mechanism() == Mechanism::OAuthBearer => {
             return Err(Failure::Input(

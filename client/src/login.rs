@@ -46,7 +46,7 @@ pub(crate) async fn log_in(
     security: &Arc<ClientSecurity>,
     version: i16,
 ) -> Result<Option<Duration>, ClientError> {
-    let Some(mechanism) = security.login.as_ref().map(|login| login.mechanism().name()) else { return Ok(None) };
+    let Some(mechanism) = security.sasl.as_ref().map(|login| login.mechanism().name()) else { return Ok(None) };
     let handshake = SaslHandshakeRequest { mechanism: mechanism.into() };
     let answer = asks.ask(&handshake, FRAMED).await?;
     let enabled = answer.mechanisms.join(", ");
@@ -67,7 +67,7 @@ pub(crate) async fn log_in(
         code => return Err(refused(asks, code.default_message().into())),
     }
     let own = Arc::clone(security);
-    let begin = move || own.login.as_ref().ok_or("no SASL credentials are configured")?.begin(now_unix_ms());
+    let begin = move || own.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_unix_ms());
     let (mut exchange, mut message) = aside(begin).await.map_err(|reason| refused(asks, reason))?;
     for _ in 0..STEPS_MAX {
         let answer = asks.ask(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
@@ -143,7 +143,7 @@ impl<'a> Opening<'a> {
         security: &Arc<ClientSecurity>,
         versions: &Versions,
     ) -> Result<Option<Duration>, ClientError> {
-        match security.login {
+        match security.sasl {
             Some(_) => log_in(self, security, version(self.address, versions)?).await,
             None => Ok(None),
         }

@@ -53,7 +53,7 @@ impl Socket {
         security: &Arc<ClientSecurity>,
     ) -> Result<(Socket, Option<Duration>), ClientError> {
         let socket = Socket::connect(address, security).await?;
-        if security.tls.is_none() && security.login.is_none() {
+        if security.tls.is_none() && security.sasl.is_none() {
             return Ok((socket, None));
         }
         let mut opening = Opening::new(socket, address, client_id);

@@ -11,7 +11,7 @@ use client::{ClientError, Connection, Socket};
 use protocol::api::Request;
 use protocol::frame::encode_response;
 use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use security::{Authority, ClientSecurity, ServerTls, TlsSettings};
+use security::{CertificateAuthority, ClientSecurity, ServerTls, TlsSettings};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -21,7 +21,7 @@ const MUCH: usize = 5 << 20;
 
 /// Starts an echo server with a certificate for `name`. Returns its address and the CA certificate.
 async fn echo(name: &str) -> (String, String) {
-    let authority = Authority::create("test", 1).unwrap();
+    let authority = CertificateAuthority::create("test", 1).unwrap();
     let issued = authority.issue("server", &[name.to_owned()], 1).unwrap();
     let get = |key: &str| match key {
         "ssl.keystore.type" => Some("PEM".to_owned()),
@@ -29,7 +29,7 @@ async fn echo(name: &str) -> (String, String) {
         "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
         _ => None,
     };
-    let tls = ServerTls::load(&TlsSettings::of_server(&get).unwrap()).unwrap();
+    let tls = ServerTls::load(&TlsSettings::for_server(&get).unwrap()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {

@@ -3,10 +3,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use security::{Secret, StoreFacts};
+use security::{KeystoreInfo, Secret};
 
 fuzz_target!(|bytes: &[u8]| {
     for password in [None, Some(Secret::new("changeit"))] {
-        let _ = StoreFacts::read(bytes, password.as_ref());
+        let _ = KeystoreInfo::read(bytes, password.as_ref());
     }
 });

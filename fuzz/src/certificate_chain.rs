@@ -1,5 +1,5 @@
 //! Fuzz checks for client certificate chains. Most seeds are certificates that webpki rejects, such as X.509 v1, and
-//! that `Trust::check_directly` verifies instead.
+//! that `TrustStore::check_directly` verifies instead.
 
 use std::sync::OnceLock;
 
@@ -71,6 +71,6 @@ fn listener() -> &'static ServerTls {
         "ssl.client.auth" => Some("required".to_owned()),
         _ => None,
     };
-    let load = || ServerTls::load(&TlsSettings::of_server(&get)?);
+    let load = || ServerTls::load(&TlsSettings::for_server(&get)?);
     LISTENER.get_or_init(|| load().expect("the settings are valid"))
 }

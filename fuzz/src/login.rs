@@ -1,8 +1,9 @@
 //! Invariants of SASL exchanges and JAAS parsing for arbitrary input.
 
 use security::{
-    Accounts, Bearer, BearerSettings, BearerVerifier, ClientLogin, Exchange, JaasModule, Mechanism, ScramCredential,
-    ScramParameters, Secret, Step, TokenAccount, Verdict, parse_jaas, parse_jaas_file,
+    BearerIdentity, BearerSettings, BearerVerifier, CredentialStore, DelegationTokenCredential, JaasModule, Mechanism,
+    PasswordCheck, SaslClient, SaslStep, ScramCredential, ScramParameters, Secret, ServerExchange, parse_jaas,
+    parse_jaas_file,
 };
 use std::sync::OnceLock;
 
@@ -46,8 +47,8 @@ pub fn check(bytes: &[u8]) -> bool {
         b's' => serve(Mechanism::ScramSha256, rest),
         b'l' => serve(Mechanism::ScramSha512, rest),
         b'o' => serve(Mechanism::OAuthBearer, rest),
-        b'c' => log_in(&ClientLogin::scram(Mechanism::ScramSha256, "alice", Secret::new("secret")), rest),
-        b'b' => log_in(&ClientLogin::plain("alice", Secret::new("secret")), rest),
+        b'c' => log_in(&SaslClient::scram(Mechanism::ScramSha256, "alice", Secret::new("secret")), rest),
+        b'b' => log_in(&SaslClient::plain("alice", Secret::new("secret")), rest),
         b't' => is_token(&text),
         _ => false,
     }
@@ -81,18 +82,18 @@ fn is_stable(module: &JaasModule) {
 
 /// Feeds all messages to a server exchange, even after it ends. SCRAM must never succeed without the password.
 fn serve(mechanism: Mechanism, messages: &[u8]) -> bool {
-    let mut exchange = Exchange::new(mechanism);
+    let mut exchange = ServerExchange::new(mechanism);
     let (mut is_over, mut is_in) = (false, false);
     let separator = if mechanism == Mechanism::Plain { None } else { Some(END) };
     for message in messages.split(|byte| Some(*byte) == separator) {
         match exchange.next(message, &Known) {
-            Step::Challenge(answer) => assert!(!is_over && !answer.is_empty()),
-            Step::Done { user, .. } => {
+            SaslStep::Challenge(answer) => assert!(!is_over && !answer.is_empty()),
+            SaslStep::Done { user, .. } => {
                 assert!(!is_over && !user.is_empty() && user != "*");
                 assert!(matches!(mechanism, Mechanism::Plain | Mechanism::OAuthBearer), "{user}");
                 (is_over, is_in) = (true, true);
             }
-            Step::Failed { told, reason } => {
+            SaslStep::Failed { client_message: told, reason } => {
                 assert!(!told.is_empty() && reason.len() < 4096, "{reason}");
                 is_over = true;
             }
@@ -102,8 +103,8 @@ fn serve(mechanism: Mechanism, messages: &[u8]) -> bool {
 }
 
 /// Runs a client exchange. A SCRAM client must never accept a server that does not know the password.
-fn log_in(login: &ClientLogin, answers: &[u8]) -> bool {
-    let (mut exchange, _) = login.begin(0).expect("a password needs nothing else");
+fn log_in(login: &SaslClient, answers: &[u8]) -> bool {
+    let (mut exchange, _) = login.start(0).expect("a password needs nothing else");
     for answer in answers.split(|byte| *byte == END) {
         match exchange.next(answer) {
             Ok(None) => assert_eq!(login.mechanism(), Mechanism::Plain),
@@ -129,10 +130,10 @@ fn is_token(text: &str) -> bool {
 /// Stub accounts. SCRAM credentials match no known password, while PLAIN and OAUTHBEARER succeed.
 struct Known;
 
-impl Accounts for Known {
-    fn plain(&self, user: &str, _: &Secret) -> Verdict {
+impl CredentialStore for Known {
+    fn plain(&self, user: &str, _: &Secret) -> PasswordCheck {
         assert!(!user.is_empty() && !user.contains('\0'));
-        Verdict::Right
+        PasswordCheck::Correct
     }
 
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
@@ -141,14 +142,16 @@ impl Accounts for Known {
         Some(credential).filter(|_| user.starts_with('a'))
     }
 
-    fn token(&self, mechanism: Mechanism, id: &str) -> Option<TokenAccount> {
+    fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential> {
         let credential = self.scram(mechanism, id)?;
-        Some(TokenAccount { credential, owner: "alice".into(), expires_unix_ms: 1 })
+        Some(DelegationTokenCredential { credential, owner: "alice".into(), expires_unix_ms: 1 })
     }
 
-    fn bearer(&self, token: &str) -> Result<Bearer, String> {
+    fn bearer(&self, token: &str) -> Result<BearerIdentity, String> {
         let user = token.split('.').next().unwrap_or_default();
-        Some(Bearer { user: user.into(), expires_unix_ms: 1 }).filter(|_| !user.is_empty()).ok_or("nobody".into())
+        Some(BearerIdentity { user: user.into(), expires_unix_ms: 1 })
+            .filter(|_| !user.is_empty())
+            .ok_or("nobody".into())
     }
 
     fn decoy(&self, _: Mechanism, user: &str) -> ScramParameters {

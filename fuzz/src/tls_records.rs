@@ -10,7 +10,7 @@ use rustls::{
     ClientConfig, ClientConnection, ConnectionTrafficSecrets, ContentType, Error, PeerMisbehaved, ProtocolVersion,
     ServerConnection, SupportedCipherSuite,
 };
-use security::{Authority, ClientTls, ServerTls, TlsHello, TlsSession, TlsSettings};
+use security::{CertificateAuthority, ClientHelloReader, ClientTls, ServerTls, TlsSession, TlsSettings};
 
 const SUITES: [&str; 4] = [
     "TLS_AES_256_GCM_SHA384",
@@ -75,10 +75,10 @@ pub fn check(bytes: &[u8]) -> bool {
         let mut record = our_client.seal(&step);
         let is_handshake = step.kind == ContentType::Handshake || (step.kind == 0.into() && step.payload.contains(&22));
         let our_data =
-            ours.record_bytes(&record).and_then(|_| ours.open(&mut record)).map(|data| record[data].to_vec());
+            ours.record_bytes(&record).and_then(|_| ours.decrypt_record(&mut record)).map(|data| record[data].to_vec());
         match (our_data, receive(&mut theirs, &their_client.seal(&step))) {
             (Ok(our_data), Ok((their_data, is_closed))) => {
-                assert_eq!((our_data, ours.has_ended()), (their_data, is_closed));
+                assert_eq!((our_data, ours.has_peer_closed()), (their_data, is_closed));
                 // rustls waits for the rest of a renegotiation message, which Ottla declines at the first byte.
                 if is_closed || (is_handshake && !our_client.is_tls13) {
                     return false;
@@ -108,7 +108,7 @@ fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
     session.write(&[b"response"]).expect_err("data after an error");
     session.close();
     let mut slices = [IoSlice::new(&[]); 8];
-    let count = session.to_send(&mut slices);
+    let count = session.outgoing_slices(&mut slices);
     let mut last_alert = None;
     for record in &slices[..count] {
         let (header, sealed) = (&record[..HEADER_BYTES], &mut record[HEADER_BYTES..].to_vec());
@@ -214,7 +214,7 @@ impl Client {
 fn configurations() -> &'static [(ServerTls, Arc<ClientConfig>)] {
     static CONFIGURATIONS: OnceLock<Vec<(ServerTls, Arc<ClientConfig>)>> = OnceLock::new();
     let load = |suite: &str| {
-        let authority = Authority::create("fuzz", 365)?;
+        let authority = CertificateAuthority::create("fuzz", 365)?;
         let issued = authority.issue("kafka", &["kafka".to_owned()], 365)?;
         let get = |key: &str| match key {
             "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
@@ -223,10 +223,10 @@ fn configurations() -> &'static [(ServerTls, Arc<ClientConfig>)] {
             "ssl.cipher.suites" => Some(suite.to_owned()),
             _ => None,
         };
-        let mut client = ClientConfig::clone(&ClientTls::load(&TlsSettings::of_client(&get)?)?.config());
+        let mut client = ClientConfig::clone(&ClientTls::load(&TlsSettings::for_client(&get)?)?.config());
         client.enable_secret_extraction = true;
         client.resumption = rustls::client::Resumption::disabled();
-        Ok::<_, String>((ServerTls::load(&TlsSettings::of_server(&get)?)?, Arc::new(client)))
+        Ok::<_, String>((ServerTls::load(&TlsSettings::for_server(&get)?)?, Arc::new(client)))
     };
     CONFIGURATIONS.get_or_init(|| SUITES.map(|suite| load(suite).expect("the settings are valid")).into())
 }
@@ -249,7 +249,7 @@ fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
 }
 
 fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
-    let (mut client, mut hello) = (connect(config), TlsHello::default());
+    let (mut client, mut hello) = (connect(config), ClientHelloReader::default());
     hello.incoming = exchange(&mut client, &[]);
     let mut handshake = hello.read(tls).ok().flatten().expect("a whole ClientHello");
     loop {

@@ -342,7 +342,7 @@ async fn who_was_named_when_the_directory_was_formatted_is_known_from_the_first_
     raft::format(&config()).unwrap();
     let user = |name: &str, iterations| {
         let mechanism = Mechanism::ScramSha256;
-        let credential = ScramCredential::of_password(mechanism, &Secret::new("secret"), vec![7; 16], iterations);
+        let credential = ScramCredential::from_password(mechanism, &Secret::new("secret"), vec![7; 16], iterations);
         FirstUser { name: name.into(), mechanism, credential }
     };
     assert!(raft::leave_users(&config(), vec![user("alice", 1)]).is_err(), "too few iterations for any cluster");

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use protocol::{ErrorCode, Uuid};
 use raft::{MemberAddress, MemberTls, Members, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
-use security::{Authority, ClientTls, Secret, ServerTls, TlsSettings};
+use security::{CertificateAuthority, ClientTls, Secret, ServerTls, TlsSettings};
 use state::cluster::{
     BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
     RegisterBroker,
@@ -34,7 +34,7 @@ struct Cluster {
     nodes: BTreeMap<i32, Quorum>,
     snapshot_interval_entries: u64,
     /// The CA of each node's certificate. Nodes without an entry use plaintext.
-    authorities: BTreeMap<i32, Arc<Authority>>,
+    authorities: BTreeMap<i32, Arc<CertificateAuthority>>,
 }
 
 impl Cluster {
@@ -134,7 +134,7 @@ impl Cluster {
 }
 
 /// Mutual TLS settings with a certificate issued by `authority`.
-fn store(authority: &Authority) -> impl Fn(&str) -> Option<String> {
+fn store(authority: &CertificateAuthority) -> impl Fn(&str) -> Option<String> {
     let issued = authority.issue("node", &["localhost".to_owned()], 1).unwrap();
     let authority_pem = authority.certificate_pem().to_owned();
     move |key: &str| match key {
@@ -147,10 +147,10 @@ fn store(authority: &Authority) -> impl Fn(&str) -> Option<String> {
     }
 }
 
-fn tls(authority: &Authority) -> MemberTls {
+fn tls(authority: &CertificateAuthority) -> MemberTls {
     let get = store(authority);
-    let server = ServerTls::load(&TlsSettings::of_server(&get).unwrap()).unwrap().config();
-    let client = ClientTls::load(&TlsSettings::of_client(&get).unwrap()).unwrap().config();
+    let server = ServerTls::load(&TlsSettings::for_server(&get).unwrap()).unwrap().config();
+    let client = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
     MemberTls { server: Box::new(move || Arc::clone(&server)), client: Box::new(move || Arc::clone(&client)) }
 }
 
@@ -269,7 +269,10 @@ async fn three_nodes_found_a_cluster_outlive_their_leader_and_take_it_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_with_certificates_speak_with_those_of_the_same_authority_only() {
-    let (ours, others) = (Arc::new(Authority::create("ours", 1).unwrap()), Authority::create("others", 1).unwrap());
+    let (ours, others) = (
+        Arc::new(CertificateAuthority::create("ours", 1).unwrap()),
+        CertificateAuthority::create("others", 1).unwrap(),
+    );
     let mut cluster = Cluster::new(1..=3);
     cluster.authorities = (1..=3).map(|id| (id, Arc::clone(&ours))).collect();
     cluster.start(1..=3).await;
@@ -284,7 +287,7 @@ async fn nodes_with_certificates_speak_with_those_of_the_same_authority_only() {
             "enable.ssl.certificate.verification" => Some("false".to_owned()),
             key => own(key),
         };
-        let tls = ClientTls::load(&TlsSettings::of_client(&trusts_all).unwrap()).unwrap();
+        let tls = ClientTls::load(&TlsSettings::for_client(&trusts_all).unwrap()).unwrap();
         let mut stranger = ClientConnection::new(tls.config(), name).unwrap();
         let mut socket = TcpStream::connect(server).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();

@@ -5,28 +5,28 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ring::digest::{SHA256, digest};
 
 use crate::der::{BIT_STRING, Element, INTEGER, OCTET_STRING, OID, Reader, SEQUENCE};
-use crate::der_time::time;
+use crate::der_time::read_time;
 use crate::distinguished_name;
 
 const SUBJECT_ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1d, 17];
 const KEY_IDENTIFIER: &[u8] = &[0x55, 0x1d, 14];
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
 /// The keyCertSign bit in the first byte of the key usage extension.
-const SIGNS_CERTIFICATES: u8 = 0b0000_0100;
+const KEY_CERT_SIGN: u8 = 0b0000_0100;
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
 /// The anyExtendedKeyUsage purpose.
 const ANY_PURPOSE: &[u8] = &[0x55, 0x1d, 37, 0];
-pub(crate) const FOR_SERVERS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
-pub(crate) const FOR_CLIENTS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
-const AUTHORITY_INFORMATION: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 1];
+pub(crate) const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
+pub(crate) const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
+const AUTHORITY_INFO_ACCESS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 1, 1];
 /// The caIssuers access method, which gives the URL of the issuer's certificate.
-const ISSUERS_ADDRESS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 0x30, 2];
+const CA_ISSUERS: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 0x30, 2];
 
 /// The human-readable fields of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CertificateFacts {
+pub struct CertificateInfo {
     /// The subject in Java's format, such as `CN=alice,O=acme`. A client's principal is derived from it.
     pub subject: String,
     /// The issuer, in the same format.
@@ -44,24 +44,24 @@ pub struct CertificateFacts {
     common_name: Option<String>,
 }
 
-impl CertificateFacts {
+impl CertificateInfo {
     /// Parses a DER certificate.
-    pub fn read(der: &[u8]) -> Result<CertificateFacts, String> {
+    pub fn read(der: &[u8]) -> Result<CertificateInfo, String> {
         let certificate = Certificate::read(der).ok_or("the data is not a valid X.509 certificate")?;
-        Ok(certificate.facts())
+        Ok(certificate.info())
     }
 
     /// Whether the certificate passes host name verification for `host`. The common name is used only if there are no
     /// DNS names; Go clients ignore it even then.
-    pub fn fits(&self, host: &str) -> bool {
+    pub fn matches_host(&self, host: &str) -> bool {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         if let Ok(address) = host.parse::<IpAddr>() {
             return self.names.iter().any(|name| name.parse() == Ok(address));
         }
         if self.has_host_names() {
-            return self.names.iter().any(|name| is_named(name, host));
+            return self.names.iter().any(|name| matches_pattern(name, host));
         }
-        self.common_name.as_deref().is_some_and(|name| is_named(name, host))
+        self.common_name.as_deref().is_some_and(|name| matches_pattern(name, host))
     }
 
     pub(crate) fn has_host_names(&self) -> bool {
@@ -70,7 +70,7 @@ impl CertificateFacts {
 }
 
 /// Whether `host` matches `pattern`, in which a leading `*` matches exactly one label.
-fn is_named(pattern: &str, host: &str) -> bool {
+fn matches_pattern(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
     match pattern.strip_prefix("*.") {
         Some(parent) => host.split_once('.').is_some_and(|(label, rest)| {
@@ -83,9 +83,9 @@ fn is_named(pattern: &str, host: &str) -> bool {
 /// A parsed certificate that borrows from its DER encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Certificate<'a> {
-    pub(crate) whole: &'a [u8],
+    pub(crate) der: &'a [u8],
     /// The signed part (`tbsCertificate`).
-    pub(crate) signed: &'a [u8],
+    pub(crate) tbs: &'a [u8],
     pub(crate) version: u8,
     /// The contents of the issuer's `Name` sequence.
     pub(crate) issuer: &'a [u8],
@@ -103,7 +103,7 @@ pub(crate) struct Certificate<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PublicKey<'a> {
     /// The complete element, including tag and length.
-    pub(crate) whole: &'a [u8],
+    pub(crate) der: &'a [u8],
     /// The algorithm's object identifier and parameters.
     pub(crate) algorithm: &'a [u8],
     pub(crate) bits: &'a [u8],
@@ -113,15 +113,15 @@ impl<'a> Certificate<'a> {
     /// Parses the certificate at the start of `der`. Trailing data is ignored, because OpenSSL's "trusted
     /// certificates" have some.
     pub(crate) fn read(der: &'a [u8]) -> Option<Certificate<'a>> {
-        let Element { tag: SEQUENCE, content, whole } = Reader::new(der).any()? else { return None };
+        let Element { tag: SEQUENCE, content, der } = Reader::new(der).next_element()? else { return None };
         let mut outer = Reader::new(content);
-        let signed = outer.any()?;
+        let tbs = outer.next_element()?;
         let signature_algorithm = outer.take(SEQUENCE)?;
-        let signature = bits(outer.take(BIT_STRING)?)?;
-        if signed.tag != SEQUENCE {
+        let signature = bit_string_bytes(outer.take(BIT_STRING)?)?;
+        if tbs.tag != SEQUENCE {
             return None;
         }
-        let mut reader = Reader::new(signed.content);
+        let mut reader = Reader::new(tbs.content);
         let version = match reader.enter(0xa0) {
             Some(mut version) => u8::try_from(version.small_integer()?).ok()?.checked_add(1)?,
             None => 1,
@@ -130,18 +130,18 @@ impl<'a> Certificate<'a> {
         reader.take(SEQUENCE)?;
         let issuer = reader.take(SEQUENCE)?;
         let mut validity = reader.enter(SEQUENCE)?;
-        let (not_before, not_after) = (time(validity.any()?)?, time(validity.any()?)?);
+        let (not_before, not_after) = (read_time(validity.next_element()?)?, read_time(validity.next_element()?)?);
         let subject = reader.take(SEQUENCE)?;
-        let key = PublicKey::read(reader.any()?)?;
+        let key = PublicKey::read(reader.next_element()?)?;
         let mut extensions = Reader::new(&[]);
-        while let Some(other) = reader.any() {
+        while let Some(other) = reader.next_element() {
             if other.tag == 0xa3 {
                 extensions = Reader::new(other.content).enter(SEQUENCE)?;
             }
         }
         Some(Certificate {
-            whole,
-            signed: signed.whole,
+            der,
+            tbs: tbs.der,
             version,
             issuer,
             not_before,
@@ -154,14 +154,14 @@ impl<'a> Certificate<'a> {
         })
     }
 
-    pub(crate) fn facts(&self) -> CertificateFacts {
-        let name = |name| distinguished_name::text(name).unwrap_or_else(|| "(unreadable)".into());
+    pub(crate) fn info(&self) -> CertificateInfo {
+        let name = |name| distinguished_name::format_name(name).unwrap_or_else(|| "(unreadable)".into());
         let fingerprint: Vec<String> =
-            digest(&SHA256, self.whole).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
-        CertificateFacts {
+            digest(&SHA256, self.der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
+        CertificateInfo {
             subject: name(self.subject),
             issuer: name(self.issuer),
-            names: self.hosts(),
+            names: self.alternative_names(),
             not_before: self.not_before,
             not_after: self.not_after,
             version: self.version,
@@ -176,37 +176,37 @@ impl<'a> Certificate<'a> {
 
     /// Whether the certificate may sign other certificates, by Java's rules. Version 1 certificates have no extensions
     /// and are allowed to.
-    pub(crate) fn is_authority(&self) -> bool {
+    pub(crate) fn can_sign_certificates(&self) -> bool {
         let usage = self.extension(KEY_USAGE).map(|value| Reader::new(value).take(BIT_STRING).unwrap_or_default());
-        let signs = |usage: &[u8]| usage.get(1).is_some_and(|bits| bits & SIGNS_CERTIFICATES != 0);
-        self.version < 3 || self.says_it_is_an_authority() && usage.is_none_or(signs)
+        let signs = |usage: &[u8]| usage.get(1).is_some_and(|byte| byte & KEY_CERT_SIGN != 0);
+        self.version < 3 || self.has_ca_flag() && usage.is_none_or(signs)
     }
 
     /// Whether basic constraints has CA:TRUE. `openssl req -x509` sets this on every certificate, regardless of its
     /// signer.
-    pub(crate) fn says_it_is_an_authority(&self) -> bool {
+    pub(crate) fn has_ca_flag(&self) -> bool {
         let constraints = self.extension(BASIC_CONSTRAINTS).and_then(|value| Reader::new(value).enter(SEQUENCE));
-        constraints.and_then(|mut inside| inside.take(0x01)).is_some_and(|is_one| is_one != [0])
+        constraints.and_then(|mut inside| inside.take(0x01)).is_some_and(|is_ca| is_ca != [0])
     }
 
     /// Whether the extended key usage permits `purpose`. Without the extension, every purpose is permitted.
-    pub(crate) fn is_for(&self, purpose: &[u8]) -> bool {
-        self.extension(EXTENDED_KEY_USAGE).is_none() || self.names(purpose) || self.names(ANY_PURPOSE)
+    pub(crate) fn permits_purpose(&self, purpose: &[u8]) -> bool {
+        self.extension(EXTENDED_KEY_USAGE).is_none() || self.lists_purpose(purpose) || self.lists_purpose(ANY_PURPOSE)
     }
 
     /// Whether `purpose` is permitted only through anyExtendedKeyUsage.
-    pub(crate) fn is_for_any_but(&self, purpose: &[u8]) -> bool {
-        self.names(ANY_PURPOSE) && !self.names(purpose)
+    pub(crate) fn permits_only_via_any_purpose(&self, purpose: &[u8]) -> bool {
+        self.lists_purpose(ANY_PURPOSE) && !self.lists_purpose(purpose)
     }
 
-    fn names(&self, purpose: &[u8]) -> bool {
+    fn lists_purpose(&self, purpose: &[u8]) -> bool {
         let value = self.extension(EXTENDED_KEY_USAGE).unwrap_or_default();
         let mut purposes = Reader::new(value).enter(SEQUENCE).unwrap_or(Reader::new(&[]));
         std::iter::from_fn(|| purposes.take(OID)).any(|named| named == purpose)
     }
 
     /// Whether all critical extensions are recognized.
-    pub(crate) fn is_understood(&self) -> bool {
+    pub(crate) fn knows_critical_extensions(&self) -> bool {
         const KNOWN: [&[u8]; 4] = [SUBJECT_ALTERNATIVE_NAMES, KEY_USAGE, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
         let mut extensions = self.extensions;
         while let Some(mut extension) = extensions.enter(SEQUENCE) {
@@ -230,27 +230,27 @@ impl<'a> Certificate<'a> {
 
     /// Whether the certificate has a caIssuers URL. Public CAs include one, because they almost always sign with an
     /// intermediate.
-    pub(crate) fn tells_issuers_address(&self) -> bool {
-        let value = self.extension(AUTHORITY_INFORMATION);
-        value.is_some_and(|value| value.windows(ISSUERS_ADDRESS.len()).any(|part| part == ISSUERS_ADDRESS))
+    pub(crate) fn has_ca_issuers_url(&self) -> bool {
+        let value = self.extension(AUTHORITY_INFO_ACCESS);
+        value.is_some_and(|value| value.windows(CA_ISSUERS.len()).any(|part| part == CA_ISSUERS))
     }
 
     fn extension(&self, wanted: &[u8]) -> Option<&'a [u8]> {
         let mut extensions = self.extensions;
         while let Some(mut extension) = extensions.enter(SEQUENCE) {
             if extension.take(OID)? == wanted {
-                extension.take(0x01); // whether it is critical
+                extension.take(0x01); // Skip the critical flag.
                 return extension.take(OCTET_STRING);
             }
         }
         None
     }
 
-    fn hosts(&self) -> Vec<String> {
+    fn alternative_names(&self) -> Vec<String> {
         let mut names = Vec::new();
         let value = self.extension(SUBJECT_ALTERNATIVE_NAMES).unwrap_or_default();
         let mut all = Reader::new(value).enter(SEQUENCE).unwrap_or(Reader::new(&[]));
-        while let Some(name) = all.any() {
+        while let Some(name) = all.next_element() {
             match (name.tag, name.content.len()) {
                 (0x82, _) => names.push(String::from_utf8_lossy(name.content).into_owned()),
                 (0x87, 4) => names.extend(<[u8; 4]>::try_from(name.content).map(|ip| Ipv4Addr::from(ip).to_string())),
@@ -266,16 +266,16 @@ impl<'a> PublicKey<'a> {
     fn read(element: Element<'a>) -> Option<PublicKey<'a>> {
         let mut reader = Reader::new((element.tag == SEQUENCE).then_some(element.content)?);
         Some(PublicKey {
-            whole: element.whole,
+            der: element.der,
             algorithm: reader.take(SEQUENCE)?,
-            bits: bits(reader.take(BIT_STRING)?)?,
+            bits: bit_string_bytes(reader.take(BIT_STRING)?)?,
         })
     }
 }
 
 /// Returns the bytes of a BIT STRING, or `None` if it has unused bits.
-pub(crate) fn bits(content: &[u8]) -> Option<&[u8]> {
-    content.split_first().and_then(|(unused, bits)| (*unused == 0).then_some(bits))
+pub(crate) fn bit_string_bytes(content: &[u8]) -> Option<&[u8]> {
+    content.split_first().and_then(|(unused, bytes)| (*unused == 0).then_some(bytes))
 }
 
 #[cfg(test)]
@@ -283,8 +283,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_that_a_certificate_is_for() {
-        let mut facts = CertificateFacts {
+    fn host_name_verification_uses_sans_then_common_name() {
+        let mut info = CertificateInfo {
             subject: "CN=kafka".into(),
             issuer: "CN=ca".into(),
             names: Vec::new(),
@@ -294,13 +294,18 @@ mod tests {
             fingerprint: String::new(),
             common_name: Some("kafka".into()),
         };
-        assert!(facts.fits("KAFKA") && !facts.fits("") && !facts.fits("127.0.0.1"));
-        facts.names = ["10.0.0.1", "::1"].map(String::from).into();
-        assert!(facts.fits("kafka") && facts.fits("10.0.0.1") && facts.fits("[::1]") && facts.fits("0:0:0:0:0:0:0:1"));
-        facts.names.extend(["*.kafka.svc", "*.top", "b-1"].map(String::from));
-        assert!(facts.fits("b-0.kafka.svc") && facts.fits("b-1") && facts.fits("b-1."));
+        assert!(info.matches_host("KAFKA") && !info.matches_host("") && !info.matches_host("127.0.0.1"));
+        info.names = ["10.0.0.1", "::1"].map(String::from).into();
+        assert!(
+            info.matches_host("kafka")
+                && info.matches_host("10.0.0.1")
+                && info.matches_host("[::1]")
+                && info.matches_host("0:0:0:0:0:0:0:1")
+        );
+        info.names.extend(["*.kafka.svc", "*.top", "b-1"].map(String::from));
+        assert!(info.matches_host("b-0.kafka.svc") && info.matches_host("b-1") && info.matches_host("b-1."));
         for other in ["kafka", "kafka.svc", ".kafka.svc", "a.b.kafka.svc", "any.top", "10.0.0.2", "*.top"] {
-            assert!(!facts.fits(other), "{other}");
+            assert!(!info.matches_host(other), "{other}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Client TLS and SASL settings, read from Java or librdkafka client properties.
 
-use crate::{ClientLogin, ClientTls, Get, TlsSettings};
+use crate::{ClientTls, SaslClient, SettingLookup, TlsSettings};
 use std::sync::Arc;
 
 /// The optional TLS and SASL settings of a client's connections.
@@ -9,7 +9,7 @@ pub struct ClientSecurity {
     /// For `SSL` and `SASL_SSL`.
     pub tls: Option<ClientTls>,
     /// For `SASL_PLAINTEXT` and `SASL_SSL`.
-    pub login: Option<ClientLogin>,
+    pub sasl: Option<SaslClient>,
 }
 
 impl ClientSecurity {
@@ -22,19 +22,19 @@ impl ClientSecurity {
     ///
     /// # Errors
     /// A message that names the missing or invalid setting and the remedy.
-    pub fn read(get: Get<'_>) -> Result<Arc<ClientSecurity>, String> {
+    pub fn read(get: SettingLookup<'_>) -> Result<Arc<ClientSecurity>, String> {
         let protocol =
             get("security.protocol").map(|protocol| protocol.trim().to_ascii_uppercase()).unwrap_or_default();
-        let (has_tls, has_login) = match protocol.as_str() {
+        let (has_tls, has_sasl) = match protocol.as_str() {
             "" | "PLAINTEXT" => (false, false),
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
             "SASL_SSL" => (true, true),
             _ => return Err("security.protocol must be one of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL".into()),
         };
-        let tls = if has_tls { Some(ClientTls::load(&TlsSettings::of_client(get)?)?) } else { None };
-        let login = if has_login { Some(ClientLogin::read(get)?) } else { None };
-        Ok(Arc::new(ClientSecurity { tls, login }))
+        let tls = if has_tls { Some(ClientTls::load(&TlsSettings::for_client(get)?)?) } else { None };
+        let sasl = if has_sasl { Some(SaslClient::read(get)?) } else { None };
+        Ok(Arc::new(ClientSecurity { tls, sasl }))
     }
 }
 
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn properties_of_java_and_of_librdkafka_say_the_same() {
+    fn java_and_librdkafka_properties_are_equivalent() {
         let java = [
             ("security.protocol", "SASL_PLAINTEXT"),
             ("sasl.mechanism", "PLAIN"),
@@ -67,18 +67,18 @@ mod tests {
         ];
         for settings in [&java[..], &librdkafka] {
             let security = read(settings).unwrap();
-            let login = security.login.as_ref().unwrap();
-            assert_eq!(login.mechanism(), Mechanism::Plain);
-            assert_eq!(login.begin(0).unwrap().1, b"\0alice\0 a,b ");
-            assert!(security.tls.is_none() && !format!("{login:?}").contains("a,b"));
+            let sasl = security.sasl.as_ref().unwrap();
+            assert_eq!(sasl.mechanism(), Mechanism::Plain);
+            assert_eq!(sasl.start(0).unwrap().1, b"\0alice\0 a,b ");
+            assert!(security.tls.is_none() && !format!("{sasl:?}").contains("a,b"));
         }
         for settings in [&[][..], &[("security.protocol", "PLAINTEXT"), ("sasl.mechanism", "GSSAPI")]] {
-            assert!(read(settings).is_ok_and(|security| security.tls.is_none() && security.login.is_none()));
+            assert!(read(settings).is_ok_and(|security| security.tls.is_none() && security.sasl.is_none()));
         }
     }
 
     #[test]
-    fn what_is_missing_is_told_as_it_has_to_be_written() {
+    fn missing_settings_are_reported_with_an_example() {
         let protocol = ("security.protocol", "SASL_PLAINTEXT");
         let mechanism = ("sasl.mechanism", "SCRAM-SHA-512");
         for (settings, reason) in [

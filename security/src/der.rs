@@ -20,7 +20,7 @@ pub(crate) struct Element<'a> {
     pub(crate) tag: u8,
     pub(crate) content: &'a [u8],
     /// The complete encoding, including tag and length.
-    pub(crate) whole: &'a [u8],
+    pub(crate) der: &'a [u8],
 }
 
 /// Reads consecutive elements. Methods return `None` on malformed or unexpected input.
@@ -40,12 +40,12 @@ impl<'a> Reader<'a> {
         self.0.first().copied()
     }
 
-    pub(crate) fn any(&mut self) -> Option<Element<'a>> {
-        let (tag, head, length) = head(self.0)?;
-        let end = head.checked_add(length?)?;
-        let whole = self.0.get(..end)?;
+    pub(crate) fn next_element(&mut self) -> Option<Element<'a>> {
+        let (tag, header_bytes, length) = parse_header(self.0)?;
+        let end = header_bytes.checked_add(length?)?;
+        let der = self.0.get(..end)?;
         self.0 = &self.0[end..];
-        Some(Element { tag, content: &whole[head..], whole })
+        Some(Element { tag, content: &der[header_bytes..], der })
     }
 
     /// Returns the content of the next element if it has this tag. Otherwise the reader does not advance.
@@ -53,7 +53,7 @@ impl<'a> Reader<'a> {
         if self.next_tag() != Some(tag) {
             return None;
         }
-        self.any().map(|element| element.content)
+        self.next_element().map(|element| element.content)
     }
 
     /// Returns a reader over the content of the next element, which must have this tag.
@@ -72,10 +72,10 @@ impl<'a> Reader<'a> {
 }
 
 /// Returns the tag, the header length and the content length, which is `None` for an indefinite length.
-fn head(bytes: &[u8]) -> Option<(u8, usize, Option<usize>)> {
+fn parse_header(bytes: &[u8]) -> Option<(u8, usize, Option<usize>)> {
     let tag = *bytes.first()?;
     if tag & 0x1f == 0x1f {
-        return None; // tags of several bytes: nothing here has them
+        return None; // Multi-byte tags do not occur in these formats.
     }
     match *bytes.get(1)? {
         short @ 0..0x80 => Some((tag, 2, Some(usize::from(short)))),
@@ -99,7 +99,7 @@ pub(crate) fn from_ber(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// Converts the first element of `bytes` into `out`. Returns the number of input bytes consumed.
 fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
-    let (tag, start, length) = head(bytes)?;
+    let (tag, start, length) = parse_header(bytes)?;
     let is_constructed = tag & 0x20 != 0;
     if depth == MAX_DEPTH || (length.is_none() && !is_constructed) {
         return None;
@@ -107,7 +107,7 @@ fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
     let end = length.map(|length| start.checked_add(length)).map_or(Some(None), |end| end.map(Some))?;
     if !is_constructed {
         let end = end?;
-        element_to(out, tag, &[bytes.get(start..end)?]);
+        write_element(out, tag, &[bytes.get(start..end)?]);
         return Some(end);
     }
     let inside = bytes.get(..end.unwrap_or(bytes.len()))?;
@@ -120,26 +120,26 @@ fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
         at += convert(&inside[at..], depth + 1, &mut content)?;
     }
     if tag == OCTET_STRING | 0x20 {
-        element_to(out, OCTET_STRING, &[&pieces(&content)?]);
+        write_element(out, OCTET_STRING, &[&join_segments(&content)?]);
     } else {
-        element_to(out, tag, &[&content]);
+        write_element(out, tag, &[&content]);
     }
     Some(at)
 }
 
 /// Concatenates the segments of a constructed OCTET STRING.
-pub(crate) fn pieces(content: &[u8]) -> Option<Vec<u8>> {
-    let (mut reader, mut whole) = (Reader::new(content), Vec::with_capacity(content.len()));
+pub(crate) fn join_segments(content: &[u8]) -> Option<Vec<u8>> {
+    let (mut reader, mut joined) = (Reader::new(content), Vec::with_capacity(content.len()));
     while !reader.is_empty() {
-        whole.extend_from_slice(reader.take(OCTET_STRING)?);
+        joined.extend_from_slice(reader.take(OCTET_STRING)?);
     }
-    Some(whole)
+    Some(joined)
 }
 
 /// Encodes an element whose content is the concatenation of `parts`.
 pub(crate) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
-    element_to(&mut out, tag, parts);
+    write_element(&mut out, tag, parts);
     out
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn integer(bytes: &[u8]) -> Vec<u8> {
     element(INTEGER, &[sign, bytes])
 }
 
-fn element_to(out: &mut Vec<u8>, tag: u8, parts: &[&[u8]]) {
+fn write_element(out: &mut Vec<u8>, tag: u8, parts: &[&[u8]]) {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     out.push(tag);
     if length < 0x80 {
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn elements_round_trip() {
         for length in [0, 1, 0x7f, 0x80, 0xff, 0x100, 70_000] {
             let bytes = sequence(&[&integer(&[0, 0, 0x80]), &element(OCTET_STRING, &[&vec![7; length]])]);
             let mut reader = Reader::new(&bytes);
@@ -192,11 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn open_lengths_and_strings_in_pieces_become_plain_ones() {
+    fn ber_indefinite_lengths_and_constructed_strings_convert_to_der() {
         let ber = [0x30, 0x80, 0x24, 0x80, 4, 1, 7, 4, 2, 8, 9, 0, 0, 2, 1, 5, 0, 0, 99];
         assert_eq!(from_ber(&ber).unwrap(), sequence(&[&[4, 3, 7, 8, 9], &[2, 1, 5]]));
-        for cut in 0..ber.len() - 1 {
-            assert_eq!(from_ber(&ber[..cut]), None);
+        for length in 0..ber.len() - 1 {
+            assert_eq!(from_ber(&ber[..length]), None);
         }
         assert_eq!(from_ber(&[0x30, 0x80].repeat(10_000)), None, "no stack is deep enough for any bytes");
     }

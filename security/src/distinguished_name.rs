@@ -19,7 +19,7 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 const COMMON_NAME: &[u8] = KEYWORDS[0].0;
 
 /// Formats the contents of a `Name` as `CN=a,OU=b,O=c`, most specific part first.
-pub(crate) fn text(name: &[u8]) -> Option<String> {
+pub(crate) fn format_name(name: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     let mut names = Reader::new(name);
     while !names.is_empty() {
@@ -30,7 +30,7 @@ pub(crate) fn text(name: &[u8]) -> Option<String> {
             if !part.is_empty() {
                 part.push('+');
             }
-            write_assertion(&mut part, assertion.take(OID)?, assertion.any()?);
+            write_assertion(&mut part, assertion.take(OID)?, assertion.next_element()?);
         }
         parts.push(part);
     }
@@ -44,7 +44,7 @@ pub(crate) fn common_name(name: &[u8]) -> Option<String> {
     while let Some(mut assertions) = names.enter(SET) {
         while let Some(mut assertion) = assertions.enter(SEQUENCE) {
             if assertion.take(OID)? == COMMON_NAME {
-                found = Some(String::from_utf8_lossy(assertion.any()?.content).into_owned());
+                found = Some(String::from_utf8_lossy(assertion.next_element()?.content).into_owned());
             }
         }
     }
@@ -52,7 +52,7 @@ pub(crate) fn common_name(name: &[u8]) -> Option<String> {
 }
 
 /// Encodes a `Name` that has only a common name.
-pub(crate) fn of_common_name(name: &str) -> Vec<u8> {
+pub(crate) fn encode_common_name(name: &str) -> Vec<u8> {
     let assertion = der::sequence(&[&element(OID, &[COMMON_NAME]), &element(der::UTF8_STRING, &[name.as_bytes()])]);
     der::sequence(&[&element(SET, &[&assertion])])
 }
@@ -70,7 +70,7 @@ fn write_assertion(out: &mut String, kind: &[u8], value: der::Element<'_>) {
         keyword => {
             out.push_str(&keyword.map_or_else(|| dotted(kind), |(_, keyword)| (*keyword).into()));
             out.push_str("=#");
-            for byte in value.whole {
+            for byte in value.der {
                 let _ = write!(out, "{byte:02x}");
             }
         }
@@ -130,7 +130,7 @@ mod tests {
 
     /// The expected values come from `new X500Principal(der).getName()`.
     #[test]
-    fn names_are_written_as_java_writes_them() {
+    fn names_are_formatted_like_java() {
         const CN: &[u8] = COMMON_NAME;
         const O: &[u8] = &[0x55, 4, 10];
         const ST: &[u8] = &[0x55, 4, 8];
@@ -149,10 +149,10 @@ mod tests {
             (&[&[(CN, 0x0c, "aß☃".as_bytes())], &[(CN, 0x02, &[5])]], "CN=#020105,CN=aß☃"),
         ];
         for (parts, expected) in cases {
-            assert_eq!(text(&name(parts)).as_deref(), Some(*expected));
+            assert_eq!(format_name(&name(parts)).as_deref(), Some(*expected));
         }
-        assert_eq!(text(&of_common_name("kafka")[2..]).as_deref(), Some("CN=kafka"));
+        assert_eq!(format_name(&encode_common_name("kafka")[2..]).as_deref(), Some("CN=kafka"));
         assert_eq!(common_name(&name(cases[4].0)).as_deref(), Some("b"));
-        assert_eq!(text(&[SET, 2, SEQUENCE]), None);
+        assert_eq!(format_name(&[SET, 2, SEQUENCE]), None);
     }
 }

@@ -30,7 +30,7 @@ impl JaasModule {
     }
 
     /// Returns Kafka's login module class for a mechanism.
-    pub fn class_of(mechanism: Mechanism) -> &'static str {
+    pub fn login_module_class(mechanism: Mechanism) -> &'static str {
         match mechanism {
             Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
             Mechanism::ScramSha256 | Mechanism::ScramSha512 => {
@@ -42,7 +42,7 @@ impl JaasModule {
 
     /// Checks that the class is the login module for `mechanism`. The error names the correct class.
     pub fn check(&self, mechanism: Mechanism) -> Result<(), String> {
-        let class = JaasModule::class_of(mechanism);
+        let class = JaasModule::login_module_class(mechanism);
         // Products that shade Kafka's client prefix the class with their own package.
         if self.class == class || self.class.ends_with(&format!(".{class}")) {
             return Ok(());
@@ -58,20 +58,20 @@ impl JaasModule {
 pub fn parse_jaas(text: &str) -> Result<JaasModule, String> {
     let mut parser = Parser::new(text);
     if let Some((entry, _)) = text.split_once('{')
-        && entry.trim().chars().all(is_of_word)
+        && entry.trim().chars().all(is_word_char)
     {
         return Err(format!(
             "{}: the value uses JAAS file syntax: remove the leading '{} {{' and the trailing '}};'",
-            parser.skip()?,
+            parser.skip_whitespace()?,
             entry.trim()
         ));
     }
-    parser.refuse_quoted_whole()?;
+    parser.reject_fully_quoted()?;
     let module = parser.module()?;
-    let place = parser.skip()?;
+    let position = parser.skip_whitespace()?;
     match parser.next()? {
         None => Ok(module),
-        Some(_) => Err(format!("{place}: unexpected text after ';': only one login module is allowed")),
+        Some(_) => Err(format!("{position}: unexpected text after ';': only one login module is allowed")),
     }
 }
 
@@ -83,18 +83,18 @@ pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, 
     let mut parser = Parser::new(text);
     let mut entries = BTreeMap::new();
     loop {
-        let place = parser.skip()?;
+        let position = parser.skip_whitespace()?;
         let name = match parser.next()? {
             None => return Ok(entries),
             Some(Token::Word(name) | Token::Quoted(name)) => name,
-            Some(Token::Sign(_)) => {
-                return Err(format!("{place}: expected an entry name, such as KafkaServer"));
+            Some(Token::Symbol(_)) => {
+                return Err(format!("{position}: expected an entry name, such as KafkaServer"));
             }
         };
         parser.expect('{', "after the entry name")?;
         let mut modules = Vec::new();
         loop {
-            parser.skip()?;
+            parser.skip_whitespace()?;
             match parser.characters.peek() {
                 None | Some('}') => break,
                 Some(_) => modules.push(parser.module()?),
@@ -104,12 +104,12 @@ pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, 
         parser.expect(';', "after '}'")?;
         if modules.iter().flat_map(|module| module.options.values()).any(|value| value.reveal().contains("${")) {
             return Err(format!(
-                "{place}: a value in {name} refers to a JVM ${{property}}, which is not expanded; replace it with \
+                "{position}: a value in {name} refers to a JVM ${{property}}, which is not expanded; replace it with \
                  the value"
             ));
         }
         if entries.insert(name.clone(), modules).is_some() {
-            return Err(format!("{place}: {name} is defined twice"));
+            return Err(format!("{position}: {name} is defined twice"));
         }
     }
 }
@@ -117,7 +117,7 @@ pub fn parse_jaas_file(text: &str) -> Result<BTreeMap<String, Vec<JaasModule>>, 
 enum Token {
     Word(String),
     Quoted(String),
-    Sign(char),
+    Symbol(char),
 }
 
 struct Parser<'a> {
@@ -133,40 +133,40 @@ impl<'a> Parser<'a> {
 
     /// Parses one module, including its semicolon.
     fn module(&mut self) -> Result<JaasModule, String> {
-        let place = self.skip()?;
+        let position = self.skip_whitespace()?;
         let class = match self.next()? {
             Some(Token::Word(class) | Token::Quoted(class)) => class,
-            _ => return Err(format!("{place}: expected a login module class")),
+            _ => return Err(format!("{position}: expected a login module class")),
         };
-        let place = self.skip()?;
+        let position = self.skip_whitespace()?;
         let flag = match self.next()? {
             Some(Token::Word(flag) | Token::Quoted(flag)) => flag.to_ascii_lowercase(),
             _ => String::new(),
         };
         if !["required", "requisite", "sufficient", "optional"].contains(&flag.as_str()) {
-            return Err(format!("{place}: expected 'required' after the class"));
+            return Err(format!("{position}: expected 'required' after the class"));
         }
         let mut options = BTreeMap::new();
         // The last item parsed, for error messages. The usual mistake is a value that ends too early.
         let mut last = String::from("the class and 'required'");
         loop {
-            let place = self.skip()?;
+            let position = self.skip_whitespace()?;
             let key = match self.next()? {
-                Some(Token::Sign(';')) => return Ok(JaasModule { class, options }),
+                Some(Token::Symbol(';')) => return Ok(JaasModule { class, options }),
                 Some(Token::Word(key) | Token::Quoted(key)) => key,
-                None => return Err(format!("{place}: expected ';' at the end")),
-                Some(Token::Sign(_)) => {
+                None => return Err(format!("{position}: expected ';' at the end")),
+                Some(Token::Symbol(_)) => {
                     return Err(format!(
-                        "{place}: expected key=\"value\" or ';' after {last}; quote values that contain characters \
+                        "{position}: expected key=\"value\" or ';' after {last}; quote values that contain characters \
                          other than letters, digits, '.', '-', '_' and '$'"
                     ));
                 }
             };
             self.expect('=', &format!("after the key that follows {last}"))?;
-            let place = self.skip()?;
+            let position = self.skip_whitespace()?;
             let Some(Token::Word(value) | Token::Quoted(value)) = self.next()? else {
                 return Err(format!(
-                    "{place}: expected a value for {key}; quote values that do not start with a letter"
+                    "{position}: expected a value for {key}; quote values that do not start with a letter"
                 ));
             };
             last = format!("the value of {key}");
@@ -175,82 +175,82 @@ impl<'a> Parser<'a> {
     }
 
     /// Rejects a value that is entirely in quotes, typically left over from shell or YAML syntax.
-    fn refuse_quoted_whole(&mut self) -> Result<(), String> {
-        let place = self.skip()?;
+    fn reject_fully_quoted(&mut self) -> Result<(), String> {
+        let position = self.skip_whitespace()?;
         let mut ahead = self.characters.clone();
         let Some(quote @ ('"' | '\'')) = ahead.next() else { return Ok(()) };
-        let is_whole = ahead.take_while(|character| *character != quote).any(char::is_whitespace);
-        if is_whole {
-            return Err(format!("{place}: expected a login module class; remove the quotes around the whole value"));
+        let is_fully_quoted = ahead.take_while(|character| *character != quote).any(char::is_whitespace);
+        if is_fully_quoted {
+            return Err(format!("{position}: expected a login module class; remove the quotes around the whole value"));
         }
         Ok(())
     }
 
-    fn expect(&mut self, sign: char, place_in_words: &str) -> Result<(), String> {
-        let place = self.skip()?;
+    fn expect(&mut self, symbol: char, context: &str) -> Result<(), String> {
+        let position = self.skip_whitespace()?;
         match self.next()? {
-            Some(Token::Sign(found)) if found == sign => Ok(()),
-            _ => Err(format!("{place}: expected '{sign}' {place_in_words}")),
+            Some(Token::Symbol(found)) if found == symbol => Ok(()),
+            _ => Err(format!("{position}: expected '{symbol}' {context}")),
         }
     }
 
     /// Skips white space and comments, and returns the resulting position.
-    fn skip(&mut self) -> Result<String, String> {
+    fn skip_whitespace(&mut self) -> Result<String, String> {
         while let Some(character) = self.characters.peek().copied() {
             match character {
-                '\0'..=' ' => drop(self.take()),
+                '\0'..=' ' => drop(self.advance()),
                 '/' => self.comment()?,
                 _ => break,
             }
         }
-        Ok(self.place())
+        Ok(self.position())
     }
 
     /// Skips a comment. In Java's parser, a single slash starts a line comment.
     fn comment(&mut self) -> Result<(), String> {
-        let place = self.place();
-        self.take();
+        let position = self.position();
+        self.advance();
         if self.characters.peek() != Some(&'*') {
             while self.characters.peek().is_some_and(|character| !matches!(character, '\n' | '\r')) {
-                self.take();
+                self.advance();
             }
             return Ok(());
         }
-        self.take();
+        self.advance();
         let mut last = ' ';
-        while let Some(character) = self.take() {
+        while let Some(character) = self.advance() {
             if last == '*' && character == '/' {
                 return Ok(());
             }
             last = character;
         }
-        Err(format!("{place}: unterminated comment"))
+        Err(format!("{position}: unterminated comment"))
     }
 
     fn next(&mut self) -> Result<Option<Token>, String> {
-        let place = self.skip()?;
-        let Some(first) = self.take() else { return Ok(None) };
+        let position = self.skip_whitespace()?;
+        let Some(first) = self.advance() else { return Ok(None) };
         if matches!(first, '"' | '\'') {
-            return self.quoted(first, &place).map(Some);
+            return self.quoted(first, &position).map(Some);
         }
-        if !is_first_of_word(first) {
-            return Ok(Some(Token::Sign(first)));
+        if !is_word_start(first) {
+            return Ok(Some(Token::Symbol(first)));
         }
         let mut word = String::from(first);
-        while let Some(character) = self.characters.peek().copied().filter(|character| is_of_word(*character)) {
+        while let Some(character) = self.characters.peek().copied().filter(|character| is_word_char(*character)) {
             word.push(character);
-            self.take();
+            self.advance();
         }
         Ok(Some(Token::Word(word)))
     }
 
-    fn quoted(&mut self, quote: char, place: &str) -> Result<Token, String> {
+    fn quoted(&mut self, quote: char, position: &str) -> Result<Token, String> {
         let mut text = String::new();
         loop {
-            match self.take() {
+            match self.advance() {
                 Some(character) if character == quote => return Ok(Token::Quoted(text)),
                 None | Some('\n' | '\r') => {
-                    return Err(format!("{place}: unterminated quote; close it on the same line"));
+                    return Err(format!("{position}: unterminated quote; close it on the same line"));
                 }
                 Some('\\') => text.extend(self.escaped()),
                 Some(character) => text.push(character),
@@ -260,7 +260,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a backslash escape, as in Java.
     fn escaped(&mut self) -> Option<char> {
-        let character = self.take()?;
+        let character = self.advance()?;
         Some(match character {
             'n' => '\n',
             't' => '\t',
@@ -280,29 +280,29 @@ impl<'a> Parser<'a> {
         for _ in 0..if first <= '3' { 2 } else { 1 } {
             let Some(digit) = self.characters.peek().and_then(|character| character.to_digit(8)) else { break };
             value = value * 8 + digit;
-            self.take();
+            self.advance();
         }
         char::from(value as u8)
     }
 
-    fn take(&mut self) -> Option<char> {
+    fn advance(&mut self) -> Option<char> {
         let character = self.characters.next()?;
         (self.line, self.column) = if character == '\n' { (self.line + 1, 1) } else { (self.line, self.column + 1) };
         Some(character)
     }
 
-    fn place(&self) -> String {
+    fn position(&self) -> String {
         format!("line {}, column {}", self.line, self.column)
     }
 }
 
 /// Java parses a token that starts with a digit as a number, not as a word.
-fn is_first_of_word(character: char) -> bool {
+fn is_word_start(character: char) -> bool {
     character.is_ascii_alphabetic() || matches!(character, '_' | '$') || character >= '\u{a0}'
 }
 
-fn is_of_word(character: char) -> bool {
-    is_first_of_word(character) || character.is_ascii_digit() || matches!(character, '.' | '-')
+fn is_word_char(character: char) -> bool {
+    is_word_start(character) || character.is_ascii_digit() || matches!(character, '.' | '-')
 }
 
 #[cfg(test)]

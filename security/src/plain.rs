@@ -1,33 +1,46 @@
 //! PLAIN (RFC 4616): `[authorization] NUL user NUL password`, in one message.
 
 use crate::Secret;
-use crate::exchange::{Accounts, Refusal, Step, Verdict, shown};
+use crate::sasl_server::{AuthnFailure, CredentialStore, PasswordCheck, SaslStep, sanitize_for_log};
 
-pub(crate) fn log_in(message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
-    let wrong = |reason| Refusal::new("Authentication failed: Invalid username or password", reason);
-    let text = std::str::from_utf8(message).map_err(|_| wrong("the message is not valid UTF-8".to_owned()))?;
+pub(crate) fn authenticate(message: &[u8], credentials: &dyn CredentialStore) -> Result<SaslStep, AuthnFailure> {
+    let invalid_credentials = |reason| AuthnFailure::new("Authentication failed: Invalid username or password", reason);
+    let text =
+        std::str::from_utf8(message).map_err(|_| invalid_credentials("the message is not valid UTF-8".to_owned()))?;
     // Kafka also splits into at most four tokens.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization, user, password] = parts[..] else {
-        let told = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
-        return Err(Refusal::new(&told, "the message is malformed".to_owned()));
+        let client_message = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
+        return Err(AuthnFailure::new(&client_message, "the message is malformed".to_owned()));
     };
     if user.is_empty() {
-        return Err(Refusal::new("Authentication failed: username not specified", "the user name is empty".to_owned()));
+        return Err(AuthnFailure::new(
+            "Authentication failed: username not specified",
+            "the user name is empty".to_owned(),
+        ));
     }
     if password.is_empty() {
-        let reason = format!("{} sent an empty password", shown(user));
-        return Err(Refusal::new("Authentication failed: password not specified", reason));
+        let reason = format!("{} sent an empty password", sanitize_for_log(user));
+        return Err(AuthnFailure::new("Authentication failed: password not specified", reason));
     }
-    match accounts.plain(user, &Secret::new(password)) {
-        Verdict::Unknown => return Err(wrong(format!("unknown user {}", shown(user)))),
-        Verdict::Wrong => return Err(wrong(format!("wrong password for {}", shown(user)))),
-        Verdict::Right => {}
+    match credentials.plain(user, &Secret::new(password)) {
+        PasswordCheck::UnknownUser => {
+            return Err(invalid_credentials(format!("unknown user {}", sanitize_for_log(user))));
+        }
+        PasswordCheck::Wrong => {
+            return Err(invalid_credentials(format!("wrong password for {}", sanitize_for_log(user))));
+        }
+        PasswordCheck::Correct => {}
     }
     if !authorization.is_empty() && authorization != user {
-        return Err(Refusal::other_identity(user));
+        return Err(AuthnFailure::mismatched_authorization_id(user));
     }
-    Ok(Step::Done { answer: Vec::new(), user: user.to_owned(), by_token: false, expires_unix_ms: None })
+    Ok(SaslStep::Done {
+        response: Vec::new(),
+        user: user.to_owned(),
+        is_token_authenticated: false,
+        expires_unix_ms: None,
+    })
 }
 
 /// Builds the client's message.

@@ -4,7 +4,7 @@ use regex_lite::Regex;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 /// The rule syntax, for error messages.
-const FORM: &str = "\
+const SYNTAX_HINT: &str = "\
     use a comma-separated list of DEFAULT or RULE:pattern/replacement/, with an optional L or U after the last \
     slash for lower or upper case, as in RULE:^CN=([^,]*),.*$/$1/L";
 
@@ -17,26 +17,26 @@ pub struct PrincipalRules {
 
 #[derive(Clone, Debug)]
 enum Rule {
-    AsItIs,
-    Rewrite { whole: Regex, part: Regex, replacement: Vec<Piece>, case: Case },
+    Unchanged,
+    Rewrite { anchored: Regex, unanchored: Regex, replacement: Vec<ReplacementPart>, case: Case },
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Piece {
+enum ReplacementPart {
     Text(String),
     Group(usize),
 }
 
 #[derive(Clone, Copy, Debug)]
 enum Case {
-    Kept,
+    Preserve,
     Lower,
     Upper,
 }
 
 impl Default for PrincipalRules {
     fn default() -> PrincipalRules {
-        PrincipalRules { text: "DEFAULT".into(), rules: vec![Rule::AsItIs] }
+        PrincipalRules { text: "DEFAULT".into(), rules: vec![Rule::Unchanged] }
     }
 }
 
@@ -53,25 +53,29 @@ impl PrincipalRules {
     pub fn parse(text: &str) -> Result<PrincipalRules, String> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
-            let begin = rest;
+            let rule_start = rest;
             let rule;
             (rule, rest) = match (rest.strip_prefix("RULE:"), rest.strip_prefix("DEFAULT")) {
                 (Some(rule), _) => Rule::parse(rule)?,
-                (None, Some(rest)) => (Some(Rule::AsItIs), rest),
+                (None, Some(rest)) => (Some(Rule::Unchanged), rest),
                 (None, None) => (None, rest),
             };
             rest = rest.trim_start();
             rest = match rest.strip_prefix(',') {
                 Some(next) => next.trim_start(),
                 None if rest.is_empty() => rest,
-                None => return Err(format!("{KEY} has the invalid rule {begin:?}, with an error at {rest:?}: {FORM}")),
+                None => {
+                    return Err(format!(
+                        "{KEY} has the invalid rule {rule_start:?}, with an error at {rest:?}: {SYNTAX_HINT}"
+                    ));
+                }
             };
             rules.extend(rule);
         }
         Ok(PrincipalRules { text: text.trim().into(), rules })
     }
 
-    /// Maps `subject`, in the format of [`crate::CertificateFacts::subject`], to a user name. Returns `None` if no
+    /// Maps `subject`, in the format of [`crate::CertificateInfo::subject`], to a user name. Returns `None` if no
     /// rule matches, in which case the client must be rejected.
     pub fn apply(&self, subject: &str) -> Option<String> {
         // `User:*` is the wildcard in ACLs, so `*` is not a valid user name.
@@ -82,13 +86,13 @@ impl PrincipalRules {
 impl Rule {
     /// Parses the text after `RULE:`. Also returns the remaining input.
     fn parse(text: &str) -> Result<(Option<Rule>, &str), String> {
-        let wrong = |why: &str| format!("{KEY} has the rule RULE:{text}, {why}: {FORM}");
-        let (pattern, rest) = until_slash(text).ok_or_else(|| wrong("which has no replacement"))?;
-        let (replacement, rest) = until_slash(rest).ok_or_else(|| wrong("which lacks the last slash"))?;
+        let wrong = |reason: &str| format!("{KEY} has the rule RULE:{text}, {reason}: {SYNTAX_HINT}");
+        let (pattern, rest) = split_at_slash(text).ok_or_else(|| wrong("which has no replacement"))?;
+        let (replacement, rest) = split_at_slash(rest).ok_or_else(|| wrong("which lacks the last slash"))?;
         let (case, rest) = match rest.as_bytes().first() {
             Some(b'L') => (Case::Lower, &rest[1..]),
             Some(b'U') => (Case::Upper, &rest[1..]),
-            _ => (Case::Kept, rest),
+            _ => (Case::Preserve, rest),
         };
         let compile = |pattern: &str| {
             Regex::new(pattern).map_err(|error| {
@@ -98,21 +102,21 @@ impl Rule {
                 )
             })
         };
-        let part = compile(pattern)?;
-        let whole = compile(&format!(r"\A(?:{pattern})\z"))?;
-        let replacement = pieces(replacement, &part)
+        let unanchored = compile(pattern)?;
+        let anchored = compile(&format!(r"\A(?:{pattern})\z"))?;
+        let replacement = parse_replacement(replacement, &unanchored)
             .ok_or_else(|| wrong("which refers to a capture group that its pattern does not define"))?;
-        Ok((Some(Rule::Rewrite { whole, part, replacement, case }), rest))
+        Ok((Some(Rule::Rewrite { anchored, unanchored, replacement, case }), rest))
     }
 
     fn apply(&self, subject: &str) -> Option<String> {
-        let Rule::Rewrite { whole, part, replacement, case } = self else { return Some(subject.into()) };
-        if !whole.is_match(subject) {
+        let Rule::Rewrite { anchored, unanchored, replacement, case } = self else { return Some(subject.into()) };
+        if !anchored.is_match(subject) {
             return None;
         }
-        let name = replace_all(part, subject, replacement);
+        let name = replace_all(unanchored, subject, replacement);
         Some(match case {
-            Case::Kept => name,
+            Case::Preserve => name,
             Case::Lower => name.to_lowercase(),
             Case::Upper => name.to_uppercase(),
         })
@@ -122,22 +126,22 @@ impl Rule {
 /// Replaces every match, like Java's `replaceAll`. A rule must match the whole subject, but this can still find
 /// several matches: with a pattern that ends in a lazy quantifier, or one such as `.*` that also matches the empty
 /// string at the end. Existing ACLs depend on the exact result.
-fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String {
+fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
     let (mut name, mut copied, mut from) = (String::new(), 0, 0);
     while let Some(found) = pattern.captures_at(subject, from)
-        && let Some(whole) = found.get(0)
+        && let Some(matched) = found.get(0)
     {
-        name.push_str(&subject[copied..whole.start()]);
+        name.push_str(&subject[copied..matched.start()]);
         for piece in replacement {
             name.push_str(match piece {
-                Piece::Text(text) => text,
-                Piece::Group(group) => found.get(*group).map_or("", |group| group.as_str()),
+                ReplacementPart::Text(text) => text,
+                ReplacementPart::Group(group) => found.get(*group).map_or("", |group| group.as_str()),
             });
         }
-        copied = whole.end();
-        let next = subject[copied..].chars().next().filter(|_| whole.is_empty());
+        copied = matched.end();
+        let next = subject[copied..].chars().next().filter(|_| matched.is_empty());
         from = copied + next.map_or(0, char::len_utf8);
-        if whole.is_empty() && next.is_none() {
+        if matched.is_empty() && next.is_none() {
             break;
         }
     }
@@ -145,7 +149,7 @@ fn replace_all(pattern: &Regex, subject: &str, replacement: &[Piece]) -> String 
 }
 
 /// Splits at the first unescaped slash.
-fn until_slash(text: &str) -> Option<(&str, &str)> {
+fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, byte) in text.bytes().enumerate() {
         match byte {
@@ -159,14 +163,15 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 /// Parses a replacement. `$1` and `${name}` refer to groups if those exist, and a backslash escapes the next
 /// character. Returns `None` for a group reference in a pattern without groups, on which Java fails at the first
 /// client.
-fn pieces(replacement: &str, pattern: &Regex) -> Option<Vec<Piece>> {
+fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
     let groups = pattern.captures_len();
-    let (mut pieces, mut text, mut rest) = (Vec::new(), String::new(), replacement);
+    let (mut parts, mut text, mut rest) = (Vec::new(), String::new(), replacement);
     while let Some(character) = rest.chars().next() {
         rest = &rest[character.len_utf8()..];
-        let group = (character == '$').then(|| numbered(rest, groups).or_else(|| named(rest, pattern))).flatten();
+        let group =
+            (character == '$').then(|| numbered_group(rest, groups).or_else(|| named_group(rest, pattern))).flatten();
         if let Some((group, after)) = group {
-            pieces.extend([Piece::Text(std::mem::take(&mut text)), Piece::Group(group)]);
+            parts.extend([ReplacementPart::Text(std::mem::take(&mut text)), ReplacementPart::Group(group)]);
             rest = after;
         } else if let (Some(next), '\\') = (rest.chars().next(), character) {
             text.push(next);
@@ -177,13 +182,13 @@ fn pieces(replacement: &str, pattern: &Regex) -> Option<Vec<Piece>> {
             text.push(character);
         }
     }
-    pieces.push(Piece::Text(text));
-    pieces.retain(|piece| *piece != Piece::Text(String::new()));
-    Some(pieces)
+    parts.push(ReplacementPart::Text(text));
+    parts.retain(|piece| *piece != ReplacementPart::Text(String::new()));
+    Some(parts)
 }
 
 /// Parses the longest number that is a valid group. With fewer than twelve groups, `$12` is group 1 followed by `2`.
-fn numbered(text: &str, groups: usize) -> Option<(usize, &str)> {
+fn numbered_group(text: &str, groups: usize) -> Option<(usize, &str)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count().min(3);
     (1..=digits).rev().find_map(|length| {
         let group = text[..length].parse().ok().filter(|group| *group < groups)?;
@@ -191,7 +196,7 @@ fn numbered(text: &str, groups: usize) -> Option<(usize, &str)> {
     })
 }
 
-fn named<'a>(text: &'a str, pattern: &Regex) -> Option<(usize, &'a str)> {
+fn named_group<'a>(text: &'a str, pattern: &Regex) -> Option<(usize, &'a str)> {
     let (name, rest) = text.strip_prefix('{')?.split_once('}')?;
     Some((pattern.capture_names().position(|group| group == Some(name))?, rest))
 }
@@ -202,7 +207,7 @@ mod tests {
 
     /// The expected values come from Kafka 4's mapper, except where noted.
     #[test]
-    fn rules_name_the_users_that_kafkas_name() {
+    fn rules_map_subjects_like_kafka() {
         let documented = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
                           RULE:^CN=(.*?),OU=(.*?),O=(.*?),L=(.*?),ST=(.*?),C=(.*?)$/$1@$2/L,RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L, DEFAULT";
         let cases = [
@@ -236,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rule_is_refused_with_the_form_of_one() {
+    fn invalid_rule_is_rejected_with_syntax_hint() {
         for wrong in [
             "RULE:^CN=(.*)$/$1",
             "RULE:^CN=.*$/$1/",

@@ -5,7 +5,7 @@
 mod login;
 
 #[test]
-fn no_message_and_no_text_breaks_anything() {
+fn mutated_sasl_messages_and_settings_never_panic() {
     const EDGES: &[u8] = b"\0\x01 \"'\\/*=,;{}$.\n\x80\xff";
     let seeds = login::seeds();
     let good = seeds.iter().filter(|seed| login::check(seed)).count();
@@ -14,12 +14,12 @@ fn no_message_and_no_text_breaks_anything() {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut bytes = seeds[random.usize(..seeds.len())].clone();
         for _ in 0..random.usize(1..5) {
-            let place = random.usize(1..=bytes.len());
+            let index = random.usize(1..=bytes.len());
             match random.u8(..4) {
-                0 => bytes.insert(place, EDGES[random.usize(..EDGES.len())]),
-                1 => bytes.insert(place, random.u8(..)),
-                2 => bytes.truncate(place),
-                _ => drop(bytes.splice(1..place, bytes[place..].to_vec())),
+                0 => bytes.insert(index, EDGES[random.usize(..EDGES.len())]),
+                1 => bytes.insert(index, random.u8(..)),
+                2 => bytes.truncate(index),
+                _ => drop(bytes.splice(1..index, bytes[index..].to_vec())),
             }
         }
         let result = std::panic::catch_unwind(|| login::check(&bytes));

@@ -6,7 +6,7 @@ use std::process::Command;
 use client::Connection;
 use fastrand::Rng;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use security::Authority;
+use security::CertificateAuthority;
 
 use crate::broker_process::{BrokerProcess, OTTLA};
 use crate::supervisor::{Node, Supervisor};
@@ -180,7 +180,7 @@ async fn a_new_cluster_requires_its_secret_from_the_start() {
 }
 
 /// Gives the node's controller listener TLS, with a certificate from `issuer`.
-fn use_tls(node: &mut Node, issuer: &Authority, trusted: &Authority, name: &str) {
+fn use_tls(node: &mut Node, issuer: &CertificateAuthority, trusted: &CertificateAuthority, name: &str) {
     let issued = issuer.issue("node", &[name.to_owned()], 1).unwrap();
     node.settings.extend([
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL".to_owned(),
@@ -192,7 +192,8 @@ fn use_tls(node: &mut Node, issuer: &Authority, trusted: &Authority, name: &str)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_node_that_rejects_a_certificate_logs_why() {
-    let (ours, other) = (Authority::create("ours", 2).unwrap(), Authority::create("other", 2).unwrap());
+    let (ours, other) =
+        (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(2, Path::new(OTTLA), &[]);
     for (id, issuer) in [(1, &ours), (2, &other)] {
         let host = nodes.node(id).host.clone();
@@ -207,7 +208,8 @@ async fn the_node_that_rejects_a_certificate_logs_why() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
-    let (ours, other) = (Authority::create("ours", 2).unwrap(), Authority::create("other", 2).unwrap());
+    let (ours, other) =
+        (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(3, Path::new(OTTLA), &["listener.name.controller.ssl.client.auth=none"]);
     let mut outside = Supervisor::new(1, Path::new(OTTLA), &[]);
     outside.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
@@ -225,7 +227,8 @@ async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_tls_is_logged_by_a_node_without() {
-    let (authority, mut nodes) = (Authority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
+    let (authority, mut nodes) =
+        (CertificateAuthority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
     use_tls(nodes.node(2), &authority, &authority, "node");
     nodes.start_all();
     until_logged(&mut nodes, 1, &[REFUSED, "the same security protocol", "peer=127."]).await;

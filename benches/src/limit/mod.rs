@@ -86,6 +86,6 @@ fn greet(stream: TcpStream, tls: Option<Arc<ServerConfig>>, limit: &Limit) -> io
 pub(crate) fn read_key(store: &Path) -> io::Result<Arc<ServerConfig>> {
     let location = store.display().to_string();
     let get = |key: &str| (key == "ssl.keystore.location").then(|| location.clone());
-    let settings = TlsSettings::of_server(&get).map_err(io::Error::other)?;
+    let settings = TlsSettings::for_server(&get).map_err(io::Error::other)?;
     Ok(ServerTls::load(&settings).map_err(io::Error::other)?.config())
 }

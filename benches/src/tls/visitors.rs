@@ -164,7 +164,7 @@ impl Visitor {
 mod tests {
     use std::net::TcpListener;
 
-    use security::Authority;
+    use security::CertificateAuthority;
 
     use super::*;
     use crate::contender::Keys;
@@ -174,7 +174,7 @@ mod tests {
     async fn only_who_is_to_goes_on_with_its_session() {
         let directory = tempfile::tempdir().unwrap();
         let keys = Keys(directory.path().to_owned());
-        let authority = Authority::create("benches", 1).unwrap();
+        let authority = CertificateAuthority::create("benches", 1).unwrap();
         let issued = authority.issue("benches", &["127.0.0.1".to_owned()], 1).unwrap();
         std::fs::write(keys.store(), format!("{}{}", issued.key_pem.reveal(), issued.certificate_pem)).unwrap();
         std::fs::write(directory.path().join("ca.crt"), authority.certificate_pem()).unwrap();

@@ -71,7 +71,7 @@ impl PeerKeys {
 
 fn digest(settings: &PeerSecurity) -> Result<Option<[u8; 32]>, String> {
     let has_tls = settings.get("security.protocol").is_some_and(|protocol| protocol.ends_with("SSL"));
-    has_tls.then(|| TlsSettings::of_client(&|key| settings.get(key))?.digest()).transpose()
+    has_tls.then(|| TlsSettings::for_client(&|key| settings.get(key))?.digest()).transpose()
 }
 
 fn read(settings: &PeerSecurity, secret: Option<&str>) -> Result<Arc<ClientSecurity>, String> {

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use security::{Authority, Secret};
+use security::{CertificateAuthority, Secret};
 
 use super::listeners::Listener;
 
@@ -71,10 +71,10 @@ impl MadeCertificates {
     pub(crate) fn make(&self) -> Result<(), String> {
         fs::create_dir_all(&self.directory).map_err(|error| format!("{}: {error}", self.directory.display()))?;
         let authority = match self.read(AUTHORITY)?.zip(self.read(AUTHORITY_KEY)?) {
-            Some((certificate, key)) => Authority::load(&certificate, &Secret::new(key))
+            Some((certificate, key)) => CertificateAuthority::load(&certificate, &Secret::new(key))
                 .map_err(|problem| format!("{}: {problem}", self.authority().display()))?,
             None => {
-                let authority = Authority::create("Ottla", DAYS)?;
+                let authority = CertificateAuthority::create("Ottla", DAYS)?;
                 self.write(AUTHORITY_KEY, authority.key_pem().reveal(), 0o600)?;
                 self.write(AUTHORITY, authority.certificate_pem(), 0o644)?;
                 authority

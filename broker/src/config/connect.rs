@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use security::{ClientTls, HttpPlace, Secret, TlsSettings, basic_authorization};
+use security::{ClientTls, HttpUrl, Secret, TlsSettings, basic_authorization};
 
 use super::broker_config::BrokerConfig;
 use super::key::split_list;
@@ -11,7 +11,7 @@ const URLS: &str = "ottla.connect.urls";
 
 /// The URLs of the Connect clusters and the credentials for accessing them.
 pub(crate) struct ConnectClusters {
-    pub(crate) places: Vec<HttpPlace>,
+    pub(crate) places: Vec<HttpUrl>,
     /// The value of the `Authorization` header.
     pub(crate) authorization: Option<Secret>,
     tls: Result<TlsSettings, String>,
@@ -42,16 +42,16 @@ impl BrokerConfig {
         let login = text("ottla.connect.login").map(|login| basic_authorization(&login));
         Arc::new(ConnectClusters {
             // The URLs have already been validated.
-            places: places.filter_map(|url| HttpPlace::parse(URLS, &url).ok()).collect(),
+            places: places.filter_map(|url| HttpUrl::parse(URLS, &url).ok()).collect(),
             authorization: login,
-            tls: TlsSettings::of_client(&trusted),
+            tls: TlsSettings::for_client(&trusted),
         })
     }
 }
 
 /// Validates `ottla.connect.urls`.
 pub(super) fn check_urls(text: &str) -> Result<(), String> {
-    split_list(text).iter().try_for_each(|url| HttpPlace::parse(url, url).map(drop))
+    split_list(text).iter().try_for_each(|url| HttpUrl::parse(url, url).map(drop))
 }
 
 /// Validates `ottla.connect.login`.
@@ -72,7 +72,7 @@ mod tests {
         let set = set.iter().map(|text| (*text).to_owned()).collect();
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..ConfigInput::default() }).unwrap();
         let clusters = BrokerConfig::build(Layers::fixed(&source)).unwrap().connect_clusters();
-        let urls: Vec<&str> = clusters.places.iter().map(|place| place.url.as_str()).collect();
+        let urls: Vec<&str> = clusters.places.iter().map(|place| place.text.as_str()).collect();
         assert_eq!(urls, ["http://one:8083", "https://proxy/two"]);
         assert_eq!(clusters.authorization.as_ref().unwrap().reveal(), "Basic bWU6cHc=");
         assert!(check_urls("").is_ok() && check_login("me:").is_ok());

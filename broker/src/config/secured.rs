@@ -103,7 +103,7 @@ impl Secured<'_> {
     }
 
     fn tls(&self, own: &OneListener<'_>, has_sasl: bool) -> Result<TlsSettings, String> {
-        TlsSettings::of_server(&|key| match key {
+        TlsSettings::for_server(&|key| match key {
             // As in Kafka, a SASL listener asks for client certificates only if the key is set with its own prefix.
             "ssl.client.auth" if has_sasl => own.own(None, key),
             _ => self.of_tls(own, key),

@@ -173,7 +173,7 @@ fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(),
     let new = ServerTls::load(after)?;
     // If the old store can no longer be loaded, there is nothing to compare with.
     match before.and_then(|before| ServerTls::load(before).ok()) {
-        Some(old) => new.may_replace(&old),
+        Some(old) => new.check_replacement(&old),
         None => Ok(()),
     }
 }
@@ -353,7 +353,7 @@ mod tests {
     #[test]
     fn stores_have_to_be_there_and_for_the_names_that_clients_know() {
         let directory = tempfile::tempdir().unwrap();
-        let authority = security::Authority::create("Tests", 30).unwrap();
+        let authority = security::CertificateAuthority::create("Tests", 30).unwrap();
         let store = |file: &str, names: &[&str]| {
             let names: Vec<String> = names.iter().map(ToString::to_string).collect();
             let made = authority.issue("broker", &names, 30).unwrap();

@@ -82,7 +82,7 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, ApiEr
         let message = format!("A {mechanism} salted password must be {length} bytes long, not {}", salted.len());
         return Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     }
-    let made = ScramCredential::of_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
+    let made = ScramCredential::from_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
     let ScramCredential { salt, stored_key, server_key, iterations } = made;
     Ok(StoredScram { salt, stored_key, server_key, iterations })
 }

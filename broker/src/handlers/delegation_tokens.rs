@@ -11,7 +11,7 @@ use protocol::messages::{
     ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, RenewDelegationTokenRequest,
     RenewDelegationTokenResponse,
 };
-use security::{KeyedHash, Secret};
+use security::{HmacAlgorithm, Secret};
 use state::acl::{Operation, Resource};
 use state::cluster::{Command, DelegationToken, SecurityProtocol};
 use tracing::{info, warn};
@@ -82,7 +82,7 @@ async fn make(
     propose(context, Command::CreateDelegationToken(token.clone())).await?;
     let DelegationToken { id, owner, requester, .. } = &token;
     info!(id, owner, requester, "delegation token created");
-    let hmac = KeyedHash::Sha512.of(&config.secret, id.as_bytes());
+    let hmac = HmacAlgorithm::Sha512.sign(&config.secret, id.as_bytes());
     Ok((token, hmac.into()))
 }
 
@@ -162,7 +162,7 @@ fn described(token: &DelegationToken, secret: &Secret) -> DescribedDelegationTok
         expiry_timestamp: token.expiry_timestamp_ms,
         max_timestamp: token.max_timestamp_ms,
         token_id: token.id.clone(),
-        hmac: KeyedHash::Sha512.of(secret, token.id.as_bytes()).into(),
+        hmac: HmacAlgorithm::Sha512.sign(secret, token.id.as_bytes()).into(),
         renewers: token.renewers.iter().map(renewer).collect(),
     }
 }
@@ -193,7 +193,7 @@ fn shorter(asked_ms: i64, longest_ms: i64) -> i64 {
 async fn find(context: &Context, config: &TokenConfig, hmac: Bytes) -> Result<Arc<DelegationToken>, ErrorCode> {
     let (image, secret) = (context.broker.image(), config.secret.clone());
     let search = move || {
-        let shown = |token: &&Arc<DelegationToken>| KeyedHash::Sha512.is_right(&secret, token.id.as_bytes(), &hmac);
+        let shown = |token: &&Arc<DelegationToken>| HmacAlgorithm::Sha512.verify(&secret, token.id.as_bytes(), &hmac);
         image.tokens().find(shown).cloned()
     };
     let found = tokio::task::spawn_blocking(search).await.map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
@@ -304,7 +304,7 @@ mod tests {
         let made = create(user("root"), token_of(Some(("User", "alice")), ("User", "bob"))).await;
         assert_eq!((made.error_code, &*made.principal_name), (ErrorCode::NONE, "alice"));
         assert_eq!(made.max_timestamp_ms - made.issue_timestamp_ms, 10_000);
-        assert_eq!(made.hmac, KeyedHash::Sha512.of(&Secret::new(SECRET), made.token_id.as_bytes()));
+        assert_eq!(made.hmac, HmacAlgorithm::Sha512.sign(&Secret::new(SECRET), made.token_id.as_bytes()));
         let everybodys = || DescribeDelegationTokenRequest { owners: None };
         for (name, count) in [("alice", 1), ("bob", 1), ("root", 1), ("carol", 0)] {
             assert_eq!(describe(user(name), everybodys()).await.tokens.len(), count, "{name}");

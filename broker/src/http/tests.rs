@@ -299,7 +299,7 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
 
     let cluster = rig.running.inside().cluster();
     let store = async |password: &str| {
-        let credential = security::ScramCredential::of_password(
+        let credential = security::ScramCredential::from_password(
             security::Mechanism::ScramSha512,
             &security::Secret::new(password),
             password.as_bytes().to_vec(),

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use security::{
-    Bearer, KeyedHash, Mechanism, ScramCredential, ScramDecoys, ScramParameters, Secret, TokenAccount, Verdict, base64,
+    BearerIdentity, DelegationTokenCredential, HmacAlgorithm, Mechanism, PasswordCheck, ScramCredential, ScramDecoys,
+    ScramParameters, Secret, base64,
 };
 use state::cluster::{Image, ScramCredentials, StoredScram};
 
@@ -102,14 +103,14 @@ impl CommonAccounts {
         }
     }
 
-    fn token(&self, mechanism: Mechanism, id: &str) -> Option<TokenAccount> {
+    fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential> {
         let secret = self.token_secret.as_ref()?;
         let image = self.partitions.image();
         let token = image.token(id).filter(|token| !token.is_expired(wall_ms()))?;
-        let password = Secret::new(base64::encode(&KeyedHash::Sha512.of(secret, id.as_bytes())));
+        let password = Secret::new(base64::encode(&HmacAlgorithm::Sha512.sign(secret, id.as_bytes())));
         let ScramParameters { salt, iterations } = self.parameters(mechanism, id);
-        Some(TokenAccount {
-            credential: ScramCredential::of_password(mechanism, &password, salt, iterations),
+        Some(DelegationTokenCredential {
+            credential: ScramCredential::from_password(mechanism, &password, salt, iterations),
             owner: token.owner.strip_prefix(USER)?.to_owned(),
             expires_unix_ms: token.expiry_timestamp_ms.min(token.max_timestamp_ms),
         })
@@ -158,7 +159,9 @@ impl Password {
     ) -> ScramCredential {
         let mut cached = lock(&self.credentials[slot(mechanism)]);
         cached.take_if(|cached| cached.salt != salt || cached.iterations != iterations);
-        cached.get_or_insert_with(|| ScramCredential::of_password(mechanism, &self.password, salt, iterations)).clone()
+        cached
+            .get_or_insert_with(|| ScramCredential::from_password(mechanism, &self.password, salt, iterations))
+            .clone()
     }
 }
 
@@ -221,13 +224,13 @@ impl Accounts {
     }
 }
 
-impl security::Accounts for Accounts {
+impl security::CredentialStore for Accounts {
     /// A failure costs the same PBKDF2 work whether or not the user exists, so timing does not reveal user names.
-    fn plain(&self, user: &str, password: &Secret) -> Verdict {
+    fn plain(&self, user: &str, password: &Secret) -> PasswordCheck {
         let of_all = || self.common.users.get(user).map(|known| &known.password);
         let listed = self.settings.plain_users.get(user).or_else(of_all);
         if listed.is_some_and(|known| known == password) {
-            return Verdict::Right;
+            return PasswordCheck::Correct;
         }
         let image = self.common.partitions.image();
         let mut is_known = listed.is_some();
@@ -237,11 +240,11 @@ impl security::Accounts for Accounts {
             is_known |= stored.is_some();
             let is_stored = stored.is_some();
             let credential = stored.unwrap_or_else(|| nobodys(self.common.parameters(mechanism, user)));
-            if credential.fits(mechanism, password) && is_stored {
-                return Verdict::Right;
+            if credential.matches_password(mechanism, password) && is_stored {
+                return PasswordCheck::Correct;
             }
         }
-        if is_known { Verdict::Wrong } else { Verdict::Unknown }
+        if is_known { PasswordCheck::Wrong } else { PasswordCheck::UnknownUser }
     }
 
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
@@ -249,12 +252,12 @@ impl security::Accounts for Accounts {
         may.then(|| self.common.credential(mechanism, user))?
     }
 
-    fn token(&self, mechanism: Mechanism, id: &str) -> Option<TokenAccount> {
+    fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential> {
         let may = !self.is_for_brokers(mechanism);
         may.then(|| self.common.token(mechanism, id))?
     }
 
-    fn bearer(&self, token: &str) -> Result<Bearer, String> {
+    fn bearer(&self, token: &str) -> Result<BearerIdentity, String> {
         let keys = self.bearer.as_ref().ok_or("this listener is not configured to verify tokens")?;
         keys.verifier.verify(token, wall_ms()).map_err(|reason| format!("token rejected: {reason}"))
     }

@@ -117,7 +117,7 @@ impl Certificates {
 
     fn take(&self) -> Result<(), String> {
         let tls = ServerTls::load(&self.settings.load())?;
-        tls.may_replace(&self.in_force.load())?;
+        tls.check_replacement(&self.in_force.load())?;
         tls.warnings().iter().for_each(|warning| warn!("listener {}: {warning}", self.listener));
         self.in_force.store(Arc::new(tls));
         info!(listener = self.listener, "certificates reloaded; new connections use them");
@@ -151,7 +151,7 @@ impl Certificates {
     fn doubt_names(&self, listener: &Listener) {
         let Some((host, _)) = &listener.advertised else { return };
         let tls = self.in_force.load();
-        if tls.certificates().iter().any(|certificate| certificate.fits(host)) {
+        if tls.certificates().iter().any(|certificate| certificate.matches_host(host)) {
             return;
         }
         let names: Vec<&str> =
@@ -169,7 +169,7 @@ impl Certificates {
 mod tests {
     use std::fs;
 
-    use security::Authority;
+    use security::CertificateAuthority;
 
     use super::*;
 
@@ -177,12 +177,12 @@ mod tests {
     fn what_is_half_written_or_seen_once_is_not_taken() {
         let dir = tempfile::tempdir().unwrap();
         let (certificate, key) = (dir.path().join("tls.crt"), dir.path().join("tls.key"));
-        let authority = Authority::create("Tests", 30).unwrap();
+        let authority = CertificateAuthority::create("Tests", 30).unwrap();
         let issue = || authority.issue("broker", &["localhost".to_owned()], 30).unwrap();
         let old = issue();
         fs::write(&certificate, &old.certificate_pem).unwrap();
         fs::write(&key, old.key_pem.reveal()).unwrap();
-        let settings = TlsSettings::of_server(&|name| match name {
+        let settings = TlsSettings::for_server(&|name| match name {
             "ssl.certificate.location" => Some(certificate.display().to_string()),
             "ssl.key.location" => Some(key.display().to_string()),
             _ => None,
@@ -206,7 +206,7 @@ mod tests {
         let other = issue();
         fs::write(&elsewhere, format!("{}{}", other.key_pem.reveal(), other.certificate_pem)).unwrap();
         let named =
-            TlsSettings::of_server(&|name| (name == "ssl.keystore.location").then(|| elsewhere.display().to_string()));
+            TlsSettings::for_server(&|name| (name == "ssl.keystore.location").then(|| elsewhere.display().to_string()));
         let before = in_force();
         kept.follow(&named.unwrap());
         assert_ne!(in_force(), before, "somebody named others");

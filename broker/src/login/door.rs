@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use security::{CertificateFacts, ServerTls};
+use security::{CertificateInfo, ServerTls};
 use tracing::info;
 
 use super::accounts::Accounts;
@@ -90,7 +90,7 @@ impl Door {
 /// A message with the remedy, if no principal mapping rule matches.
 pub(crate) fn principal_by_certificate(listener: &Listener, certificate: Option<&[u8]>) -> Result<Principal, String> {
     let Some(certificate) = certificate else { return Ok(Principal::anonymous()) };
-    let subject = CertificateFacts::read(certificate)?.subject;
+    let subject = CertificateInfo::read(certificate)?.subject;
     let name = listener.security.principal_rules.apply(&subject);
     let no_rule = || format!("no rule in ssl.principal.mapping.rules matches {subject}: add DEFAULT as the last rule");
     name.map(|name| Principal::user(&name)).ok_or_else(no_rule)

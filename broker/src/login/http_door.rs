@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use security::{Exchange, KeyedHash, Mechanism, Secret, Step, base64};
+use security::{HmacAlgorithm, Mechanism, SaslStep, Secret, ServerExchange, base64};
 use state::cluster::ScramCredentials;
 
 use super::accounts::{Accounts, CommonAccounts};
@@ -119,16 +119,16 @@ impl HttpDoor {
         };
         // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they reject.
         let checked = calculate(async move {
-            let mut exchange = Exchange::new(mechanism);
+            let mut exchange = ServerExchange::new(mechanism);
             let mut step = exchange.next(&message, &*accounts);
-            if matches!(step, Step::Challenge(_)) {
+            if matches!(step, SaslStep::Challenge(_)) {
                 // OAUTHBEARER reports a failure only after the client has acknowledged the error challenge.
                 step = exchange.next(b"\x01", &*accounts);
             }
             match step {
-                Step::Done { user, .. } => Ok(user),
-                Step::Failed { reason, .. } => Err(reason),
-                Step::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
+                SaslStep::Done { user, .. } => Ok(user),
+                SaslStep::Failed { reason, .. } => Err(reason),
+                SaslStep::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
             }
         });
         // The panic hook has already reported any panic.
@@ -172,7 +172,7 @@ impl HttpDoor {
             getrandom::fill(&mut key).ok()?;
             let _ = self.key.set(Secret::new(base64::encode(&key)));
         }
-        Some(KeyedHash::Sha512.of(self.key.get()?, &[&[from as u8], shown.as_bytes()].concat()))
+        Some(HmacAlgorithm::Sha512.sign(self.key.get()?, &[&[from as u8], shown.as_bytes()].concat()))
     }
 }
 

@@ -66,7 +66,7 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
         // Without a secret, nodes authenticate each other only by certificate.
         let hosts = || membership.nodes.iter().map(|node| node.host.clone()).collect();
         let by_certificate = membership.secret.is_none() && membership.requires_certificates;
-        let settings = if by_certificate { settings.of_nodes(hosts()) } else { Ok(settings) };
+        let settings = if by_certificate { settings.restrict_to_nodes(hosts()) } else { Ok(settings) };
         let settings = settings.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
         found.push((listener, settings));
     }

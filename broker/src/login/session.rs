@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use security::{Exchange, Mechanism, Step, bearer_token};
+use security::{Mechanism, SaslStep, ServerExchange, bearer_token};
 
 use super::accounts::Accounts;
 use super::arithmetic::calculate;
@@ -59,7 +59,7 @@ struct Login {
 enum Talk {
     #[default]
     None,
-    Under(Mechanism, Box<Exchange>),
+    Under(Mechanism, Box<ServerExchange>),
     /// The handshake succeeded, but the next message fails with this error, because re-authentication cannot change
     /// the mechanism.
     Doomed(String),
@@ -189,8 +189,10 @@ impl Session {
             return Choice::Unsupported(self.refuse(&reason));
         };
         *lock(&self.talk) = match login {
-            None => Talk::Under(wanted, Box::new(Exchange::new(wanted))),
-            Some(login) if login.mechanism == wanted => Talk::Under(wanted, Box::new(Exchange::renewal(wanted))),
+            None => Talk::Under(wanted, Box::new(ServerExchange::new(wanted))),
+            Some(login) if login.mechanism == wanted => {
+                Talk::Under(wanted, Box::new(ServerExchange::reauthentication(wanted)))
+            }
             Some(Login { mechanism, .. }) => Talk::Doomed(format!(
                 "SASL mechanism '{wanted}' requested by client is not supported for re-authentication of mechanism \
                  '{mechanism}'"
@@ -234,18 +236,18 @@ impl Session {
             (exchange, step)
         });
         match heard.await {
-            Ok((exchange, Step::Challenge(challenge))) => {
+            Ok((exchange, SaslStep::Challenge(challenge))) => {
                 *lock(&self.talk) = Talk::Under(mechanism, exchange);
                 Reply::Challenge(challenge)
             }
-            Ok((_, Step::Done { answer, user, by_token, expires_unix_ms })) => {
+            Ok((_, SaslStep::Done { response: answer, user, is_token_authenticated: by_token, expires_unix_ms })) => {
                 let principal = self.accounts.principal(mechanism, &user, by_token);
                 match self.begin(mechanism, principal, expires_unix_ms, knows_renewal) {
                     Ok((principal, lifetime_ms)) => Reply::LoggedIn { answer, principal, lifetime_ms },
                     Err(told) => self.refused(told.clone(), &told),
                 }
             }
-            Ok((_, Step::Failed { told, reason })) => self.refused(told, &reason),
+            Ok((_, SaslStep::Failed { client_message: told, reason })) => self.refused(told, &reason),
             // The panic hook has already reported any panic.
             Err(_) => {
                 self.refused("Authentication failed".to_owned(), "internal error while verifying the credentials")
@@ -317,7 +319,7 @@ impl Drop for Session {
     /// rejected.
     fn drop(&mut self) {
         if let Talk::Under(_, exchange) = &*lock(&self.talk)
-            && let Some(reason) = exchange.pending_refusal()
+            && let Some(reason) = exchange.pending_rejection()
         {
             self.refuse(reason);
         }

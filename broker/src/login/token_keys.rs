@@ -46,7 +46,7 @@ impl TokenKeys {
     /// If newer keys could make the token valid, waits for a refresh that starts after this call.
     pub(super) async fn await_key_of(self: &Arc<Self>, token: &str) {
         let (arrived, keys, token) = (Instant::now(), Arc::clone(self), token.to_owned());
-        if !calculate(async move { keys.verifier.lacks_key_of(&token, wall_ms()) }).await.unwrap_or(false) {
+        if !calculate(async move { keys.verifier.may_need_new_key(&token, wall_ms()) }).await.unwrap_or(false) {
             return;
         }
         let keys = Arc::clone(self);

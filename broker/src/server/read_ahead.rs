@@ -41,12 +41,12 @@ impl ReadAhead {
 
     /// Decrypts buffered records until plaintext is available. Returns whether there is any.
     pub(super) fn decrypt(&mut self, session: &mut TlsSession) -> io::Result<bool> {
-        while self.plain.is_empty() && !session.has_ended() {
+        while self.plain.is_empty() && !session.has_peer_closed() {
             let bytes = session.record_bytes(&self.buffer[self.sealed.clone()]).map_err(invalid)?;
             let Some(bytes) = bytes.filter(|bytes| *bytes <= self.sealed.len()) else { return Ok(false) };
             let begin = self.sealed.start;
             // A rejected record is not consumed, so the error repeats.
-            let data = session.open(&mut self.buffer[begin..begin + bytes]).map_err(invalid)?;
+            let data = session.decrypt_record(&mut self.buffer[begin..begin + bytes]).map_err(invalid)?;
             self.plain = begin + data.start..begin + data.end;
             self.sealed.start += bytes;
         }

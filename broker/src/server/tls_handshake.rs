@@ -3,7 +3,7 @@
 
 use std::io::{self, ErrorKind};
 
-use security::{HandshakeError, ServerTls, TlsAccepted, TlsHandshake, TlsHello, explain_tls};
+use security::{ClientHelloReader, HandshakeError, ServerTls, TlsAccepted, TlsHandshake, explain_tls};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -62,7 +62,7 @@ pub(crate) async fn shake_hands(tls: &ServerTls, mut socket: TcpStream) -> Resul
 
 /// Reads the ClientHello.
 async fn hear(socket: &mut TcpStream, tls: &ServerTls) -> io::Result<TlsHandshake> {
-    let mut hello = TlsHello::default();
+    let mut hello = ClientHelloReader::default();
     loop {
         read_more(socket, &mut hello.incoming).await?;
         match hello.read(tls) {
@@ -127,7 +127,7 @@ fn explain(reason: &Error, wanted: Option<&str>, tls: &ServerTls) -> String {
 fn distrusted(wanted: Option<&str>, tls: &ServerTls) -> String {
     let certificates = tls.certificates();
     if let Some(wanted) = wanted
-        && !certificates.iter().any(|certificate| certificate.fits(wanted))
+        && !certificates.iter().any(|certificate| certificate.matches_host(wanted))
     {
         let names: Vec<&str> = certificates.iter().flat_map(|known| &known.names).map(String::as_str).collect();
         let names = if names.is_empty() { "no names".to_owned() } else { names.join(", ") };

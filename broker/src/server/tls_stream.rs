@@ -29,7 +29,7 @@ impl TlsStream {
 
     /// Waits until a read may return data or the end of the stream.
     pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.session.has_ended() || self.session.has_failed() || self.ahead.has_data_or_record() {
+        if self.session.has_peer_closed() || self.session.has_failed() || self.ahead.has_data_or_record() {
             return Poll::Ready(Ok(()));
         }
         self.socket.poll_read_ready(context)
@@ -39,11 +39,13 @@ impl TlsStream {
     pub(super) fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let polled = loop {
             match self.ahead.decrypt(&mut self.session) {
-                Ok(false) if !self.session.has_ended() => match self.ahead.poll_read(&mut self.socket, context, 0) {
-                    Poll::Ready(Ok(())) => {}
-                    Poll::Ready(Err(error)) => break Poll::Ready(Err(error)),
-                    Poll::Pending => break Poll::Pending,
-                },
+                Ok(false) if !self.session.has_peer_closed() => {
+                    match self.ahead.poll_read(&mut self.socket, context, 0) {
+                        Poll::Ready(Ok(())) => {}
+                        Poll::Ready(Err(error)) => break Poll::Ready(Err(error)),
+                        Poll::Pending => break Poll::Pending,
+                    }
+                }
                 decrypted => break Poll::Ready(decrypted),
             }
         };
@@ -60,12 +62,12 @@ impl TlsStream {
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.session.wants_to_send() {
             let mut slices = [IoSlice::new(&[]); RECORDS];
-            let count = self.session.to_send(&mut slices);
+            let count = self.session.outgoing_slices(&mut slices);
             let sent = ready!(Pin::new(&mut self.socket).poll_write_vectored(context, &slices[..count]))?;
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
-            self.session.sent(sent);
+            self.session.mark_sent(sent);
         }
         Poll::Ready(Ok(()))
     }
@@ -90,7 +92,7 @@ impl AsyncRead for TlsStream {
                 Ok(true) => this.ahead.take(wanted),
                 // Return the data read so far; any error recurs on the next read.
                 _ if wanted.remaining() < room => break Poll::Ready(Ok(())),
-                Ok(false) if !this.session.has_ended() => {
+                Ok(false) if !this.session.has_peer_closed() => {
                     match this.ahead.poll_read(&mut this.socket, context, wanted.remaining()) {
                         Poll::Ready(Ok(())) => {}
                         other => break other,
@@ -135,7 +137,7 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
-    use security::{Authority, ClientTls, ServerTls, TlsSettings};
+    use security::{CertificateAuthority, ClientTls, ServerTls, TlsSettings};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
     use tokio::time::timeout;
@@ -153,16 +155,16 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(30);
 
     async fn pair() -> (ClientStream<TcpStream>, TlsStream) {
-        let authority = Authority::create("town", 3).unwrap();
+        let authority = CertificateAuthority::create("town", 3).unwrap();
         let issued = authority.issue("kafka", &["127.0.0.1".to_owned()], 2).unwrap();
         let get = |key: &str| match key {
             "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
             "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
             _ => None,
         };
-        let tls = ServerTls::load(&TlsSettings::of_server(&get).unwrap()).unwrap();
+        let tls = ServerTls::load(&TlsSettings::for_server(&get).unwrap()).unwrap();
         let get = |key: &str| (key == "ssl.ca.pem").then(|| authority.certificate_pem().to_owned());
-        let config = ClientTls::load(&TlsSettings::of_client(&get).unwrap()).unwrap().config();
+        let config = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let connecting = tokio::spawn(async move {

@@ -9,7 +9,7 @@ use protocol::ErrorCode;
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
 use rustix::process::{Signal, getpid, kill_process};
-use security::Authority;
+use security::CertificateAuthority;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
@@ -24,7 +24,7 @@ async fn a_client_without_a_certificate_stays_outside_where_one_is_required() {
     assert!(rig.connect(Protocol::Ssl, &none).await.is_err());
     // A certificate signed by another CA.
     let other = tempfile::tempdir().unwrap();
-    write_certificate(other.path(), &Authority::create("Others", 1).unwrap(), "broker");
+    write_certificate(other.path(), &CertificateAuthority::create("Others", 1).unwrap(), "broker");
     let own = other.path().join("own.pem").display().to_string();
     assert!(rig.connect(Protocol::Ssl, &[("ssl.keystore.location", &own)]).await.is_err());
     rig.stop().await;
@@ -76,7 +76,7 @@ async fn new_certificates_are_taken_under_load_and_open_connections_stay() {
             }
         }
     });
-    let authority = Authority::create("Newer", 1).unwrap();
+    let authority = CertificateAuthority::create("Newer", 1).unwrap();
     write_certificate(rig.dir.path(), &authority, "broker");
     let begun = Instant::now();
     while rig.connect(Protocol::Ssl, &[]).await.is_err() {
@@ -96,7 +96,7 @@ async fn a_store_that_is_named_again_is_read_at_once() {
     let rig = Rig::start(&[]).await;
     let before = rig.connect(Protocol::Ssl, &[]).await.unwrap();
     let begun = Instant::now();
-    write_certificate(rig.dir.path(), &Authority::create("Newer", 1).unwrap(), "broker");
+    write_certificate(rig.dir.path(), &CertificateAuthority::create("Newer", 1).unwrap(), "broker");
     let own = rig.dir.path().join("own.pem").display().to_string();
     let name = "listener.name.ssl.ssl.keystore.location".to_owned();
     let config = AlterableConfig { name, config_operation: 0, value: Some(own) };

@@ -13,7 +13,7 @@ use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{CreateTopicsRequest, MetadataRequest, ProduceRequest};
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
-use security::{Authority, ClientSecurity};
+use security::{CertificateAuthority, ClientSecurity};
 use tokio::time::timeout;
 
 use crate::rig::{PASSWORD, PATIENCE, USER, stores, write_certificate};
@@ -27,7 +27,7 @@ fn free_ports(count: usize) -> Vec<u16> {
     sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
 }
 
-async fn start(dir: &Path, authority: &Authority, settings: &[&str]) -> Vec<RunningBroker> {
+async fn start(dir: &Path, authority: &CertificateAuthority, settings: &[&str]) -> Vec<RunningBroker> {
     let (clients, controllers) = (free_ports(NODES), free_ports(NODES));
     let voters: Vec<String> =
         controllers.iter().enumerate().map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
@@ -64,7 +64,7 @@ async fn start(dir: &Path, authority: &Authority, settings: &[&str]) -> Vec<Runn
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn brokers_know_each_other_by_the_secret_and_replicate() {
     let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::create("Cluster", 1).unwrap();
+    let authority = CertificateAuthority::create("Cluster", 1).unwrap();
     let running = start(dir.path(), &authority, &["ottla.cluster.secret=between us"]).await;
 
     let mut settings = BTreeMap::from(stores(&dir.path().join("0")));

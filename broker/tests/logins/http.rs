@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use rustix::process::{Signal, getpid, kill_process};
-use security::{Authority, ClientTls, TlsSettings, base64};
+use security::{CertificateAuthority, ClientTls, TlsSettings, base64};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
@@ -17,7 +17,7 @@ use crate::rig::{PASSWORD, PATIENCE, Rig, USER, write_certificate};
 /// full response.
 fn ask(rig: &Rig, ca: &Path, own: Option<&Path>, request: &str) -> Result<(u16, String), String> {
     let path = |path: &Path| Some(path.display().to_string());
-    let settings = TlsSettings::of_client(&|key| match key {
+    let settings = TlsSettings::for_client(&|key| match key {
         "ssl.truststore.location" => path(ca),
         "ssl.keystore.location" => own.and_then(path),
         _ => None,
@@ -93,8 +93,8 @@ async fn certificates_say_who_it_is_and_change_while_it_runs() {
     let _hangups = signal(SignalKind::hangup()).unwrap();
     let files = tempfile::tempdir().unwrap();
     let file = |name: &str| files.path().join(name);
-    let authority = Authority::create("Tests", 1).unwrap();
-    let issue = |authority: &Authority, name: &str, into: &str| {
+    let authority = CertificateAuthority::create("Tests", 1).unwrap();
+    let issue = |authority: &CertificateAuthority, name: &str, into: &str| {
         let issued = authority.issue(name, &["127.0.0.1".to_owned()], 1).unwrap();
         std::fs::write(file(into), format!("{}{}", issued.key_pem.reveal(), issued.certificate_pem)).unwrap();
     };
@@ -120,7 +120,7 @@ async fn certificates_say_who_it_is_and_change_while_it_runs() {
     let (status, refused) = metrics("ca.pem", Some("bob.pem")).unwrap();
     assert!(status == 403 && refused.contains("User:bob"), "{refused}");
 
-    let newer = Authority::create("Newer", 1).unwrap();
+    let newer = CertificateAuthority::create("Newer", 1).unwrap();
     std::fs::write(file("newer.pem"), newer.certificate_pem()).unwrap();
     issue(&newer, "broker", "own.pem");
     let begun = Instant::now();
@@ -137,7 +137,7 @@ async fn certificates_say_who_it_is_and_change_while_it_runs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_mean_what_they_mean_to_kafkas_listener() {
     let files = tempfile::tempdir().unwrap();
-    write_certificate(files.path(), &Authority::create("Clients", 1).unwrap(), "ann");
+    write_certificate(files.path(), &CertificateAuthority::create("Clients", 1).unwrap(), "ann");
     let theirs = format!("listener.name.ssl.ssl.truststore.location={}", files.path().join("ca.pem").display());
     let settings = [
         "ottla.http.listener=https://127.0.0.1:0",

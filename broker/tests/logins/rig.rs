@@ -14,7 +14,7 @@ use client::{ClientError, Connection};
 use protocol::api::{Message, Request};
 use protocol::frame::{encode_request, skip_response_header};
 use protocol::wire::Decoder;
-use security::{Authority, ClientSecurity};
+use security::{CertificateAuthority, ClientSecurity};
 use tempfile::TempDir;
 
 /// A timeout far longer than any expected operation.
@@ -49,7 +49,7 @@ pub(crate) struct Rig {
 
 /// Writes the CA certificate, and a certificate and key issued to `name`, to the files that the broker is configured
 /// with.
-pub(crate) fn write_certificate(dir: &Path, authority: &Authority, name: &str) {
+pub(crate) fn write_certificate(dir: &Path, authority: &CertificateAuthority, name: &str) {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let issued = authority.issue(name, &names, 1).unwrap();
     std::fs::write(dir.join("ca.pem"), authority.certificate_pem()).unwrap();
@@ -72,7 +72,7 @@ pub(crate) fn stores(dir: &Path) -> [(String, String); 4] {
 impl Rig {
     pub(crate) async fn start(settings: &[&str]) -> Rig {
         let dir = tempfile::tempdir().unwrap();
-        write_certificate(dir.path(), &Authority::create("Tests", 1).unwrap(), "broker");
+        write_certificate(dir.path(), &CertificateAuthority::create("Tests", 1).unwrap(), "broker");
         let mut set = vec![
             "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0"
                 .to_owned(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::condition::{certificate, describe_certificate};
 use client::{ClientError, Socket, shown_certificates};
-use security::{CertificateFacts, ClientSecurity};
+use security::{CertificateInfo, ClientSecurity};
 use tokio::time::timeout;
 
 use super::report::Finding;
@@ -19,18 +19,18 @@ const LOGIN: &str = "login";
 /// Connects to `address` and returns the findings and whether the connection succeeded. There are no findings if
 /// neither TLS nor SASL is configured.
 pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: Duration) -> (Vec<Finding>, bool) {
-    if security.tls.is_none() && security.login.is_none() {
+    if security.tls.is_none() && security.sasl.is_none() {
         return (Vec::new(), true);
     }
     let late = ClientError::NoAnswer { address: address.into(), reason: "the request timed out" };
     let result = timeout(limit, Socket::open(address, CLIENT_ID, security)).await.unwrap_or(Err(late));
     let logged_in = security
-        .login
+        .sasl
         .as_ref()
         .map(|login| Finding::ok(LOGIN, format!("authenticated to {address} with {}", login.mechanism())));
     match result {
         Ok((socket, _)) => {
-            let shown = socket.peer_certificate().and_then(|shown| CertificateFacts::read(shown).ok());
+            let shown = socket.peer_certificate().and_then(|shown| CertificateInfo::read(shown).ok());
             (
                 shown
                     .map(|facts| certificate(&format!("{address} is trusted"), &facts, now_ms() / 1000))
@@ -42,14 +42,14 @@ pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: 
         }
         Err(error @ ClientError::Tls { .. }) => {
             let shown = shown_certificates(address, limit).await;
-            let facts = shown.first().and_then(|shown| CertificateFacts::read(shown).ok());
+            let facts = shown.first().and_then(|shown| CertificateInfo::read(shown).ok());
             let shown =
                 facts.map(|facts| format!("; {}", describe_certificate(&facts, now_ms() / 1000))).unwrap_or_default();
             (vec![Finding::fail(TLS, format!("the TLS handshake with {address} failed{shown}"), cure(&error))], false)
         }
         Err(error @ ClientError::Login { .. }) => (vec![Finding::fail(LOGIN, error.to_string(), cure(&error))], false),
         Err(error) => {
-            let check = if security.login.is_some() { LOGIN } else { TLS };
+            let check = if security.sasl.is_some() { LOGIN } else { TLS };
             (vec![Finding::fail(check, error.to_string(), "check the broker log")], false)
         }
     }

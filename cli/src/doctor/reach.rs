@@ -89,7 +89,7 @@ pub(super) async fn reach(address: &str, security: &ClientSecurity, limit: Durat
 /// Whether a connection with the configured TLS settings succeeds. Skips SASL, which a later check covers, so that a
 /// wrong password does not cause an extra failed authentication.
 async fn tls_works(address: &str, security: &ClientSecurity, limit: Duration) -> bool {
-    let tls_only = Arc::new(ClientSecurity { tls: security.tls.clone(), login: None });
+    let tls_only = Arc::new(ClientSecurity { tls: security.tls.clone(), sasl: None });
     matches!(timeout(limit, Socket::open(address, CLIENT_ID, &tls_only)).await, Ok(Ok(_)))
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use security::{
-    ClientTls, Get, HttpLimits, HttpPlace, HttpProxy, HttpRequest, Secret, TlsSettings, ask, basic_authorization,
-    parse_jaas, percent_encoded,
+    ClientTls, HttpLimits, HttpProxy, HttpRequest, HttpUrl, Secret, SettingLookup, TlsSettings, basic_authorization,
+    http_request, parse_jaas, percent_encoded,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -35,7 +35,7 @@ const ANSWER_MAX_BYTES: u64 = 256 << 20;
 #[derive(Debug)]
 pub(crate) struct Registry {
     /// Equivalent URLs, tried in order.
-    places: Vec<HttpPlace>,
+    places: Vec<HttpUrl>,
     tls: Option<ClientTls>,
     authorization: Option<Secret>,
     /// Whether the registry was configured explicitly, and is therefore expected to exist.
@@ -69,16 +69,17 @@ impl Registry {
 
     /// The registry at comma-separated `urls`. `key` names their origin in errors.
     pub(super) fn at(key: &str, urls: &str, properties: &Properties) -> Result<Registry, Failure> {
-        let places = urls.split(',').map(|url| HttpPlace::parse(key, url)).collect::<Result<Vec<_>, _>>();
+        let places = urls.split(',').map(|url| HttpUrl::parse(key, url)).collect::<Result<Vec<_>, _>>();
         let mut places = places.map_err(Failure::Input)?;
         let get = |key: &str| {
             let own = properties.get(&format!("schema.registry.{key}"));
             own.or_else(|| properties.get(key)).map(str::to_owned)
         };
-        let proxy = HttpProxy::of_registry_client(&get).map_err(Failure::Input)?.map(Box::new);
+        let proxy = HttpProxy::from_registry_settings(&get).map_err(Failure::Input)?.map(Box::new);
         places.iter_mut().for_each(|place| place.proxy.clone_from(&proxy));
         let has_tls = places.iter().any(|place| place.is_tls);
-        let tls = if has_tls { Some(TlsSettings::of_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
+        let tls =
+            if has_tls { Some(TlsSettings::for_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
         let tls = tls.transpose().map_err(Failure::Input)?;
         let authorization = user_info(&get).map_err(Failure::Input)?.map(|user| basic_authorization(user.reveal()));
         Ok(Registry { places, tls, authorization, is_named: false })
@@ -103,18 +104,18 @@ impl Registry {
     ) -> Result<T, Refusal> {
         let body = body.map(Value::to_string);
         let timeout = if self.is_named { TIMEOUT } else { GUESS_TIMEOUT };
-        let limits = HttpLimits { timeout, answer_max_bytes: ANSWER_MAX_BYTES };
+        let limits = HttpLimits { timeout, response_max_bytes: ANSWER_MAX_BYTES };
         let mut silence = String::new();
         for place in &self.places {
-            let target = place.below(target);
+            let target = place.join_path(target);
             let request = HttpRequest {
                 method,
                 target: &target,
                 authorization: self.authorization.as_ref(),
                 body: body.as_deref().map(|body| (MEDIA_TYPE, body)),
             };
-            match ask(place, self.tls.as_ref().map(ClientTls::config), request, limits) {
-                Ok(answer) => return Refusal::check(&place.url, answer.status, &answer.body),
+            match http_request(place, self.tls.as_ref().map(ClientTls::config), request, limits) {
+                Ok(answer) => return Refusal::check(&place.text, answer.status, &answer.body),
                 Err(why) => silence = why,
             }
         }
@@ -165,7 +166,7 @@ pub(crate) struct Registered {
 
 /// Returns the `name:password` for basic authentication, if configured. The SASL credentials are used only with
 /// `SASL_INHERIT`. Otherwise the broker password would be sent to any service listening on the registry port.
-fn user_info(get: Get<'_>) -> Result<Option<Secret>, String> {
+fn user_info(get: SettingLookup<'_>) -> Result<Option<Secret>, String> {
     let is_inherited = get("basic.auth.credentials.source").is_some_and(|source| source.trim() == "SASL_INHERIT");
     if !is_inherited {
         return Ok(get("basic.auth.user.info").map(|user| Secret::new(user.trim())));
@@ -212,7 +213,7 @@ mod tests {
             Registry::find(option, &properties, "k:1").unwrap()
         };
         let named = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
-        assert_eq!((named.places[0].url.as_str(), named.places.len(), named.is_named), ("https://a/x", 2, true));
+        assert_eq!((named.places[0].text.as_str(), named.places.len(), named.is_named), ("https://a/x", 2, true));
         assert_eq!(named.authorization.unwrap().reveal(), "Basic bWU6cHc=");
         let module = "sasl.jaas.config=a.PlainLoginModule required username=\"me\" password=\"pw\";";
         let inherited = find(Some("http://a"), &[module, "basic.auth.credentials.source=SASL_INHERIT"]).unwrap();

@@ -1,6 +1,6 @@
 //! Health check of TLS certificate expiry.
 
-use security::CertificateFacts;
+use security::CertificateInfo;
 
 use super::Finding;
 
@@ -12,7 +12,7 @@ const DAY: i64 = 86_400;
 /// Checks whether a certificate has expired or expires soon. `whose` describes where it was seen; `now_seconds` is
 /// Unix time.
 #[must_use]
-pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> Finding {
+pub fn certificate(whose: &str, facts: &CertificateInfo, now_seconds: i64) -> Finding {
     let what = format!("{whose}; {}", describe_certificate(facts, now_seconds));
     match facts.not_after - now_seconds {
         ..0 => Finding::fail(CHECK, what, "renew the broker's certificate; clients cannot connect until you do"),
@@ -27,7 +27,7 @@ pub fn certificate(whose: &str, facts: &CertificateFacts, now_seconds: i64) -> F
 
 /// Describes a certificate's host names, issuer and expiry.
 #[must_use]
-pub fn describe_certificate(facts: &CertificateFacts, now_seconds: i64) -> String {
+pub fn describe_certificate(facts: &CertificateInfo, now_seconds: i64) -> String {
     let names = if facts.names.is_empty() { "no host names".into() } else { facts.names.join(", ") };
     let time = match facts.not_after - now_seconds {
         left @ ..0 => format!("expired {} days ago", -left / DAY),

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use protocol::Uuid;
-use security::{KeyedHash, Secret};
+use security::{HmacAlgorithm, Secret};
 use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
 use tokio::sync::watch;
@@ -360,11 +360,11 @@ async fn send_hello(wire: &mut Wire, hello: &Hello) -> Result<Vec<u8>, CallError
 
 /// Computes the proof, which is empty without a key.
 fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
-    key.map_or_else(Vec::new, |key| KeyedHash::Sha256.of(key, transcript))
+    key.map_or_else(Vec::new, |key| HmacAlgorithm::Sha256.sign(key, transcript))
 }
 
 fn is_proof(shown: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
-    let is_right = |key| KeyedHash::Sha256.is_right(key, transcript, shown.payload());
+    let is_right = |key| HmacAlgorithm::Sha256.verify(key, transcript, shown.payload());
     shown.kind() == PROOF && key.map_or(shown.payload().is_empty(), is_right)
 }
 

@@ -42,7 +42,7 @@ pub(super) fn exchange(
 
 fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> io::Result<Response<Vec<u8>>> {
     let shared = Shared::default();
-    let transport = Transport { stream, left_bytes: max_bytes, shared: &shared };
+    let transport = Transport { stream, remaining_bytes: max_bytes, shared: &shared };
     let mut work = pin!(async {
         let mut builder = Builder::new();
         builder.title_case_headers(true).max_headers(HEADERS_MAX).allow_obsolete_multiline_headers_in_responses(true);
@@ -55,7 +55,7 @@ fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> i
         })
         .await
     });
-    let woken = Arc::new(Woken::default());
+    let woken = Arc::new(WakeFlag::default());
     let waker = Waker::from(Arc::clone(&woken));
     loop {
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -99,9 +99,9 @@ fn truncated() -> io::Error {
 }
 
 #[derive(Default)]
-struct Woken(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Woken {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -117,7 +117,7 @@ struct Shared {
 
 struct Transport<'a> {
     stream: &'a mut dyn Stream,
-    left_bytes: u64,
+    remaining_bytes: u64,
     shared: &'a Shared,
 }
 
@@ -146,7 +146,7 @@ impl hyper::rt::Read for Transport<'_> {
         self.get_mut().call(|transport| {
             let mut buffer = [0; READ_BYTES];
             let count = transport.stream.read(&mut buffer[..cursor.remaining().min(READ_BYTES)])?;
-            transport.left_bytes = transport.left_bytes.checked_sub(count as u64).ok_or_else(truncated)?;
+            transport.remaining_bytes = transport.remaining_bytes.checked_sub(count as u64).ok_or_else(truncated)?;
             cursor.put_slice(&buffer[..count]);
             Ok(())
         })

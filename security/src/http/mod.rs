@@ -4,16 +4,16 @@
 //! This is the only module of the crate that opens sockets. Call it from a thread that may block.
 
 mod blocking;
-mod place;
 mod proxy;
 #[cfg(test)]
 mod tests;
+mod url;
 
-pub(crate) use place::percent_decoded;
-pub use place::{HttpPlace, percent_encoded};
 pub use proxy::HttpProxy;
+pub(crate) use url::percent_decoded;
+pub use url::{HttpUrl, percent_encoded};
 
-use crate::exchange::shown;
+use crate::sasl_server::sanitize_for_log;
 use crate::{Secret, base64, explain_tls};
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response};
@@ -45,7 +45,7 @@ pub struct HttpRequest<'a> {
 
 /// An HTTP response.
 #[derive(Clone, Debug)]
-pub struct HttpAnswer {
+pub struct HttpResponse {
     /// The status code.
     pub status: u16,
     /// The body, with any chunked encoding removed.
@@ -63,86 +63,85 @@ pub struct HttpLimits {
     /// The total timeout, including redirects.
     pub timeout: Duration,
     /// The maximum response size, including headers.
-    pub answer_max_bytes: u64,
+    pub response_max_bytes: u64,
 }
 
 impl HttpLimits {
     /// The limits for key sets and tokens, which are a few kilobytes.
-    pub(crate) const SMALL: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), answer_max_bytes: 1 << 20 };
+    pub(crate) const SMALL: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), response_max_bytes: 1 << 20 };
 }
 
-/// Sends a request to `place` and follows redirects.
+/// Sends a request to `url` and follows redirects.
 ///
 /// A redirect never downgrades https to http. Only GET requests follow one to another origin, and without their
 /// `Authorization` header. Other methods are repeated after 307 and 308, and become GET after 303.
 ///
 /// # Errors
 /// A message that starts with the URL.
-pub fn ask(
-    place: &HttpPlace,
+pub fn http_request(
+    url: &HttpUrl,
     tls: Option<Arc<ClientConfig>>,
     request: HttpRequest<'_>,
     limits: HttpLimits,
-) -> Result<HttpAnswer, String> {
-    follow(place, tls, request, limits, &|_| true)
+) -> Result<HttpResponse, String> {
+    send_following_redirects(url, tls, request, limits, &|_| true)
 }
 
-/// Like [`ask`], but follows only redirects to URLs below `place`. For requests that a broker makes on behalf of its
+/// Like [`http_request`], but follows only redirects to URLs below `url`. For requests that a broker makes on behalf of its
 /// users, which must not reach anything that the operator has not configured.
-pub fn ask_within(
-    place: &HttpPlace,
+pub fn http_request_within(
+    url: &HttpUrl,
     tls: Option<Arc<ClientConfig>>,
     request: HttpRequest<'_>,
     limits: HttpLimits,
-) -> Result<HttpAnswer, String> {
-    let is_below = |next: &HttpPlace| next.origin() == place.origin() && next.target.starts_with(&place.below("/"));
-    follow(place, tls, request, limits, &is_below)
+) -> Result<HttpResponse, String> {
+    let is_below = |next: &HttpUrl| next.origin() == url.origin() && next.target.starts_with(&url.join_path("/"));
+    send_following_redirects(url, tls, request, limits, &is_below)
 }
 
-fn follow(
-    place: &HttpPlace,
+fn send_following_redirects(
+    url: &HttpUrl,
     tls: Option<Arc<ClientConfig>>,
     mut request: HttpRequest<'_>,
     limits: HttpLimits,
-    is_allowed: &dyn Fn(&HttpPlace) -> bool,
-) -> Result<HttpAnswer, String> {
-    let client = Client { tls, deadline: Instant::now() + limits.timeout, max_bytes: limits.answer_max_bytes };
-    let mut place = HttpPlace { target: request.target.to_owned(), ..place.clone() };
+    is_allowed: &dyn Fn(&HttpUrl) -> bool,
+) -> Result<HttpResponse, String> {
+    let client = Client { tls, deadline: Instant::now() + limits.timeout, max_bytes: limits.response_max_bytes };
+    let mut url = HttpUrl { target: request.target.to_owned(), ..url.clone() };
     let mut redirects = 0;
     loop {
-        let (head, body) = client.send(&place, request)?.into_parts();
+        let (head, body) = client.send(&url, request)?.into_parts();
         let status = head.status.as_u16();
         let Some(location) = head.headers.get(header::LOCATION).filter(|_| head.status.is_redirection()) else {
-            return Ok(HttpAnswer { status, body });
+            return Ok(HttpResponse { status, body });
         };
         if status == 303 {
             request = HttpRequest { method: "GET", body: None, ..request };
         }
-        let can_follow = |next: &HttpPlace| {
-            let is_repeatable =
-                request.method == "GET" || matches!(status, 307 | 308) && next.origin() == place.origin();
+        let can_follow = |next: &HttpUrl| {
+            let is_repeatable = request.method == "GET" || matches!(status, 307 | 308) && next.origin() == url.origin();
             redirects < REDIRECTS_MAX && is_repeatable && (client.tls.is_some() || !next.is_tls)
         };
-        let Some(next) = place.resolve(location.as_bytes()).filter(can_follow).filter(is_allowed) else {
-            let location = shown(&String::from_utf8_lossy(location.as_bytes()));
-            return Err(format!("{}: redirected to {location}: use that URL instead", place.url));
+        let Some(next) = url.resolve(location.as_bytes()).filter(can_follow).filter(is_allowed) else {
+            let location = sanitize_for_log(&String::from_utf8_lossy(location.as_bytes()));
+            return Err(format!("{}: redirected to {location}: use that URL instead", url.text));
         };
-        if next.origin() != place.origin() {
+        if next.origin() != url.origin() {
             request.authorization = None;
         }
-        place = next;
+        url = next;
         redirects += 1;
     }
 }
 
-/// Sends a GET request for `place` without credentials. Errors are as for [`ask`].
+/// Sends a GET request for `url` without credentials. Errors are as for [`http_request`].
 pub(crate) fn get_public(
-    place: &HttpPlace,
+    url: &HttpUrl,
     tls: Option<&Arc<ClientConfig>>,
     limits: HttpLimits,
-) -> Result<HttpAnswer, String> {
-    let request = HttpRequest { method: "GET", target: &place.target, authorization: None, body: None };
-    ask(place, tls.cloned(), request, limits)
+) -> Result<HttpResponse, String> {
+    let request = HttpRequest { method: "GET", target: &url.target, authorization: None, body: None };
+    http_request(url, tls.cloned(), request, limits)
 }
 
 /// The state shared by a request and its redirects.
@@ -153,53 +152,53 @@ struct Client {
 }
 
 impl Client {
-    /// Sends one request for the target of `place`, on a new connection.
-    fn send(&self, place: &HttpPlace, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, String> {
-        let proxy = HttpProxy::of(place, &|name| std::env::var(name).ok());
-        let proxy = proxy.map_err(|problem| format!("{}: {problem}", place.url))?;
-        self.exchange(place, proxy.as_ref(), request).map_err(|error| match &proxy {
-            None => format!("{}: {}", place.url, explained(&error)),
-            Some(proxy) => format!("{}: {} (through the proxy {proxy})", place.url, explained(&error)),
+    /// Sends one request for the target of `url`, on a new connection.
+    fn send(&self, url: &HttpUrl, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, String> {
+        let proxy = HttpProxy::for_url(url, &|name| std::env::var(name).ok());
+        let proxy = proxy.map_err(|problem| format!("{}: {problem}", url.text))?;
+        self.exchange(url, proxy.as_ref(), request).map_err(|error| match &proxy {
+            None => format!("{}: {}", url.text, describe_io_error(&error)),
+            Some(proxy) => format!("{}: {} (through the proxy {proxy})", url.text, describe_io_error(&error)),
         })
     }
 
     fn exchange(
         &self,
-        place: &HttpPlace,
+        url: &HttpUrl,
         proxy: Option<&HttpProxy>,
         request: HttpRequest<'_>,
     ) -> io::Result<Response<Vec<u8>>> {
-        let address = proxy.map_or((place.host.as_str(), place.port), |proxy| (proxy.host.as_str(), proxy.port));
-        if !place.is_tls {
-            let request = build(place, proxy, request)?;
+        let address = proxy.map_or((url.host.as_str(), url.port), |proxy| (proxy.host.as_str(), proxy.port));
+        if !url.is_tls {
+            let request = build(url, proxy, request)?;
             return blocking::exchange(&mut connect(address, self.deadline)?, request, self.max_bytes);
         }
         let config = self.tls.clone().ok_or_else(|| io::Error::other("TLS is not configured for this URL"))?;
-        let name = ServerName::try_from(place.host.clone()).map_err(|_| io::Error::other("invalid host name"))?;
+        let name = ServerName::try_from(url.host.clone()).map_err(|_| io::Error::other("invalid host name"))?;
         let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut socket = connect(address, self.deadline)?;
         if let Some(proxy) = proxy {
-            open_tunnel(&mut socket, place, proxy)?;
+            open_tunnel(&mut socket, url, proxy)?;
         }
-        blocking::exchange(&mut StreamOwned::new(session, socket), build(place, None, request)?, self.max_bytes)
+        blocking::exchange(&mut StreamOwned::new(session, socket), build(url, None, request)?, self.max_bytes)
     }
 }
 
 /// Describes an I/O error, explaining any TLS error that it wraps.
-fn explained(error: &io::Error) -> String {
-    let refused = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+fn describe_io_error(error: &io::Error) -> String {
+    let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     // The peer here is an HTTP server, not a broker.
-    let told = |refused| explain_tls(refused).replace("the broker's certificate", "its certificate");
-    refused.map_or_else(|| error.to_string(), told)
+    let describe = |tls_error| explain_tls(tls_error).replace("the broker's certificate", "its certificate");
+    tls_error.map_or_else(|| error.to_string(), describe)
 }
 
 /// With a `proxy`, builds the form that a forward proxy expects: an absolute URL, and the proxy's credentials.
-fn build(place: &HttpPlace, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
-    let origin = proxy.map(|_| place.origin()).unwrap_or_default();
+fn build(url: &HttpUrl, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
+    let origin = proxy.map(|_| url.origin()).unwrap_or_default();
     let mut builder = Request::builder()
         .method(request.method)
-        .uri(format!("{origin}{}", place.target))
-        .header(header::HOST, place.authority())
+        .uri(format!("{origin}{}", url.target))
+        .header(header::HOST, url.authority())
         .header(header::USER_AGENT, "ottla")
         .header(header::ACCEPT, "application/json")
         .header(header::CACHE_CONTROL, "no-cache")
@@ -217,9 +216,9 @@ fn build(place: &HttpPlace, proxy: Option<&HttpProxy>, request: HttpRequest<'_>)
     builder.body(request.body.map(|(_, body)| body.to_owned()).unwrap_or_default()).map_err(io::Error::other)
 }
 
-/// Asks the proxy at the other end of `socket` to connect it to `place`.
-fn open_tunnel(socket: &mut Timed, place: &HttpPlace, proxy: &HttpProxy) -> io::Result<()> {
-    let authority = format!("{}:{}", place.url_host(), place.port);
+/// Asks the proxy at the other end of `socket` to connect it to `url`.
+fn open_tunnel(socket: &mut DeadlineSocket, url: &HttpUrl, proxy: &HttpProxy) -> io::Result<()> {
+    let authority = format!("{}:{}", url.url_host(), url.port);
     let mut builder = Request::connect(authority.as_str()).header(header::HOST, authority.as_str());
     if let Some(credentials) = &proxy.authorization {
         builder = builder.header(header::PROXY_AUTHORIZATION, credentials.reveal());
@@ -231,39 +230,43 @@ fn open_tunnel(socket: &mut Timed, place: &HttpPlace, proxy: &HttpProxy) -> io::
     }
 }
 
-fn connect(address: (&str, u16), deadline: Instant) -> io::Result<Timed> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "cannot resolve the host");
+fn connect(address: (&str, u16), deadline: Instant) -> io::Result<DeadlineSocket> {
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "cannot resolve the host");
     for address in address.to_socket_addrs()?.take(ADDRESSES_MAX) {
-        match TcpStream::connect_timeout(&address, left(deadline)? / 2) {
-            Ok(socket) => return Ok(Timed { socket, deadline }),
-            Err(error) => last = error,
+        match TcpStream::connect_timeout(&address, time_left(deadline)? / 2) {
+            Ok(socket) => return Ok(DeadlineSocket { socket, deadline }),
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
-fn left(deadline: Instant) -> io::Result<Duration> {
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(io::Error::new(io::ErrorKind::TimedOut, "the request timed out")) } else { Ok(left) }
+fn time_left(deadline: Instant) -> io::Result<Duration> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    if remaining.is_zero() {
+        Err(io::Error::new(io::ErrorKind::TimedOut, "the request timed out"))
+    } else {
+        Ok(remaining)
+    }
 }
 
 /// A socket with one deadline for all its reads and writes.
-struct Timed {
+struct DeadlineSocket {
     socket: TcpStream,
     deadline: Instant,
 }
 
-impl Read for Timed {
+impl Read for DeadlineSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.set_read_timeout(Some(left(self.deadline)?))?;
-        self.socket.read(buffer).map_err(late)
+        self.socket.set_read_timeout(Some(time_left(self.deadline)?))?;
+        self.socket.read(buffer).map_err(map_timeout)
     }
 }
 
-impl Write for Timed {
+impl Write for DeadlineSocket {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
-        self.socket.set_write_timeout(Some(left(self.deadline)?))?;
-        self.socket.write(buffer).map_err(late)
+        self.socket.set_write_timeout(Some(time_left(self.deadline)?))?;
+        self.socket.write(buffer).map_err(map_timeout)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -272,7 +275,7 @@ impl Write for Timed {
 }
 
 /// Converts `WouldBlock`, which is how the OS reports a socket timeout, to `TimedOut`.
-fn late(error: io::Error) -> io::Error {
+fn map_timeout(error: io::Error) -> io::Error {
     if error.kind() != io::ErrorKind::WouldBlock {
         return error;
     }

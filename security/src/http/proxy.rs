@@ -3,8 +3,8 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use super::{HttpPlace, basic_authorization, percent_decoded};
-use crate::{Get, Secret};
+use super::{HttpUrl, basic_authorization, percent_decoded};
+use crate::{Secret, SettingLookup};
 
 /// A forward proxy that is reached over plain HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl HttpProxy {
     ///
     /// # Errors
     /// If there is a host without a valid port.
-    pub fn of_registry_client(get: Get<'_>) -> Result<Option<HttpProxy>, String> {
+    pub fn from_registry_settings(get: SettingLookup<'_>) -> Result<Option<HttpProxy>, String> {
         let Some(host) = get("proxy.host").filter(|host| !host.trim().is_empty()) else { return Ok(None) };
         let port = get("proxy.port").and_then(|port| port.trim().parse().ok()).filter(|port| *port > 0);
         let port = port.ok_or("proxy.host is set, but proxy.port is not a port number; set both")?;
@@ -30,9 +30,9 @@ impl HttpProxy {
         Ok(Some(HttpProxy { host, port, authorization: None, source: "proxy.host".to_owned() }))
     }
 
-    /// The proxy for `place`, if any. The variables of `environment` never apply to loopback.
-    pub(super) fn of(place: &HttpPlace, environment: Get<'_>) -> Result<Option<HttpProxy>, String> {
-        if let Some(proxy) = &place.proxy {
+    /// The proxy for `target`, if any. The variables of `environment` never apply to loopback.
+    pub(super) fn for_url(target: &HttpUrl, environment: SettingLookup<'_>) -> Result<Option<HttpProxy>, String> {
+        if let Some(proxy) = &target.proxy {
             return Ok(Some(HttpProxy::clone(proxy)));
         }
         // Lower case takes precedence, as in curl.
@@ -42,12 +42,12 @@ impl HttpProxy {
                 Some((name, value))
             })
         };
-        let host = place.host.trim_end_matches('.').to_ascii_lowercase();
+        let host = target.host.trim_end_matches('.').to_ascii_lowercase();
         let exemptions = variable("NO_PROXY").map(|(_, list)| list.to_ascii_lowercase()).unwrap_or_default();
-        if is_loopback(&host) || exemptions.split([',', ' ']).any(|entry| exempts(entry, &host, place.port)) {
+        if is_loopback(&host) || exemptions.split([',', ' ']).any(|entry| exempts(entry, &host, target.port)) {
             return Ok(None);
         }
-        let found = variable(if place.is_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" });
+        let found = variable(if target.is_tls { "HTTPS_PROXY" } else { "HTTP_PROXY" });
         found.map(|(name, url)| HttpProxy::parse(name, url.trim())).transpose()
     }
 
@@ -59,7 +59,7 @@ impl HttpProxy {
             return Err(invalid());
         }
         let (user_info, address) = rest.rsplit_once('@').map_or((None, rest), |(user, address)| (Some(user), address));
-        let HttpPlace { host, port, .. } = HttpPlace::parse("", &format!("http://{address}")).map_err(|_| invalid())?;
+        let HttpUrl { host, port, .. } = HttpUrl::parse("", &format!("http://{address}")).map_err(|_| invalid())?;
         let authorization = user_info.map(|user_info| basic_authorization(&percent_decoded(user_info)));
         Ok(HttpProxy { host, port, authorization, source })
     }
@@ -115,11 +115,11 @@ mod tests {
 
     fn proxy(url: &str, variables: &[(&str, &str)]) -> Result<Option<HttpProxy>, String> {
         let get = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-        HttpProxy::of(&HttpPlace::parse("k", url).unwrap(), &get)
+        HttpProxy::for_url(&HttpUrl::parse("k", url).unwrap(), &get)
     }
 
     #[test]
-    fn each_scheme_has_its_variable() {
+    fn each_scheme_uses_its_own_proxy_variable() {
         let variables =
             [("HTTP_PROXY", "upper:1"), ("http_proxy", "lower:2"), ("HTTPS_PROXY", "http://a:b%40c@tls:3/")];
         assert_eq!(proxy("http://x", &variables).unwrap().unwrap().to_string(), "lower:2, set by http_proxy");
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_proxy_host_needs_a_port() {
-        assert_eq!(HttpProxy::of_registry_client(&|_| None), Ok(None));
-        assert!(HttpProxy::of_registry_client(&|key| (key == "proxy.host").then(|| "p".to_owned())).is_err());
+        assert_eq!(HttpProxy::from_registry_settings(&|_| None), Ok(None));
+        assert!(HttpProxy::from_registry_settings(&|key| (key == "proxy.host").then(|| "p".to_owned())).is_err());
     }
 }

@@ -7,7 +7,7 @@ use std::thread;
 use rustls::ServerConnection;
 
 use super::*;
-use crate::{Authority, ClientTls, ServerTls, TlsSettings};
+use crate::{CertificateAuthority, ClientTls, ServerTls, TlsSettings};
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
@@ -42,17 +42,17 @@ fn redirect(status: u16, location: &str) -> Vec<u8> {
     format!("HTTP/1.1 {status} Moved\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n").into()
 }
 
-fn place(url: &str, proxy: Option<SocketAddr>) -> HttpPlace {
+fn target_url(url: &str, proxy: Option<SocketAddr>) -> HttpUrl {
     let get = |key: &str| proxy.map(|at| if key == "proxy.host" { at.ip().to_string() } else { at.port().to_string() });
-    let mut proxy = HttpProxy::of_registry_client(&get).unwrap();
+    let mut proxy = HttpProxy::from_registry_settings(&get).unwrap();
     proxy.iter_mut().for_each(|proxy| proxy.authorization = Some(Secret::new("Basic proxy")));
-    HttpPlace { proxy: proxy.map(Box::new), ..HttpPlace::parse("k", url).unwrap() }
+    HttpUrl { proxy: proxy.map(Box::new), ..HttpUrl::parse("k", url).unwrap() }
 }
 
-fn send(method: &str, place: &HttpPlace, tls: Option<Arc<ClientConfig>>) -> Result<String, String> {
+fn send(method: &str, target_url: &HttpUrl, tls: Option<Arc<ClientConfig>>) -> Result<String, String> {
     let (authorization, body) = (Secret::new("Basic user"), (method != "GET").then_some(("text/plain", "body")));
-    let request = HttpRequest { method, target: &place.target, authorization: Some(&authorization), body };
-    ask(place, tls, request, HttpLimits::SMALL).map(|answer| String::from_utf8(answer.body).unwrap())
+    let request = HttpRequest { method, target: &target_url.target, authorization: Some(&authorization), body };
+    http_request(target_url, tls, request, HttpLimits::SMALL).map(|response| String::from_utf8(response.body).unwrap())
 }
 
 #[test]
@@ -60,21 +60,21 @@ fn informational_responses_and_latin_1_headers_are_skipped() {
     let interim = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n";
     let last = b"HTTP/1.1 200 OK\r\nSet-Cookie: a=caf\xe9\r\nContent-Length: 2\r\n\r\nok";
     let (address, _requests) = server(vec![[&interim[..], last].concat()]);
-    assert_eq!(send("POST", &place(&format!("http://{address}"), None), None).as_deref(), Ok("ok"));
+    assert_eq!(send("POST", &target_url(&format!("http://{address}"), None), None).as_deref(), Ok("ok"));
 }
 
 #[test]
 fn a_complete_response_does_not_wait_for_the_close_and_a_missing_one_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let place = place(&format!("http://{}", listener.local_addr().unwrap()), None);
+    let target_url = target_url(&format!("http://{}", listener.local_addr().unwrap()), None);
     let server = thread::spawn(move || {
         let mut socket = listener.accept().unwrap().0;
         respond(&mut socket, OK.as_bytes());
         (listener, socket)
     });
-    assert_eq!(send("GET", &place, None).as_deref(), Ok("ok"));
+    assert_eq!(send("GET", &target_url, None).as_deref(), Ok("ok"));
     let _open = server.join().unwrap();
-    let error = get_public(&place, None, HttpLimits { timeout: Duration::from_millis(50), ..HttpLimits::SMALL });
+    let error = get_public(&target_url, None, HttpLimits { timeout: Duration::from_millis(50), ..HttpLimits::SMALL });
     assert!(error.as_ref().is_err_and(|error| error.contains("timed out")), "{error:?}");
 }
 
@@ -82,7 +82,7 @@ fn a_complete_response_does_not_wait_for_the_close_and_a_missing_one_times_out()
 fn credentials_follow_redirects_within_their_origin_only() {
     let (other, other_requests) = server(vec![OK.into()]);
     let (address, requests) = server(vec![redirect(302, "../c"), redirect(301, &format!("//{other}/d"))]);
-    assert_eq!(send("GET", &place(&format!("http://{address}/x/a/b"), None), None).as_deref(), Ok("ok"));
+    assert_eq!(send("GET", &target_url(&format!("http://{address}/x/a/b"), None), None).as_deref(), Ok("ok"));
     let second = requests.iter().nth(1).unwrap();
     assert!(second.starts_with("GET /x/c ") && second.contains("Authorization: Basic user"), "{second}");
     let third = other_requests.recv().unwrap();
@@ -91,32 +91,36 @@ fn credentials_follow_redirects_within_their_origin_only() {
 
 #[test]
 fn a_request_body_is_repeated_only_for_307_and_308_within_its_origin() {
-    let elsewhere = redirect(307, "http://127.0.0.1:1/");
+    let cross_origin = redirect(307, "http://127.0.0.1:1/");
     let (address, requests) =
-        server(vec![redirect(308, "b"), redirect(303, "c"), OK.into(), elsewhere, redirect(302, "b")]);
-    let place = place(&format!("http://{address}/a"), None);
-    assert_eq!(send("POST", &place, None).as_deref(), Ok("ok"));
+        server(vec![redirect(308, "b"), redirect(303, "c"), OK.into(), cross_origin, redirect(302, "b")]);
+    let target_url = target_url(&format!("http://{address}/a"), None);
+    assert_eq!(send("POST", &target_url, None).as_deref(), Ok("ok"));
     let seen: Vec<String> = requests.iter().take(3).collect();
     assert!(seen[1].starts_with("POST /b ") && seen[1].ends_with("body"), "{seen:?}");
     assert!(seen[2].starts_with("GET /c ") && !seen[2].ends_with("body"), "{seen:?}");
     for _ in 0..2 {
-        assert!(send("POST", &place, None).unwrap_err().contains("redirected to"));
+        assert!(send("POST", &target_url, None).unwrap_err().contains("redirected to"));
     }
 }
 
 #[test]
 fn a_confined_request_stays_below_its_url() {
     let (address, _requests) = server(vec![redirect(302, "b"), OK.into(), redirect(302, "../elsewhere")]);
-    let place = place(&format!("http://{address}/connect"), None);
+    let target_url = target_url(&format!("http://{address}/connect"), None);
     let request = HttpRequest { method: "GET", target: "/connect/a", authorization: None, body: None };
-    assert_eq!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap().body, b"ok");
-    assert!(ask_within(&place, None, request, HttpLimits::SMALL).unwrap_err().contains("redirected to ../elsewhere"));
+    assert_eq!(http_request_within(&target_url, None, request, HttpLimits::SMALL).unwrap().body, b"ok");
+    assert!(
+        http_request_within(&target_url, None, request, HttpLimits::SMALL)
+            .unwrap_err()
+            .contains("redirected to ../elsewhere")
+    );
 }
 
 #[test]
 fn a_proxy_receives_the_absolute_url() {
     let (proxy, requests) = server(vec![OK.into()]);
-    assert_eq!(send("GET", &place("http://registry.invalid:8081/a?b", Some(proxy)), None).as_deref(), Ok("ok"));
+    assert_eq!(send("GET", &target_url("http://registry.invalid:8081/a?b", Some(proxy)), None).as_deref(), Ok("ok"));
     let request = requests.recv().unwrap();
     assert!(request.starts_with("GET http://registry.invalid:8081/a?b HTTP/1.1\r\nHost: registry.invalid:8081\r\n"));
     assert!(request.contains("Proxy-Authorization: Basic proxy"), "{request}");
@@ -124,19 +128,19 @@ fn a_proxy_receives_the_absolute_url() {
 
 #[test]
 fn https_goes_through_a_connect_tunnel() {
-    let authority = Authority::create("tests", 1).unwrap();
-    let issued = authority.issue("registry", &["registry.invalid".into()], 1).unwrap();
+    let ca = CertificateAuthority::create("tests", 1).unwrap();
+    let issued = ca.issue("registry", &["registry.invalid".into()], 1).unwrap();
     let settings = |key: &str| match key {
         "ssl.keystore.type" | "ssl.truststore.type" => Some("PEM".to_owned()),
         "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
         "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
-        "ssl.truststore.certificates" => Some(authority.certificate_pem().to_string()),
+        "ssl.truststore.certificates" => Some(ca.certificate_pem().to_string()),
         _ => None,
     };
-    let server_tls = ServerTls::load(&TlsSettings::of_server(&settings).unwrap()).unwrap();
-    let client_tls = ClientTls::load(&TlsSettings::of_client(&settings).unwrap()).unwrap();
+    let server_tls = ServerTls::load(&TlsSettings::for_server(&settings).unwrap()).unwrap();
+    let client_tls = ClientTls::load(&TlsSettings::for_client(&settings).unwrap()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let place = place("https://registry.invalid/a", Some(listener.local_addr().unwrap()));
+    let target_url = target_url("https://registry.invalid/a", Some(listener.local_addr().unwrap()));
     let proxy = thread::spawn(move || {
         respond(&mut listener.accept().unwrap().0, b"HTTP/1.1 407 No\r\nContent-Length: 0\r\n\r\n");
         let mut socket = listener.accept().unwrap().0;
@@ -144,9 +148,9 @@ fn https_goes_through_a_connect_tunnel() {
         let mut tunnel = StreamOwned::new(ServerConnection::new(server_tls.config()).unwrap(), socket);
         (outer, respond(&mut tunnel, OK.as_bytes()))
     });
-    let refused = send("GET", &place, Some(client_tls.config())).unwrap_err();
-    assert!(refused.contains("407") && refused.contains("proxy.host"), "{refused}");
-    assert_eq!(send("GET", &place, Some(client_tls.config())).as_deref(), Ok("ok"));
+    let error = send("GET", &target_url, Some(client_tls.config())).unwrap_err();
+    assert!(error.contains("407") && error.contains("proxy.host"), "{error}");
+    assert_eq!(send("GET", &target_url, Some(client_tls.config())).as_deref(), Ok("ok"));
     let (outer, inner) = proxy.join().unwrap();
     assert!(outer.starts_with("CONNECT registry.invalid:443 HTTP/1.1\r\n"), "{outer}");
     assert!(outer.contains("Basic proxy") && !outer.contains("Basic user"), "{outer}");

@@ -9,7 +9,7 @@ fn options(text: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn lines_from_manuals_and_secrets_are_read() {
+fn real_world_jaas_configs_are_parsed() {
     for (text, mechanism, expected) in [
         (
             "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" \
@@ -67,7 +67,7 @@ fn values_are_escaped_as_in_java() {
 }
 
 #[test]
-fn mistakes_are_told_with_their_place_and_without_secrets() {
+fn errors_include_position_and_omit_secrets() {
     for (text, expected) in [
         ("", "line 1, column 1: expected a login module class"),
         ("C;", "line 1, column 2: expected 'required' after the class"),
@@ -100,7 +100,7 @@ fn mistakes_are_told_with_their_place_and_without_secrets() {
 }
 
 #[test]
-fn files_have_entries_of_several_modules() {
+fn jaas_file_entries_may_have_several_modules() {
     let text = "
         // brokers
         KafkaServer {

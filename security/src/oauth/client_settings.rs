@@ -1,55 +1,55 @@
 //! OAUTHBEARER client settings, in both Java's form (partly JAAS options) and librdkafka's.
 
-use super::client::Identity;
-use super::place::Place;
+use super::client::BearerCredentials;
+use super::location::ResourceLocation;
 use super::token_source::{Endpoint, TokenSource};
 use crate::http::basic_authorization;
-use crate::{Get, JaasModule, Secret, TlsSettings};
+use crate::{JaasModule, Secret, SettingLookup, TlsSettings};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-const UNSECURED_LIFE_SECONDS: i64 = 3600;
+const UNSECURED_LIFETIME_SECONDS: i64 = 3600;
 
 /// Looks up a setting or a JAAS option.
-type Find<'a> = &'a dyn Fn(&str) -> Option<String>;
+type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-impl Identity {
+impl BearerCredentials {
     /// Reads the settings. The error names the missing or invalid setting and the remedy.
-    pub(crate) fn read(get: Get<'_>, module: Option<&JaasModule>) -> Result<Identity, String> {
+    pub(crate) fn read(get: SettingLookup<'_>, module: Option<&JaasModule>) -> Result<BearerCredentials, String> {
         let value = |key: &str| get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         let option = |key: &str| Some(module?.option(key)?.reveal().to_owned());
-        refuse_unknown(&value)?;
-        let mut extensions = options_of(module, "extension_");
-        extensions.extend(options_of(module, "unsecuredLoginExtension_"));
+        reject_unsupported(&value)?;
+        let mut extensions = options_with_prefix(module, "extension_");
+        extensions.extend(options_with_prefix(module, "unsecuredLoginExtension_"));
         extensions.extend(pairs(&value("sasl.oauthbearer.extensions").unwrap_or_default(), ','));
         let source = match value(URL) {
-            Some(url) => match Place::parse(URL, &url)? {
-                Place::File(path) => TokenSource::File(path),
-                Place::Http(place) => {
+            Some(url) => match ResourceLocation::parse(URL, &url)? {
+                ResourceLocation::File(path) => TokenSource::File(path),
+                ResourceLocation::Http(endpoint_url) => {
                     // The token endpoint has its own TLS settings, because its CA is rarely the brokers' CA.
-                    let of_tls = |key: &str| match key {
+                    let tls_setting = |key: &str| match key {
                         "ssl.ca.location" => option(key).or_else(|| value("https.ca.location")),
                         _ => option(key),
                     };
                     TokenSource::Endpoint(Box::new(Endpoint {
-                        tls: if place.is_tls { Some(TlsSettings::of_client(&of_tls)?) } else { None },
-                        place,
+                        tls: if endpoint_url.is_tls { Some(TlsSettings::for_client(&tls_setting)?) } else { None },
+                        url: endpoint_url,
                         authorization: authorization(&value, &option)?,
                         form: form(value("sasl.oauthbearer.scope").or_else(|| option("scope"))),
-                        last: Mutex::new(None),
+                        cached: Mutex::new(None),
                     }))
                 }
             },
             None => unsecured(&value, module)?,
         };
-        Ok(Identity { source, extensions })
+        Ok(BearerCredentials { source, extensions })
     }
 }
 
 /// Rejects settings that require a JVM class or an unsupported grant type.
-fn refuse_unknown(value: Find<'_>) -> Result<(), String> {
+fn reject_unsupported(value: Lookup<'_>) -> Result<(), String> {
     for (key, known) in [
         ("sasl.login.callback.handler.class", &["OAuthBearerLoginCallbackHandler"][..]),
         (
@@ -71,7 +71,7 @@ fn refuse_unknown(value: Find<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn authorization(value: Find<'_>, option: Find<'_>) -> Result<Secret, String> {
+fn authorization(value: Lookup<'_>, option: Lookup<'_>) -> Result<Secret, String> {
     let find = |name: &str, java: &str| {
         let names = [format!("sasl.oauthbearer.client.credentials.{name}"), format!("sasl.oauthbearer.{name}")];
         let found = names.iter().find_map(|key| value(key)).or_else(|| option(java));
@@ -81,29 +81,31 @@ fn authorization(value: Find<'_>, option: Find<'_>) -> Result<Secret, String> {
     };
     let (mut id, mut secret) = (find("client.id", "clientId")?, find("client.secret", "clientSecret")?);
     if value("sasl.oauthbearer.header.urlencode").is_some_and(|value| value == "true") {
-        (id, secret) = (encoded(&id), encoded(&secret));
+        (id, secret) = (form_encode(&id), form_encode(&secret));
     }
     Ok(basic_authorization(&format!("{id}:{secret}")))
 }
 
 fn form(scope: Option<String>) -> String {
-    let scope = scope.map(|scope| format!("&scope={}", encoded(scope.trim()))).unwrap_or_default();
+    let scope = scope.map(|scope| format!("&scope={}", form_encode(scope.trim()))).unwrap_or_default();
     format!("grant_type=client_credentials{scope}")
 }
 
 /// Configures self-issued unsigned tokens, for servers that accept them.
-fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource, String> {
+fn unsecured(value: Lookup<'_>, module: Option<&JaasModule>) -> Result<TokenSource, String> {
     let mut claims = Map::new();
-    let mut life =
-        module.and_then(|module| module.option("unsecuredLoginLifetimeSeconds")).map(|life| life.reveal().to_owned());
-    claims
-        .extend(options_of(module, "unsecuredLoginStringClaim_").into_iter().map(|(claim, text)| (claim, text.into())));
-    for (claim, text) in options_of(module, "unsecuredLoginNumberClaim_") {
+    let mut lifetime = module
+        .and_then(|module| module.option("unsecuredLoginLifetimeSeconds"))
+        .map(|lifetime| lifetime.reveal().to_owned());
+    claims.extend(
+        options_with_prefix(module, "unsecuredLoginStringClaim_").into_iter().map(|(claim, text)| (claim, text.into())),
+    );
+    for (claim, text) in options_with_prefix(module, "unsecuredLoginNumberClaim_") {
         let number: Value =
             text.parse::<f64>().map_err(|_| format!("unsecuredLoginNumberClaim_{claim} must be a number"))?.into();
         claims.insert(claim, number);
     }
-    for (claim, text) in options_of(module, "unsecuredLoginListClaim_") {
+    for (claim, text) in options_with_prefix(module, "unsecuredLoginListClaim_") {
         // The first character is the list separator.
         let separator = text.chars().next().unwrap_or(',');
         let items: Vec<&str> = text.split(separator).skip(1).collect();
@@ -116,7 +118,7 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
         let mut config: BTreeMap<String, String> =
             pairs(&value("sasl.oauthbearer.config").unwrap_or_default(), ' ').collect();
         subject = config.remove("principalClaimName").or(subject);
-        life = config.remove("lifeSeconds").or(life);
+        lifetime = config.remove("lifeSeconds").or(lifetime);
         if let Some(user) = config.remove("principal") {
             claims.insert(subject.clone().unwrap_or_else(|| "sub".into()), user.into());
         }
@@ -132,13 +134,13 @@ fn unsecured(value: Find<'_>, module: Option<&JaasModule>) -> Result<TokenSource
              tokens, set unsecuredLoginStringClaim_{subject} in sasl.jaas.config"
         ));
     }
-    let life_seconds = life.map_or(Ok(UNSECURED_LIFE_SECONDS), |life| life.trim().parse());
-    let life_seconds = life_seconds.map_err(|_| "unsecuredLoginLifetimeSeconds must be a number of seconds")?;
-    Ok(TokenSource::Unsecured { claims, life_seconds })
+    let lifetime_seconds = lifetime.map_or(Ok(UNSECURED_LIFETIME_SECONDS), |lifetime| lifetime.trim().parse());
+    let lifetime_seconds = lifetime_seconds.map_err(|_| "unsecuredLoginLifetimeSeconds must be a number of seconds")?;
+    Ok(TokenSource::Unsecured { claims, lifetime_seconds })
 }
 
 /// Returns the options whose names start with `prefix`, with the prefix removed.
-fn options_of(module: Option<&JaasModule>, prefix: &str) -> BTreeMap<String, String> {
+fn options_with_prefix(module: Option<&JaasModule>, prefix: &str) -> BTreeMap<String, String> {
     let options = module.into_iter().flat_map(|module| &module.options);
     let options = options.filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value.reveal())));
     options.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
@@ -150,7 +152,7 @@ fn pairs(text: &str, separator: char) -> impl Iterator<Item = (String, String)> 
 }
 
 /// Encodes a value as `application/x-www-form-urlencoded`.
-fn encoded(text: &str) -> String {
+fn form_encode(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
         match byte {

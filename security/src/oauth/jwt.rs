@@ -10,18 +10,18 @@ pub(super) struct Jwt<'a> {
     pub(super) key_id: Option<String>,
     pub(super) claims: Map<String, Value>,
     /// The text that the signature covers.
-    pub(super) signed: &'a str,
+    pub(super) signing_input: &'a str,
     pub(super) signature: Vec<u8>,
 }
 
 impl<'a> Jwt<'a> {
     pub(super) fn read(token: &'a str) -> Result<Jwt<'a>, String> {
-        let (signed, signature) =
+        let (signing_input, signature) =
             token.rsplit_once('.').ok_or("it is not a valid JWT: it has one part instead of three")?;
         let (header, claims) =
-            signed.split_once('.').ok_or("it is not a valid JWT: it has two parts instead of three")?;
-        let mut header = object(header).ok_or("it is not a valid JWT: its header cannot be parsed")?;
-        let mut claims = object(claims).ok_or("it is not a valid JWT: its claims cannot be parsed")?;
+            signing_input.split_once('.').ok_or("it is not a valid JWT: it has two parts instead of three")?;
+        let mut header = decode_object(header).ok_or("it is not a valid JWT: its header cannot be parsed")?;
+        let mut claims = decode_object(claims).ok_or("it is not a valid JWT: its claims cannot be parsed")?;
         // Some issuers write absent claims as null.
         claims.retain(|_, value| !value.is_null());
         let signature =
@@ -33,7 +33,7 @@ impl<'a> Jwt<'a> {
             return Err("its header has no signature algorithm (alg)".into());
         };
         let key_id = header.remove("kid").and_then(|id| id.as_str().map(str::to_owned));
-        Ok(Jwt { algorithm, key_id, claims, signed, signature })
+        Ok(Jwt { algorithm, key_id, claims, signing_input, signature })
     }
 
     /// Returns the unverified issue and expiry times, for clients that only forward the token.
@@ -49,14 +49,14 @@ pub(super) fn unix_ms(seconds: &Value) -> Option<i64> {
 }
 
 /// Encodes an unsigned token.
-pub(super) fn unsigned(claims: &Map<String, Value>) -> String {
+pub(super) fn encode_unsigned(claims: &Map<String, Value>) -> String {
     let part = |text: &str| base64::encode_url(text.as_bytes());
     format!("{}.{}.", part(r#"{"alg":"none"}"#), part(&Value::Object(claims.clone()).to_string()))
 }
 
-fn object(part: &str) -> Option<Map<String, Value>> {
+fn decode_object(part: &str) -> Option<Map<String, Value>> {
     match serde_json::from_slice(&base64::decode_url(part)?) {
-        Ok(Value::Object(object)) => Some(object),
+        Ok(Value::Object(decode_object)) => Some(decode_object),
         _ => None,
     }
 }

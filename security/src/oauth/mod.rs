@@ -6,16 +6,16 @@
 mod claims;
 mod client;
 mod client_settings;
+mod jwks;
 mod jwt;
-mod keys;
+mod location;
 mod message;
-mod place;
 mod server;
 mod settings;
 mod token_source;
 mod verifier;
 
-pub(crate) use client::{Client, Identity};
+pub(crate) use client::{BearerCredentials, Client};
 pub(crate) use server::Server;
 pub use server::bearer_token;
 pub use settings::BearerSettings;

@@ -2,9 +2,9 @@
 //! after the client acknowledges it.
 
 use super::message::ClientFirst;
-use crate::exchange::{Accounts, Refusal, Step, shown};
+use crate::sasl_server::{AuthnFailure, CredentialStore, SaslStep, sanitize_for_log};
 
-const REFUSED: &str = r#"{"status":"invalid_token"}"#;
+const INVALID_TOKEN_CHALLENGE: &str = r#"{"status":"invalid_token"}"#;
 
 /// The token in a client's first OAUTHBEARER message.
 pub fn bearer_token(message: &[u8]) -> Option<&str> {
@@ -14,41 +14,44 @@ pub fn bearer_token(message: &[u8]) -> Option<&str> {
 #[derive(Default)]
 pub(crate) struct Server {
     /// The rejection reason, kept until the client acknowledges the error challenge.
-    refused: Option<String>,
+    rejection: Option<String>,
 }
 
 impl Server {
-    pub(crate) fn refusal(&self) -> Option<&str> {
-        self.refused.as_deref()
+    pub(crate) fn rejection(&self) -> Option<&str> {
+        self.rejection.as_deref()
     }
 
-    pub(crate) fn next(&mut self, message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
+    pub(crate) fn next(&mut self, message: &[u8], credentials: &dyn CredentialStore) -> Result<SaslStep, AuthnFailure> {
         // Any message after the error challenge fails the exchange.
-        if let Some(reason) = self.refused.take() {
-            return Err(Refusal::new(REFUSED, reason));
+        if let Some(reason) = self.rejection.take() {
+            return Err(AuthnFailure::new(INVALID_TOKEN_CHALLENGE, reason));
         }
-        let first = ClientFirst::read(message).map_err(|what| format!("the message is malformed: {what}"))?;
-        match accounts.bearer(first.token) {
+        let first = ClientFirst::read(message).map_err(|problem| format!("the message is malformed: {problem}"))?;
+        match credentials.bearer(first.token) {
             Err(reason) => {
-                self.refused = Some(reason);
-                Ok(Step::Challenge(REFUSED.into()))
+                self.rejection = Some(reason);
+                Ok(SaslStep::Challenge(INVALID_TOKEN_CHALLENGE.into()))
             }
             Ok(bearer) if first.authorization.is_some_and(|other| other != bearer.user) => {
-                let wanted = first.authorization.unwrap_or_default();
-                let told = format!(
-                    "Authentication failed: Client requested an authorization id ({wanted}) that is different from the \
+                let requested = first.authorization.unwrap_or_default();
+                let client_message = format!(
+                    "Authentication failed: Client requested an authorization id ({requested}) that is different from the \
                      token's principal name ({})",
                     bearer.user
                 );
-                Err(Refusal::new(
-                    &told,
-                    format!("the authorization ID does not match the token's principal {}", shown(&bearer.user)),
+                Err(AuthnFailure::new(
+                    &client_message,
+                    format!(
+                        "the authorization ID does not match the token's principal {}",
+                        sanitize_for_log(&bearer.user)
+                    ),
                 ))
             }
-            Ok(bearer) => Ok(Step::Done {
-                answer: Vec::new(),
+            Ok(bearer) => Ok(SaslStep::Done {
+                response: Vec::new(),
                 user: bearer.user,
-                by_token: false,
+                is_token_authenticated: false,
                 expires_unix_ms: Some(bearer.expires_unix_ms),
             }),
         }

@@ -1,8 +1,8 @@
 //! A listener's `sasl.oauthbearer.*` settings, which determine the tokens that it accepts.
 
 use super::claims::ClaimRules;
-use super::place::Place;
-use crate::{Get, TlsSettings, parse_jaas};
+use super::location::ResourceLocation;
+use crate::{SettingLookup, TlsSettings, parse_jaas};
 
 pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
@@ -15,13 +15,13 @@ const UNSECURED: &str = "ottla.oauthbearer.unsecured";
 pub struct BearerSettings {
     pub(super) rules: ClaimRules,
     /// `None` if the listener accepts unsigned tokens.
-    pub(super) keys: Option<KeySettings>,
+    pub(super) keys: Option<JwksSettings>,
 }
 
 /// The JWKS location and its refresh intervals.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct KeySettings {
-    pub(super) place: Place,
+pub(super) struct JwksSettings {
+    pub(super) location: ResourceLocation,
     /// The TLS settings for an https URL.
     pub(super) tls: Option<TlsSettings>,
     pub(super) refresh_ms: i64,
@@ -50,7 +50,7 @@ impl BearerSettings {
     ///
     /// # Errors
     /// A message that names the missing or invalid setting and the remedy.
-    pub fn read(get: Get<'_>) -> Result<BearerSettings, String> {
+    pub fn read(get: SettingLookup<'_>) -> Result<BearerSettings, String> {
         let value = |key: &str| get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
         let is_on = |key: &str| match value(key).as_deref() {
             None | Some("false") => Ok(false),
@@ -70,10 +70,10 @@ impl BearerSettings {
             )),
             (None, true) => Ok(BearerSettings { rules: unsecured_rules(&option)?, keys: None }),
             (Some(url), false) => {
-                let place = Place::parse(URL, &url)?;
-                let tls = if place.is_tls() { Some(TlsSettings::of_client(&option)?) } else { None };
-                let keys = KeySettings {
-                    place,
+                let location = ResourceLocation::parse(URL, &url)?;
+                let tls = if location.is_tls() { Some(TlsSettings::for_client(&option)?) } else { None };
+                let keys = JwksSettings {
+                    location,
                     tls,
                     refresh_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?,
                     retry_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?,
@@ -106,8 +106,8 @@ impl BearerSettings {
                     issuer,
                     audience: audience
                         .split(',')
-                        .map(|one| one.trim().to_owned())
-                        .filter(|one| !one.is_empty())
+                        .map(|entry| entry.trim().to_owned())
+                        .filter(|entry| !entry.is_empty())
                         .collect(),
                     subject_claim: value("sasl.oauthbearer.sub.claim.name").unwrap_or_else(|| "sub".into()),
                     scope_claim: value("sasl.oauthbearer.scope.claim.name").unwrap_or_else(|| "scope".into()),
@@ -133,7 +133,7 @@ fn unsecured_rules(option: &dyn Fn(&str) -> Option<String>) -> Result<ClaimRules
     })
 }
 
-fn number(value: &dyn Fn(&str) -> Option<String>, key: &str, usual: i64) -> Result<i64, String> {
-    let Some(text) = value(key) else { return Ok(usual) };
+fn number(value: &dyn Fn(&str) -> Option<String>, key: &str, default: i64) -> Result<i64, String> {
+    let Some(text) = value(key) else { return Ok(default) };
     text.parse().ok().filter(|number| *number >= 0).ok_or_else(|| format!("{key} must be a non-negative integer"))
 }

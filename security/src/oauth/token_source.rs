@@ -1,8 +1,8 @@
 //! A client's token sources: a file, an OAuth token endpoint, or self-issued unsigned tokens.
 
-use super::jwt::{Jwt, unsigned};
-use crate::exchange::shown;
-use crate::http::{HttpLimits, HttpPlace, HttpRequest, ask};
+use super::jwt::{Jwt, encode_unsigned};
+use crate::http::{HttpLimits, HttpRequest, HttpUrl, http_request};
+use crate::sasl_server::sanitize_for_log;
 use crate::{ClientTls, Secret, TlsSettings};
 use serde_json::{Map, Value};
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 /// The percentage of a token's lifetime after which it is refreshed, as in Java.
 const REFRESH_PERCENT: i64 = 80;
 /// The assumed lifetime of a token that does not specify one.
-const USUAL_LIFE_MS: i64 = 60_000;
+const DEFAULT_LIFETIME_MS: i64 = 60_000;
 
 #[derive(Debug)]
 pub(crate) enum TokenSource {
@@ -21,24 +21,24 @@ pub(crate) enum TokenSource {
     /// Only for servers that accept unsigned tokens.
     Unsecured {
         claims: Map<String, Value>,
-        life_seconds: i64,
+        lifetime_seconds: i64,
     },
 }
 
 /// A token endpoint that uses the client credentials grant (RFC 6749, section 4.4).
 #[derive(Debug)]
 pub(crate) struct Endpoint {
-    pub(super) place: HttpPlace,
+    pub(super) url: HttpUrl,
     pub(super) tls: Option<TlsSettings>,
     pub(super) authorization: Secret,
     pub(super) form: String,
-    pub(super) last: Mutex<Option<Fetched>>,
+    pub(super) cached: Mutex<Option<CachedToken>>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Fetched {
+pub(super) struct CachedToken {
     token: Secret,
-    from_unix_ms: i64,
+    fetched_unix_ms: i64,
     refresh_unix_ms: i64,
     expires_unix_ms: i64,
 }
@@ -56,12 +56,12 @@ impl TokenSource {
                 }
             }
             TokenSource::Endpoint(endpoint) => endpoint.token(now_unix_ms),
-            TokenSource::Unsecured { claims, life_seconds } => {
+            TokenSource::Unsecured { claims, lifetime_seconds } => {
                 let mut claims = claims.clone();
                 let now_seconds = now_unix_ms / 1000;
                 claims.insert("iat".into(), now_seconds.into());
-                claims.insert("exp".into(), now_seconds.saturating_add(*life_seconds).into());
-                Ok(Secret::new(unsigned(&claims)))
+                claims.insert("exp".into(), now_seconds.saturating_add(*lifetime_seconds).into());
+                Ok(Secret::new(encode_unsigned(&claims)))
             }
         }
     }
@@ -71,51 +71,51 @@ impl Endpoint {
     /// Returns the cached token until its refresh time, or until its expiry if refreshing fails. Concurrent callers
     /// wait for a fetch in progress.
     fn token(&self, now_unix_ms: i64) -> Result<Secret, String> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_good = |fetched: &&Fetched, end: i64| (fetched.from_unix_ms..end).contains(&now_unix_ms);
-        if let Some(fetched) = last.as_ref().filter(|fetched| is_good(fetched, fetched.refresh_unix_ms)) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_valid = |fetched: &&CachedToken, end: i64| (fetched.fetched_unix_ms..end).contains(&now_unix_ms);
+        if let Some(fetched) = cached.as_ref().filter(|fetched| is_valid(fetched, fetched.refresh_unix_ms)) {
             return Ok(fetched.token.clone());
         }
         match self.fetch(now_unix_ms) {
-            Ok(fetched) => Ok(last.insert(fetched).token.clone()),
+            Ok(fetched) => Ok(cached.insert(fetched).token.clone()),
             Err(problem) => {
-                let old = last.as_ref().filter(|fetched| is_good(fetched, fetched.expires_unix_ms));
+                let old = cached.as_ref().filter(|fetched| is_valid(fetched, fetched.expires_unix_ms));
                 old.map(|fetched| fetched.token.clone()).ok_or(problem)
             }
         }
     }
 
-    fn fetch(&self, now_unix_ms: i64) -> Result<Fetched, String> {
-        let url = &self.place.url;
+    fn fetch(&self, now_unix_ms: i64) -> Result<CachedToken, String> {
+        let url = &self.url.text;
         let tls = self.tls.as_ref().map(ClientTls::load).transpose()?;
         let request = HttpRequest {
             method: "POST",
-            target: &self.place.target,
+            target: &self.url.target,
             authorization: Some(&self.authorization),
             body: Some(("application/x-www-form-urlencoded", &self.form)),
         };
-        let answer = ask(&self.place, tls.map(|tls| tls.config()), request, HttpLimits::SMALL)?;
-        let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let response = http_request(&self.url, tls.map(|tls| tls.config()), request, HttpLimits::SMALL)?;
+        let document: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let text = |name: &str| document.get(name).and_then(Value::as_str);
-        if answer.status != 200 {
+        if response.status != 200 {
             let error = ["error", "error_description", "errorCode", "errorSummary"].into_iter().filter_map(text);
-            let error = shown(&error.collect::<Vec<_>>().join(": "));
-            return Err(format!("the token request to {url} failed: status {} {error}", answer.status)
+            let error = sanitize_for_log(&error.collect::<Vec<_>>().join(": "));
+            return Err(format!("the token request to {url} failed: status {} {error}", response.status)
                 .trim_end()
                 .to_owned());
         }
         let token = text("access_token")
             .or(text("id_token"))
             .ok_or_else(|| format!("the response from {url} has no access_token"))?;
-        let said = document.get("expires_in").and_then(Value::as_f64).map(|seconds| (seconds * 1000.0) as i64);
-        let written =
+        let expires_in_ms = document.get("expires_in").and_then(Value::as_f64).map(|seconds| (seconds * 1000.0) as i64);
+        let claimed_ms =
             Jwt::read(token).ok().and_then(|jwt| jwt.lifetime_unix_ms()).map(|(from, to)| to.saturating_sub(from));
-        let life_ms = said.or(written).unwrap_or(USUAL_LIFE_MS).max(0);
-        Ok(Fetched {
+        let lifetime_ms = expires_in_ms.or(claimed_ms).unwrap_or(DEFAULT_LIFETIME_MS).max(0);
+        Ok(CachedToken {
             token: Secret::new(token),
-            from_unix_ms: now_unix_ms,
-            refresh_unix_ms: now_unix_ms.saturating_add(life_ms.saturating_mul(REFRESH_PERCENT) / 100),
-            expires_unix_ms: now_unix_ms.saturating_add(life_ms),
+            fetched_unix_ms: now_unix_ms,
+            refresh_unix_ms: now_unix_ms.saturating_add(lifetime_ms.saturating_mul(REFRESH_PERCENT) / 100),
+            expires_unix_ms: now_unix_ms.saturating_add(lifetime_ms),
         })
     }
 }

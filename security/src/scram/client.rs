@@ -2,8 +2,8 @@
 
 use super::credential::{client_key, salted_password, server_key};
 use super::messages::{ServerFirst, read_server_final, write_name};
-use super::{Hash, ITERATIONS_MIN, nonce, xor};
-use crate::secret::is_equal;
+use super::{ITERATIONS_MIN, ScramHash, nonce, xor};
+use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret, base64};
 
 /// Limits the CPU time that a server can make the client spend. Kafka stores at most 16384 iterations.
@@ -23,12 +23,12 @@ enum State {
     First,
     /// Holds the expected server signature.
     Final(Vec<u8>),
-    Over,
+    Finished,
 }
 
 impl Client {
     /// Starts an exchange and returns the first message. `is_token` means that `user` is a delegation token id.
-    pub(crate) fn begin(
+    pub(crate) fn start(
         mechanism: Mechanism,
         user: &str,
         password: Secret,
@@ -52,11 +52,11 @@ impl Client {
 
     /// Returns the next message, or `None` once the server's signature is verified.
     pub(crate) fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
-        match std::mem::replace(&mut self.state, State::Over) {
+        match std::mem::replace(&mut self.state, State::Finished) {
             State::First => self.prove(challenge).map(Some),
             State::Final(expected) => {
-                let signature = read_server_final(challenge).map_err(|what| self.malformed("last", &what))?;
-                if !is_equal(&signature, &expected) {
+                let signature = read_server_final(challenge).map_err(|problem| self.malformed("last", &problem))?;
+                if !constant_time_eq(&signature, &expected) {
                     return Err(
                         "the server's signature is invalid: it does not know the password and may be an impostor"
                             .into(),
@@ -64,31 +64,32 @@ impl Client {
                 }
                 Ok(None)
             }
-            State::Over => Err(format!("the server sent an unexpected message after {} completed", self.mechanism)),
+            State::Finished => Err(format!("the server sent an unexpected message after {} completed", self.mechanism)),
         }
     }
 
     fn prove(&mut self, challenge: &[u8]) -> Result<Vec<u8>, String> {
-        let first = ServerFirst::read(challenge).map_err(|what| self.malformed("first", what))?;
+        let first = ServerFirst::read(challenge).map_err(|problem| self.malformed("first", problem))?;
         if first.nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
             return Err(self.malformed("first", "its nonce does not start with the client's nonce"));
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&first.iterations) {
-            let what = format!("{} iterations are not between {ITERATIONS_MIN} and {ITERATIONS_MAX}", first.iterations);
-            return Err(self.malformed("first", &what));
+            let problem =
+                format!("{} iterations are not between {ITERATIONS_MIN} and {ITERATIONS_MAX}", first.iterations);
+            return Err(self.malformed("first", &problem));
         }
-        let hash = Hash::of(self.mechanism);
+        let hash = ScramHash::for_mechanism(self.mechanism);
         let salted = salted_password(self.mechanism, &self.password, &first.salt, first.iterations);
         let client_key = client_key(hash, &salted);
         let without_proof = format!("c={},r={}", base64::encode(HEADER.as_bytes()), first.nonce);
         let challenge = String::from_utf8_lossy(challenge);
-        let all = format!("{},{challenge},{without_proof}", self.first_bare);
-        let proof = xor(&client_key, &hash.hmac(&hash.digest(&client_key), all.as_bytes()));
-        self.state = State::Final(hash.hmac(&server_key(hash, &salted), all.as_bytes()));
+        let auth_message = format!("{},{challenge},{without_proof}", self.first_bare);
+        let proof = xor(&client_key, &hash.hmac(&hash.digest(&client_key), auth_message.as_bytes()));
+        self.state = State::Final(hash.hmac(&server_key(hash, &salted), auth_message.as_bytes()));
         Ok(format!("{without_proof},p={}", base64::encode(&proof)).into_bytes())
     }
 
-    fn malformed(&self, which: &str, what: &str) -> String {
-        format!("the server's {which} {} message is invalid: {what}", self.mechanism)
+    fn malformed(&self, which: &str, problem: &str) -> String {
+        format!("the server's {which} {} message is invalid: {problem}", self.mechanism)
     }
 }

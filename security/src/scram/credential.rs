@@ -1,7 +1,7 @@
 //! Stored SCRAM credentials, which can verify a client's proof but cannot produce one.
 
-use super::Hash;
-use crate::secret::is_equal;
+use super::ScramHash;
+use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret};
 use std::fmt;
 use std::num::NonZeroU32;
@@ -21,22 +21,27 @@ pub struct ScramCredential {
 
 impl ScramCredential {
     /// Derives a credential from a cleartext password. Takes milliseconds.
-    pub fn of_password(mechanism: Mechanism, password: &Secret, salt: Vec<u8>, iterations: u32) -> ScramCredential {
+    pub fn from_password(mechanism: Mechanism, password: &Secret, salt: Vec<u8>, iterations: u32) -> ScramCredential {
         let salted = salted_password(mechanism, password, &salt, iterations);
-        ScramCredential::of_salted_password(mechanism, &salted, salt, iterations)
+        ScramCredential::from_salted_password(mechanism, &salted, salt, iterations)
     }
 
     /// Derives a credential from the salted password in AlterUserScramCredentials.
-    pub fn of_salted_password(mechanism: Mechanism, salted: &[u8], salt: Vec<u8>, iterations: u32) -> ScramCredential {
-        let hash = Hash::of(mechanism);
+    pub fn from_salted_password(
+        mechanism: Mechanism,
+        salted: &[u8],
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> ScramCredential {
+        let hash = ScramHash::for_mechanism(mechanism);
         let stored_key = hash.digest(&client_key(hash, salted));
         ScramCredential { salt, stored_key, server_key: server_key(hash, salted), iterations }
     }
 
     /// Checks a cleartext password against this credential, for PLAIN authentication. Takes milliseconds.
-    pub fn fits(&self, mechanism: Mechanism, password: &Secret) -> bool {
-        let other = ScramCredential::of_password(mechanism, password, self.salt.clone(), self.iterations);
-        is_equal(&self.stored_key, &other.stored_key)
+    pub fn matches_password(&self, mechanism: Mechanism, password: &Secret) -> bool {
+        let other = ScramCredential::from_password(mechanism, password, self.salt.clone(), self.iterations);
+        constant_time_eq(&self.stored_key, &other.stored_key)
     }
 }
 
@@ -49,17 +54,17 @@ impl fmt::Debug for ScramCredential {
 /// Computes the salted password that AlterUserScramCredentials carries. It is enough to authenticate, so it is as
 /// sensitive as the password.
 pub fn salted_password(mechanism: Mechanism, password: &Secret, salt: &[u8], iterations: u32) -> Vec<u8> {
-    let hash = Hash::of(mechanism);
+    let hash = ScramHash::for_mechanism(mechanism);
     let mut salted = vec![0; hash.digest.output_len()];
     let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
     ring::pbkdf2::derive(hash.pbkdf2, iterations, salt, password.reveal().as_bytes(), &mut salted);
     salted
 }
 
-pub(super) fn client_key(hash: Hash, salted_password: &[u8]) -> Vec<u8> {
+pub(super) fn client_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Client Key")
 }
 
-pub(super) fn server_key(hash: Hash, salted_password: &[u8]) -> Vec<u8> {
+pub(super) fn server_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Server Key")
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::ITERATIONS_MIN;
-use crate::{KeyedHash, Mechanism, Secret};
+use crate::{HmacAlgorithm, Mechanism, Secret};
 
 const BASE36: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 /// The alphabets of textual salts, narrowest first.
@@ -20,7 +20,8 @@ const ALPHABETS: [&[u8]; 7] = [
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
 ];
 /// The form that Ottla's own tools create, so that adding the first such user does not change the decoys.
-const DEFAULT: Form = Form { salt: SaltForm::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
+const DEFAULT_SHAPE: CredentialShape =
+    CredentialShape { salt: SaltShape::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
 
 /// The credential parameters that the server's first message reveals.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,18 +34,18 @@ pub struct ScramParameters {
 
 /// The distinct forms of the credentials that are stored for one mechanism.
 #[derive(Debug, Default)]
-pub struct ScramDecoys(BTreeSet<Form>);
+pub struct ScramDecoys(BTreeSet<CredentialShape>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Form {
-    salt: SaltForm,
+struct CredentialShape {
+    salt: SaltShape,
     iterations: u32,
     /// Whether the user has the same salt for both mechanisms.
     is_shared: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum SaltForm {
+enum SaltShape {
     Binary {
         bytes: usize,
     },
@@ -69,63 +70,69 @@ impl ScramDecoys {
         if salt.is_empty() || iterations < ITERATIONS_MIN {
             return;
         }
-        self.0.insert(Form { salt: SaltForm::of(salt), iterations, is_shared: other_salt == Some(salt) });
+        self.0.insert(CredentialShape {
+            salt: SaltShape::classify(salt),
+            iterations,
+            is_shared: other_salt == Some(salt),
+        });
     }
 
     /// The parameters for `user`. They depend only on the arguments and on the set of forms.
     pub fn parameters(&self, key: &Secret, mechanism: Mechanism, user: &str) -> ScramParameters {
         // A name may be as long as a request, so it is hashed once.
-        let name = KeyedHash::Sha512.of(key, user.as_bytes());
-        let hash = |label: &[u8]| KeyedHash::Sha512.of(key, &[&name, label].concat());
+        let name = HmacAlgorithm::Sha512.sign(key, user.as_bytes());
+        let hash = |label: &[u8]| HmacAlgorithm::Sha512.sign(key, &[&name, label].concat());
         // Rendezvous hashing: a new form takes over some names and leaves the others as they were.
-        let form = self.0.iter().max_by_key(|form| hash(&form.label())).unwrap_or(&DEFAULT);
-        let scope = if form.is_shared { "" } else { mechanism.name() };
+        let shape = self.0.iter().max_by_key(|shape| hash(&shape.label())).unwrap_or(&DEFAULT_SHAPE);
+        let scope = if shape.is_shared { "" } else { mechanism.name() };
         let random =
-            (0_u32..).flat_map(|block| hash(&[scope.as_bytes(), &form.label(), &block.to_be_bytes()].concat()));
-        ScramParameters { salt: form.salt.generate(random), iterations: form.iterations }
+            (0_u32..).flat_map(|block| hash(&[scope.as_bytes(), &shape.label(), &block.to_be_bytes()].concat()));
+        ScramParameters { salt: shape.salt.generate(random), iterations: shape.iterations }
     }
 }
 
-impl Form {
+impl CredentialShape {
     /// Identifies the form in hashes. Changing it changes every decoy.
     fn label(&self) -> Vec<u8> {
         let salt = match self.salt {
-            SaltForm::Binary { bytes } => format!("binary {bytes}"),
-            SaltForm::Java => "java".to_owned(),
-            SaltForm::Encoded { alphabet, characters, padding } => format!("encoded {alphabet} {characters} {padding}"),
-            SaltForm::Printable { characters } => format!("printable {characters}"),
+            SaltShape::Binary { bytes } => format!("binary {bytes}"),
+            SaltShape::Java => "java".to_owned(),
+            SaltShape::Encoded { alphabet, characters, padding } => {
+                format!("encoded {alphabet} {characters} {padding}")
+            }
+            SaltShape::Printable { characters } => format!("printable {characters}"),
         };
         format!("{salt} {} {}", self.iterations, self.is_shared).into_bytes()
     }
 }
 
-impl SaltForm {
-    fn of(salt: &[u8]) -> SaltForm {
+impl SaltShape {
+    fn classify(salt: &[u8]) -> SaltShape {
         let padding = salt.iter().rev().take(2).take_while(|byte| **byte == b'=').count();
         let text = &salt[..salt.len() - padding];
         let alphabet = ALPHABETS.iter().position(|alphabet| text.iter().all(|byte| alphabet.contains(byte)));
         let has_java_length = matches!((salt.len(), salt.first()), (22..=25, Some(b'1'..)) | (26, Some(b'1')));
         match alphabet {
-            Some(alphabet) if ALPHABETS[alphabet] == BASE36 && padding == 0 && has_java_length => SaltForm::Java,
-            Some(alphabet) => SaltForm::Encoded { alphabet, characters: text.len(), padding },
+            Some(alphabet) if ALPHABETS[alphabet] == BASE36 && padding == 0 && has_java_length => SaltShape::Java,
+            Some(alphabet) => SaltShape::Encoded { alphabet, characters: text.len(), padding },
             None if salt.iter().all(|byte| (b' '..=b'~').contains(byte)) => {
-                SaltForm::Printable { characters: salt.len() }
+                SaltShape::Printable { characters: salt.len() }
             }
-            None => SaltForm::Binary { bytes: salt.len() },
+            None => SaltShape::Binary { bytes: salt.len() },
         }
     }
 
     /// Generates a salt of this form. `random` must be infinite.
     fn generate(self, random: impl Iterator<Item = u8>) -> Vec<u8> {
         match self {
-            SaltForm::Binary { bytes } => random.take(bytes).collect(),
-            SaltForm::Java => java_salt(random),
-            SaltForm::Encoded { alphabet, characters, padding } => {
+            SaltShape::Binary { bytes } => random.take(bytes).collect(),
+            SaltShape::Java => java_salt(random),
+            SaltShape::Encoded { alphabet, characters, padding } => {
                 let mut salt = draw(random, ALPHABETS[alphabet], characters);
                 salt.resize(characters + padding, b'=');
                 salt
             }
-            SaltForm::Printable { characters } => draw(random, &Vec::from_iter(b' '..=b'~'), characters),
+            SaltShape::Printable { characters } => draw(random, &Vec::from_iter(b' '..=b'~'), characters),
         }
     }
 }
@@ -163,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn decoys_have_the_form_of_each_tool() {
+    fn decoys_match_the_salt_format_of_each_tool() {
         let binary: Vec<u8> = (100..200).collect();
         for (salt, iterations) in
             [(JAVA, 8192), (&binary[10..34], 4096), (&binary[..], 16384), (b"00112233445566778899aabbccddeeff", 4096)]
@@ -172,11 +179,14 @@ mod tests {
             stored.observe(salt, iterations, None);
             let decoys = decoys(&stored, Mechanism::ScramSha512);
             for decoy in &decoys {
-                assert_eq!((SaltForm::of(&decoy.salt), decoy.iterations), (SaltForm::of(salt), iterations));
+                assert_eq!(
+                    (SaltShape::classify(&decoy.salt), decoy.iterations),
+                    (SaltShape::classify(salt), iterations)
+                );
             }
             assert_eq!(decoys.iter().map(|decoy| &decoy.salt).collect::<BTreeSet<_>>().len(), decoys.len());
         }
-        let base64 = SaltForm::of(b"q83vEjRWeJC+7w/N7xI0Vg==").generate((0..=255).cycle());
+        let base64 = SaltShape::classify(b"q83vEjRWeJC+7w/N7xI0Vg==").generate((0..=255).cycle());
         assert!(base64.len() == 24 && base64.ends_with(b"=="));
     }
 
@@ -200,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn decoys_change_only_for_names_that_a_new_form_takes_over() {
+    fn new_salt_format_changes_only_the_decoys_it_takes_over() {
         let mut stored = ScramDecoys::default();
         let before = decoys(&stored, Mechanism::ScramSha512);
         stored.observe(&[200; 24], 4096, None);

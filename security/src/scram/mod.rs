@@ -20,20 +20,20 @@ pub(crate) const ITERATIONS_MIN: u32 = 4096;
 
 /// The digest, HMAC and PBKDF2 algorithms of one mechanism.
 #[derive(Clone, Copy)]
-pub(crate) struct Hash {
+pub(crate) struct ScramHash {
     digest: &'static digest::Algorithm,
     hmac: hmac::Algorithm,
     pbkdf2: pbkdf2::Algorithm,
 }
 
-impl Hash {
+impl ScramHash {
     /// Selects SHA-512 for SCRAM-SHA-512, and SHA-256 otherwise.
-    pub(crate) fn of(mechanism: Mechanism) -> Hash {
+    pub(crate) fn for_mechanism(mechanism: Mechanism) -> ScramHash {
         match mechanism {
             Mechanism::ScramSha512 => {
-                Hash { digest: &digest::SHA512, hmac: hmac::HMAC_SHA512, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512 }
+                ScramHash { digest: &digest::SHA512, hmac: hmac::HMAC_SHA512, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512 }
             }
-            _ => Hash { digest: &digest::SHA256, hmac: hmac::HMAC_SHA256, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256 },
+            _ => ScramHash { digest: &digest::SHA256, hmac: hmac::HMAC_SHA256, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256 },
         }
     }
 

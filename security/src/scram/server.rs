@@ -1,24 +1,24 @@
 //! The SCRAM server. To prevent user enumeration, an unknown user goes through the same steps as a wrong password.
 
 use super::messages::{ClientFinal, ClientFirst};
-use super::{Hash, ScramCredential, ScramParameters, nonce, xor};
-use crate::exchange::{Accounts, Refusal, Step, shown};
-use crate::secret::is_equal;
+use super::{ScramCredential, ScramHash, ScramParameters, nonce, xor};
+use crate::sasl_server::{AuthnFailure, CredentialStore, SaslStep, sanitize_for_log};
+use crate::secret::constant_time_eq;
 use crate::{Mechanism, base64};
 
 pub(crate) struct Server {
     mechanism: Mechanism,
     /// The state after the first round trip.
-    begun: Option<Begun>,
+    pending: Option<PendingProof>,
 }
 
-struct Begun {
+struct PendingProof {
     header: String,
     /// The client's first message without its header, a comma, and the server's first message.
     messages: String,
     nonce: String,
     /// The length of the client's part of the nonce.
-    client_bytes: usize,
+    client_nonce_bytes: usize,
     credential: ScramCredential,
     /// The account being authenticated, or the reason that the lookup failed.
     account: Result<Account, String>,
@@ -26,95 +26,111 @@ struct Begun {
 
 struct Account {
     user: String,
-    by_token: bool,
+    is_token_authenticated: bool,
     expires_unix_ms: Option<i64>,
 }
 
 impl Server {
     pub(crate) fn new(mechanism: Mechanism) -> Server {
-        Server { mechanism, begun: None }
+        Server { mechanism, pending: None }
     }
 
-    pub(crate) fn next(&mut self, message: &[u8], accounts: &dyn Accounts) -> Result<Step, Refusal> {
-        match self.begun.take() {
-            None => self.begin(message, accounts, &nonce()?),
-            Some(begun) => self.finish(message, begun),
+    pub(crate) fn next(&mut self, message: &[u8], credentials: &dyn CredentialStore) -> Result<SaslStep, AuthnFailure> {
+        match self.pending.take() {
+            None => self.start(message, credentials, &nonce()?),
+            Some(pending) => self.finish(message, pending),
         }
     }
 
-    pub(super) fn begin(
+    pub(super) fn start(
         &mut self,
         message: &[u8],
-        accounts: &dyn Accounts,
+        credentials: &dyn CredentialStore,
         server_nonce: &str,
-    ) -> Result<Step, Refusal> {
-        let first = ClientFirst::read(message).map_err(|what| format!("the first message is malformed: {what}"))?;
+    ) -> Result<SaslStep, AuthnFailure> {
+        let first =
+            ClientFirst::read(message).map_err(|problem| format!("the first message is malformed: {problem}"))?;
         if first.authorization.as_ref().is_some_and(|other| *other != first.user) {
-            return Err(Refusal::other_identity(&first.user));
+            return Err(AuthnFailure::mismatched_authorization_id(&first.user));
         }
         // Computed for existing users too, so that the response time is the same.
-        let decoy = accounts.decoy(self.mechanism, &first.user);
-        let (account, credential) = match self.look_up(&first, accounts) {
+        let decoy = credentials.decoy(self.mechanism, &first.user);
+        let (account, credential) = match self.look_up(&first, credentials) {
             Ok((account, credential)) => (Ok(account), credential),
             Err(reason) => (Err(reason), self.decoy(decoy)),
         };
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let answer = format!("r={nonce},s={},i={}", base64::encode(&credential.salt), credential.iterations);
-        let messages = format!("{},{answer}", first.bare);
-        let (header, client_bytes) = (first.header.to_owned(), first.nonce.len());
-        self.begun = Some(Begun { header, messages, nonce, client_bytes, credential, account });
-        Ok(Step::Challenge(answer.into_bytes()))
+        let response = format!("r={nonce},s={},i={}", base64::encode(&credential.salt), credential.iterations);
+        let messages = format!("{},{response}", first.bare);
+        let (header, client_nonce_bytes) = (first.header.to_owned(), first.nonce.len());
+        self.pending = Some(PendingProof { header, messages, nonce, client_nonce_bytes, credential, account });
+        Ok(SaslStep::Challenge(response.into_bytes()))
     }
 
-    fn look_up(&self, first: &ClientFirst<'_>, accounts: &dyn Accounts) -> Result<(Account, ScramCredential), String> {
+    fn look_up(
+        &self,
+        first: &ClientFirst<'_>,
+        credentials: &dyn CredentialStore,
+    ) -> Result<(Account, ScramCredential), String> {
         if first.is_token {
-            let token = accounts.token(self.mechanism, &first.user);
-            let token = token.ok_or_else(|| format!("unknown delegation token {}", shown(&first.user)))?;
+            let token = credentials.token(self.mechanism, &first.user);
+            let token = token.ok_or_else(|| format!("unknown delegation token {}", sanitize_for_log(&first.user)))?;
             let expires_unix_ms = Some(token.expires_unix_ms);
-            return Ok((Account { user: token.owner, by_token: true, expires_unix_ms }, token.credential));
+            return Ok((
+                Account { user: token.owner, is_token_authenticated: true, expires_unix_ms },
+                token.credential,
+            ));
         }
-        if let Some(credential) = accounts.scram(self.mechanism, &first.user) {
-            return Ok((Account { user: first.user.clone(), by_token: false, expires_unix_ms: None }, credential));
+        if let Some(credential) = credentials.scram(self.mechanism, &first.user) {
+            return Ok((
+                Account { user: first.user.clone(), is_token_authenticated: false, expires_unix_ms: None },
+                credential,
+            ));
         }
         let other = match self.mechanism {
             Mechanism::ScramSha512 => Mechanism::ScramSha256,
             _ => Mechanism::ScramSha512,
         };
-        Err(match accounts.scram(other, &first.user) {
-            Some(_) => format!("{} has credentials for {other} only", shown(&first.user)),
-            None => format!("unknown user {}, or the user has no {} credentials", shown(&first.user), self.mechanism),
+        Err(match credentials.scram(other, &first.user) {
+            Some(_) => format!("{} has credentials for {other} only", sanitize_for_log(&first.user)),
+            None => format!(
+                "unknown user {}, or the user has no {} credentials",
+                sanitize_for_log(&first.user),
+                self.mechanism
+            ),
         })
     }
 
     /// Builds a fake credential for an unknown user. No proof matches it.
     fn decoy(&self, ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
-        let key = vec![0; Hash::of(self.mechanism).digest.output_len()];
+        let key = vec![0; ScramHash::for_mechanism(self.mechanism).digest.output_len()];
         ScramCredential { salt, stored_key: key.clone(), server_key: key, iterations }
     }
 
-    fn finish(&self, message: &[u8], begun: Begun) -> Result<Step, Refusal> {
-        let last = ClientFinal::read(message).map_err(|what| format!("the last message is malformed: {what}"))?;
-        if last.header != begun.header.as_bytes() {
+    fn finish(&self, message: &[u8], pending: PendingProof) -> Result<SaslStep, AuthnFailure> {
+        let last = ClientFinal::read(message).map_err(|problem| format!("the last message is malformed: {problem}"))?;
+        if last.header != pending.header.as_bytes() {
             return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
         // librdkafka before 2.6.1, still shipped by Debian and many images, prepends its own nonce a second time.
         // Accepting that is safe, because the proof still covers the server's nonce.
-        let before = last.nonce.strip_suffix(&begun.nonce);
-        if !before.is_some_and(|before| before.is_empty() || before == &begun.nonce[..begun.client_bytes]) {
+        let before = last.nonce.strip_suffix(&pending.nonce);
+        if !before.is_some_and(|before| before.is_empty() || before == &pending.nonce[..pending.client_nonce_bytes]) {
             return Err("the nonce of the final message (r=) does not match the negotiated nonce".to_owned().into());
         }
-        let hash = Hash::of(self.mechanism);
-        let all = format!("{},{}", begun.messages, last.without_proof);
-        let signature = hash.hmac(&begun.credential.stored_key, all.as_bytes());
+        let hash = ScramHash::for_mechanism(self.mechanism);
+        let auth_message = format!("{},{}", pending.messages, last.without_proof);
+        let signature = hash.hmac(&pending.credential.stored_key, auth_message.as_bytes());
         let client_key = xor(&signature, &last.proof);
-        let is_right =
-            last.proof.len() == signature.len() && is_equal(&hash.digest(&client_key), &begun.credential.stored_key);
-        let answer = format!("v={}", base64::encode(&hash.hmac(&begun.credential.server_key, all.as_bytes())));
-        let Account { user, by_token, expires_unix_ms } = begun.account?;
-        if !is_right {
-            let whose = if by_token { "a delegation token of " } else { "" };
-            return Err(format!("wrong password for {whose}{}", shown(&user)).into());
+        let is_valid = last.proof.len() == signature.len()
+            && constant_time_eq(&hash.digest(&client_key), &pending.credential.stored_key);
+        let response =
+            format!("v={}", base64::encode(&hash.hmac(&pending.credential.server_key, auth_message.as_bytes())));
+        let Account { user, is_token_authenticated, expires_unix_ms } = pending.account?;
+        if !is_valid {
+            let prefix = if is_token_authenticated { "a delegation token of " } else { "" };
+            return Err(format!("wrong password for {prefix}{}", sanitize_for_log(&user)).into());
         }
-        Ok(Step::Done { answer: answer.into_bytes(), user, by_token, expires_unix_ms })
+        Ok(SaslStep::Done { response: response.into_bytes(), user, is_token_authenticated, expires_unix_ms })
     }
 }

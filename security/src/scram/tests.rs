@@ -1,8 +1,8 @@
 //! Tests client and server against published vectors, each other, and malicious clients.
 
 use super::*;
-use crate::exchange::tests::Known;
-use crate::{Exchange, Secret, Step, base64};
+use crate::sasl_server::tests::TestCredentials;
+use crate::{SaslStep, Secret, ServerExchange, base64};
 
 const FAILED: &str =
     "Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256";
@@ -10,12 +10,12 @@ const FAILED: &str =
 /// Checks both sides' messages with fixed nonces. The first vector is from RFC 7677, section 3. The second was
 /// computed with another implementation and has special characters in the name and password.
 #[test]
-fn both_sides_say_what_the_vectors_do() {
+fn client_and_server_match_test_vectors() {
     let (short, long) = (Mechanism::ScramSha256, Mechanism::ScramSha512);
     let salt = base64::decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
-    let mut known = Known::new();
-    known.add(short, "user", "pencil", &salt);
-    known.add(long, "alice,admin", "päss,=word", b"0123456789");
+    let mut store = TestCredentials::new();
+    store.add(short, "user", "pencil", &salt);
+    store.add(long, "alice,admin", "päss,=word", b"0123456789");
     for (mechanism, user, password, nonces, messages) in [
         (
             short,
@@ -48,78 +48,84 @@ fn both_sides_say_what_the_vectors_do() {
         let (mut client, first) = Client::with_nonce(mechanism, user, Secret::new(password), false, nonces[0].into());
         assert_eq!(String::from_utf8(first.clone()).unwrap(), messages[0]);
         let mut server = Server::new(mechanism);
-        let Ok(Step::Challenge(challenge)) = server.begin(&first, &known, nonces[1]) else { panic!("refused") };
+        let Ok(SaslStep::Challenge(challenge)) = server.start(&first, &store, nonces[1]) else { panic!("refused") };
         assert_eq!(String::from_utf8(challenge.clone()).unwrap(), messages[1]);
         let proof = client.next(&challenge).unwrap().unwrap();
         assert_eq!(String::from_utf8(proof.clone()).unwrap(), messages[2]);
-        let Ok(Step::Done { answer, user: logged_in, .. }) = server.next(&proof, &known) else { panic!("refused") };
-        assert_eq!(String::from_utf8(answer.clone()).unwrap(), messages[3]);
-        assert_eq!(logged_in, user);
-        assert_eq!(client.next(&answer), Ok(None));
+        let Ok(SaslStep::Done { response, user: principal, .. }) = server.next(&proof, &store) else {
+            panic!("refused")
+        };
+        assert_eq!(String::from_utf8(response.clone()).unwrap(), messages[3]);
+        assert_eq!(principal, user);
+        assert_eq!(client.next(&response), Ok(None));
     }
 }
 
-/// Runs an exchange in which `cheat` may modify the client's final message.
-fn log_in(user: &str, password: &str, cheat: impl Fn(String) -> String) -> Result<String, (usize, String, String)> {
-    let known = Known::new();
-    let mut exchange = Exchange::new(Mechanism::ScramSha256);
-    let (mut client, first) = Client::begin(Mechanism::ScramSha256, user, Secret::new(password), false).unwrap();
-    let challenge = match exchange.next(&first, &known) {
-        Step::Challenge(challenge) => challenge,
-        Step::Failed { told, reason } => return Err((1, told, reason)),
+/// Runs an exchange in which `tamper` may modify the client's final message.
+fn authenticate(
+    user: &str,
+    password: &str,
+    tamper: impl Fn(String) -> String,
+) -> Result<String, (usize, String, String)> {
+    let store = TestCredentials::new();
+    let mut exchange = ServerExchange::new(Mechanism::ScramSha256);
+    let (mut client, first) = Client::start(Mechanism::ScramSha256, user, Secret::new(password), false).unwrap();
+    let challenge = match exchange.next(&first, &store) {
+        SaslStep::Challenge(challenge) => challenge,
+        SaslStep::Failed { client_message, reason } => return Err((1, client_message, reason)),
         other => panic!("{other:?}"),
     };
     let proof = String::from_utf8(client.next(&challenge).unwrap().unwrap()).unwrap();
-    match exchange.next(cheat(proof).as_bytes(), &known) {
-        Step::Done { answer, user, by_token: false, expires_unix_ms: None } => {
-            assert_eq!(client.next(&answer), Ok(None));
+    match exchange.next(tamper(proof).as_bytes(), &store) {
+        SaslStep::Done { response, user, is_token_authenticated: false, expires_unix_ms: None } => {
+            assert_eq!(client.next(&response), Ok(None));
             Ok(user)
         }
-        Step::Failed { told, reason } => Err((2, told, reason)),
+        SaslStep::Failed { client_message, reason } => Err((2, client_message, reason)),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn a_wrong_password_and_an_unknown_user_look_alike() {
-    assert_eq!(log_in("bob", "ham,=mer", |proof| proof), Ok("bob".into()));
+fn wrong_password_and_unknown_user_are_indistinguishable() {
+    assert_eq!(authenticate("bob", "ham,=mer", |proof| proof), Ok("bob".into()));
     for (user, reason) in [
         ("bob", "wrong password for bob"),
         ("nobody", "unknown user nobody, or the user has no SCRAM-SHA-256 credentials"),
     ] {
-        assert_eq!(log_in(user, "pencil", |proof| proof), Err((2, FAILED.into(), reason.into())));
+        assert_eq!(authenticate(user, "pencil", |proof| proof), Err((2, FAILED.into(), reason.into())));
     }
     // An unknown user gets the same salt every time, like a real user.
-    let salt = |_| match Exchange::new(Mechanism::ScramSha256).next(b"n,,n=nobody,r=x", &Known::new()) {
-        Step::Challenge(challenge) => String::from_utf8(challenge).unwrap().split_once(',').unwrap().1.to_owned(),
+    let salt = |_| match ServerExchange::new(Mechanism::ScramSha256).next(b"n,,n=nobody,r=x", &TestCredentials::new()) {
+        SaslStep::Challenge(challenge) => String::from_utf8(challenge).unwrap().split_once(',').unwrap().1.to_owned(),
         other => panic!("{other:?}"),
     };
     assert_eq!(salt(0), salt(1));
 }
 
 #[test]
-fn who_has_credentials_for_the_other_hash_is_told_in_the_log() {
-    let known = Known::new();
-    let mut exchange = Exchange::new(Mechanism::ScramSha512);
-    exchange.next(b"n,,n=bob,r=x", &known);
-    match exchange.next(b"c=biws,r=x,p=", &known) {
-        Step::Failed { reason, .. } => assert!(reason.contains("nonce"), "{reason}"),
+fn credentials_for_other_mechanism_are_noted_in_failure_reason() {
+    let store = TestCredentials::new();
+    let mut exchange = ServerExchange::new(Mechanism::ScramSha512);
+    exchange.next(b"n,,n=bob,r=x", &store);
+    match exchange.next(b"c=biws,r=x,p=", &store) {
+        SaslStep::Failed { reason, .. } => assert!(reason.contains("nonce"), "{reason}"),
         other => panic!("{other:?}"),
     }
-    let mut exchange = Exchange::new(Mechanism::ScramSha512);
-    let (mut client, first) = Client::begin(Mechanism::ScramSha512, "bob", Secret::new("ham,=mer"), false).unwrap();
-    let Step::Challenge(challenge) = exchange.next(&first, &known) else { panic!("refused") };
-    match exchange.next(&client.next(&challenge).unwrap().unwrap(), &known) {
-        Step::Failed { reason, .. } => assert_eq!(reason, "bob has credentials for SCRAM-SHA-256 only"),
+    let mut exchange = ServerExchange::new(Mechanism::ScramSha512);
+    let (mut client, first) = Client::start(Mechanism::ScramSha512, "bob", Secret::new("ham,=mer"), false).unwrap();
+    let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("refused") };
+    match exchange.next(&client.next(&challenge).unwrap().unwrap(), &store) {
+        SaslStep::Failed { reason, .. } => assert_eq!(reason, "bob has credentials for SCRAM-SHA-256 only"),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn what_the_last_message_repeats_is_compared_whole() {
+fn tampered_final_message_is_rejected() {
     let proof_of = |proof: &str| proof.rsplit_once(",p=").unwrap().1.to_owned();
-    type Cheat<'a> = &'a dyn Fn(String) -> String;
-    let cheats: [(&str, Cheat<'_>); 7] = [
+    type Tamper<'a> = &'a dyn Fn(String) -> String;
+    let tamperings: [(&str, Tamper<'_>); 7] = [
         ("a nonce with something before it", &|proof| proof.replace("r=", "r=x")),
         ("a nonce with something behind it", &|proof| proof.replace(",p=", "x,p=")),
         ("the header of another first message", &|proof| proof.replace("biws", "eSws")),
@@ -128,46 +134,48 @@ fn what_the_last_message_repeats_is_compared_whole() {
         ("a long proof", &|proof| proof.replace(&proof_of(&proof), &"AAAA".repeat(99))),
         ("what was not signed", &|proof| proof.replace(",p=", ",ext=1,p=")),
     ];
-    for (what, cheat) in cheats {
-        match log_in("bob", "ham,=mer", cheat) {
-            Err((2, told, _)) => assert_eq!(told, FAILED, "{what}"),
-            other => panic!("{what}: {other:?}"),
+    for (case, tamper) in tamperings {
+        match authenticate("bob", "ham,=mer", tamper) {
+            Err((2, client_message, _)) => assert_eq!(client_message, FAILED, "{case}"),
+            other => panic!("{case}: {other:?}"),
         }
     }
 }
 
 #[test]
-fn an_old_librdkafka_repeats_its_nonce_and_comes_in() {
+fn repeated_client_nonce_of_old_librdkafka_is_accepted() {
     let (mechanism, salt) = (Mechanism::ScramSha256, b"0123456789");
-    let mut known = Known::new();
-    known.add(mechanism, "user", "pencil", salt);
-    let log_in = |nonces: &str| {
+    let mut store = TestCredentials::new();
+    store.add(mechanism, "user", "pencil", salt);
+    let authenticate = |nonces: &str| {
         let mut server = Server::new(mechanism);
-        let Ok(Step::Challenge(challenge)) = server.begin(b"n,,n=user,r=abc", &known, "def") else { panic!("refused") };
-        let (hash, challenge) = (Hash::of(mechanism), String::from_utf8(challenge).unwrap());
+        let Ok(SaslStep::Challenge(challenge)) = server.start(b"n,,n=user,r=abc", &store, "def") else {
+            panic!("refused")
+        };
+        let (hash, challenge) = (ScramHash::for_mechanism(mechanism), String::from_utf8(challenge).unwrap());
         let salted = salted_password(mechanism, &Secret::new("pencil"), salt, ITERATIONS_MIN);
         let key = credential::client_key(hash, &salted);
         let without_proof = format!("c=biws,r={nonces}");
-        let all = format!("n=user,r=abc,{challenge},{without_proof}");
-        let proof = base64::encode(&xor(&key, &hash.hmac(&hash.digest(&key), all.as_bytes())));
-        server.next(format!("{without_proof},p={proof}").as_bytes(), &known).is_ok()
+        let auth_message = format!("n=user,r=abc,{challenge},{without_proof}");
+        let proof = base64::encode(&xor(&key, &hash.hmac(&hash.digest(&key), auth_message.as_bytes())));
+        server.next(format!("{without_proof},p={proof}").as_bytes(), &store).is_ok()
     };
-    assert!(log_in("abcdef") && log_in("abcabcdef"));
+    assert!(authenticate("abcdef") && authenticate("abcabcdef"));
     for other in ["xabcdef", "abcabcabcdef", "abdabcdef", "bcabcdef", "abcdefx", "def"] {
-        assert!(!log_in(other), "{other}");
+        assert!(!authenticate(other), "{other}");
     }
 }
 
 #[test]
-fn first_messages_are_read_as_kafka_reads_them() {
-    let known = Known::new();
-    let answer = |message: &str| match Exchange::new(Mechanism::ScramSha256).next(message.as_bytes(), &known) {
-        Step::Challenge(_) => "go on".to_owned(),
-        Step::Failed { told, .. } => told,
+fn client_first_message_is_parsed_like_kafka() {
+    let store = TestCredentials::new();
+    let outcome = |message: &str| match ServerExchange::new(Mechanism::ScramSha256).next(message.as_bytes(), &store) {
+        SaslStep::Challenge(_) => "go on".to_owned(),
+        SaslStep::Failed { client_message, .. } => client_message,
         other => panic!("{other:?}"),
     };
     for good in ["n,,n=bob,r=x", "y,,n=bob,r=x", "n,a=bob,n=bob,r=x,tokenauth=false,trace=a=b", "n,,n=b=2Cc=3D,r=x"] {
-        assert_eq!(answer(good), "go on", "{good}");
+        assert_eq!(outcome(good), "go on", "{good}");
     }
     for bad in [
         "",
@@ -188,37 +196,39 @@ fn first_messages_are_read_as_kafka_reads_them() {
         "n,,m=must,n=bob,r=x",
         "n,,n=b\0ob,r=x",
     ] {
-        assert_eq!(answer(bad), FAILED, "{bad:?}");
+        assert_eq!(outcome(bad), FAILED, "{bad:?}");
     }
     for user in ["bob", "nobody"] {
         assert_eq!(
-            answer(&format!("n,a=admin,n={user},r=x")),
+            outcome(&format!("n,a=admin,n={user},r=x")),
             "Authentication failed: Client requested an authorization id that is different from username"
         );
     }
 }
 
 #[test]
-fn a_delegation_token_logs_in_its_owner_until_it_runs_out() {
-    let known = Known::new();
+fn delegation_token_authenticates_its_owner_until_expiry() {
+    let store = TestCredentials::new();
     let run = |id: &str, is_token: bool| {
-        let mut exchange = Exchange::new(Mechanism::ScramSha512);
-        let (mut client, first) = Client::begin(Mechanism::ScramSha512, id, Secret::new("aG1hYw=="), is_token).unwrap();
-        let Step::Challenge(challenge) = exchange.next(&first, &known) else { panic!("refused") };
-        exchange.next(&client.next(&challenge).unwrap().unwrap(), &known)
+        let mut exchange = ServerExchange::new(Mechanism::ScramSha512);
+        let (mut client, first) = Client::start(Mechanism::ScramSha512, id, Secret::new("aG1hYw=="), is_token).unwrap();
+        let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("refused") };
+        exchange.next(&client.next(&challenge).unwrap().unwrap(), &store)
     };
     match run("id-of-token", true) {
-        Step::Done { user, by_token: true, expires_unix_ms: Some(99), .. } => assert_eq!(user, "alice"),
+        SaslStep::Done { user, is_token_authenticated: true, expires_unix_ms: Some(99), .. } => {
+            assert_eq!(user, "alice")
+        }
         other => panic!("{other:?}"),
     }
     // A token id is not accepted as a user name, nor the reverse.
-    assert!(matches!(run("id-of-token", false), Step::Failed { .. }));
-    assert!(matches!(run("alice", true), Step::Failed { .. }));
+    assert!(matches!(run("id-of-token", false), SaslStep::Failed { .. }));
+    assert!(matches!(run("alice", true), SaslStep::Failed { .. }));
 }
 
 #[test]
-fn a_client_believes_no_server_that_only_claims() {
-    let begin = || Client::with_nonce(Mechanism::ScramSha256, "bob", Secret::new("x"), false, "mine".into()).0;
+fn client_rejects_invalid_server_messages() {
+    let start = || Client::with_nonce(Mechanism::ScramSha256, "bob", Secret::new("x"), false, "mine".into()).0;
     for bad in [
         "",
         "v=",
@@ -229,22 +239,22 @@ fn a_client_believes_no_server_that_only_claims() {
         "r=mineyours,s=AAAA,i=99999999999",
         "r=mineyours,s=A,i=4096",
     ] {
-        let mut client = begin();
+        let mut client = start();
         assert!(client.next(bad.as_bytes()).is_err(), "{bad}");
         assert!(client.next(b"v=").is_err());
     }
     for bad in ["", "v=", "v=AAAA", "e=invalid-proof"] {
-        let mut client = begin();
+        let mut client = start();
         client.next(b"r=mineyours,s=AAAA,i=4096").unwrap();
         assert!(client.next(bad.as_bytes()).is_err(), "{bad}");
     }
 }
 
 #[test]
-fn a_credential_shows_nothing_and_fits_one_password() {
-    let credential = ScramCredential::of_password(Mechanism::ScramSha512, &Secret::new("a"), b"salt".to_vec(), 0);
+fn credential_is_redacted_and_matches_only_its_password() {
+    let credential = ScramCredential::from_password(Mechanism::ScramSha512, &Secret::new("a"), b"salt".to_vec(), 0);
     assert_eq!(format!("{credential:?}"), "ScramCredential { iterations: 0, .. }");
-    assert!(credential.fits(Mechanism::ScramSha512, &Secret::new("a")));
-    assert!(!credential.fits(Mechanism::ScramSha512, &Secret::new("b")));
-    assert!(!credential.fits(Mechanism::ScramSha256, &Secret::new("a")));
+    assert!(credential.matches_password(Mechanism::ScramSha512, &Secret::new("a")));
+    assert!(!credential.matches_password(Mechanism::ScramSha512, &Secret::new("b")));
+    assert!(!credential.matches_password(Mechanism::ScramSha256, &Secret::new("a")));
 }

@@ -48,7 +48,7 @@ const SUITES: [(CipherSuite, &str, &str); 9] = [
     ),
 ];
 /// The number of leading TLS 1.3 suites, which OpenSSL cipher lists do not cover.
-const OF_TLS13: usize = 3;
+const TLS13_SUITE_COUNT: usize = 3;
 
 /// The enabled protocol versions and cipher suites. An empty `suites` enables all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,25 +65,25 @@ impl Ciphers {
         suites: Option<&str>,
         warnings: &mut Vec<String>,
     ) -> Result<Ciphers, String> {
-        let (mut has_tls12, mut has_tls13, mut unspoken) = (protocols.is_none(), protocols.is_none(), Vec::new());
-        for protocol in words(protocols.unwrap_or_default()) {
+        let (mut has_tls12, mut has_tls13, mut unsupported) = (protocols.is_none(), protocols.is_none(), Vec::new());
+        for protocol in split_list(protocols.unwrap_or_default()) {
             match protocol {
                 "TLSv1.2" => has_tls12 = true,
                 "TLSv1.3" => has_tls13 = true,
-                other => unspoken.push(other),
+                other => unsupported.push(other),
             }
         }
         // Only warn if possible: Kafka's default once included older versions, and config files still do.
-        if !unspoken.is_empty() {
-            let found = format!(
+        if !unsupported.is_empty() {
+            let message = format!(
                 "ssl.enabled.protocols includes {}, but only TLSv1.2 and TLSv1.3 are supported, because older \
                  versions are insecure: set ssl.enabled.protocols=TLSv1.2,TLSv1.3",
-                unspoken.join(", ")
+                unsupported.join(", ")
             );
             if !has_tls12 && !has_tls13 {
-                return Err(found);
+                return Err(message);
             }
-            warnings.push(found);
+            warnings.push(message);
         }
         let ciphers = Ciphers { has_tls12, has_tls13, suites: read_suites(suites.unwrap_or_default(), warnings)? };
         if ciphers.provider(&GROUPS).cipher_suites.iter().all(|suite| !ciphers.versions().contains(&suite.version())) {
@@ -120,32 +120,32 @@ pub(super) fn ring_provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-fn words(list: &str) -> impl Iterator<Item = &str> {
+fn split_list(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ':', ';', ' ']).map(str::trim).filter(|word| !word.is_empty())
 }
 
 fn read_suites(list: &str, warnings: &mut Vec<String>) -> Result<Vec<CipherSuite>, String> {
-    let (mut suites, mut unknown, mut is_openssls) = (Vec::new(), Vec::new(), false);
-    for name in words(list) {
-        match SUITES.iter().find(|(_, javas, openssls)| name == *javas || name == *openssls) {
-            Some((suite, _, openssls)) => {
-                is_openssls |= name == *openssls;
+    let (mut suites, mut unknown, mut has_openssl_name) = (Vec::new(), Vec::new(), false);
+    for name in split_list(list) {
+        match SUITES.iter().find(|(_, java_name, openssl_name)| name == *java_name || name == *openssl_name) {
+            Some((suite, _, openssl_name)) => {
+                has_openssl_name |= name == *openssl_name;
                 suites.push(*suite);
             }
             None if ["ALL", "DEFAULT", "HIGH"].contains(&name) => return Ok(Vec::new()),
             None => unknown.push(name),
         }
     }
-    if is_openssls {
-        suites.extend(SUITES[..OF_TLS13].iter().map(|(suite, ..)| *suite));
+    if has_openssl_name {
+        suites.extend(SUITES[..TLS13_SUITE_COUNT].iter().map(|(suite, ..)| *suite));
     }
     if !unknown.is_empty() {
-        let found = format!("ssl.cipher.suites includes {}, which is not supported", unknown.join(", "));
+        let message = format!("ssl.cipher.suites includes {}, which is not supported", unknown.join(", "));
         if suites.is_empty() {
-            let known = SUITES.map(|(_, javas, _)| javas).join(",");
-            return Err(format!("{found}: remove the setting, or choose from {known}"));
+            let known = SUITES.map(|(_, java_name, _)| java_name).join(",");
+            return Err(format!("{message}: remove the setting, or choose from {known}"));
         }
-        warnings.push(format!("{found}; clients that support no other suite cannot connect"));
+        warnings.push(format!("{message}; clients that support no other suite cannot connect"));
     }
     Ok(suites)
 }
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn suites_have_names_of_java_and_of_openssl() {
+    fn suites_accept_java_and_openssl_names() {
         assert_eq!(suites(""), Ok((9, 0)));
         assert_eq!(suites("TLS_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"), Ok((2, 0)));
         assert_eq!(suites("ECDHE-RSA-AES128-GCM-SHA256:ECDHE-RSA-AES256-GCM-SHA384"), Ok((5, 0)));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn protocols_that_are_not_spoken_are_refused_by_name() {
+    fn unsupported_protocols_are_reported_by_name() {
         let mut warnings = Vec::new();
         let older = Ciphers::read(Some("TLSv1.2,TLSv1.1,TLSv1"), None, &mut warnings).unwrap();
         assert_eq!(older.versions(), [&rustls::version::TLS12]);

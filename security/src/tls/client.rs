@@ -9,13 +9,13 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use super::ciphers::GROUPS;
-use super::identity::Identity;
+use super::identity::TlsIdentity;
 use super::settings::TlsSettings;
 use super::signatures::{schemes, verify_handshake};
-use super::source::Source;
-use super::system_authorities;
-use super::trust::{Peer, Trust, refusal, shown};
-use crate::certificate::{Certificate, CertificateFacts};
+use super::source::KeystoreSource;
+use super::system_roots;
+use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
+use crate::certificate::{Certificate, CertificateInfo};
 use crate::der::{Reader, SEQUENCE};
 
 /// A client's trust store and optional client certificate.
@@ -32,22 +32,25 @@ impl ClientTls {
     /// A message that names the setting, the file, the problem and the remedy.
     pub fn load(settings: &TlsSettings) -> Result<ClientTls, String> {
         let mut warnings = settings.warnings.clone();
-        let trust = if settings.checks_issuers {
-            let trusted = settings.trusted.clone().map_or_else(system_authorities::find, Ok)?;
-            Some(Trust::read(&trusted, &trusted.read()?, &mut warnings)?)
+        let trust = if settings.verifies_chain {
+            let trusted = settings.trust_source.clone().map_or_else(system_roots::find, Ok)?;
+            Some(TrustStore::read(&trusted, &trusted.read()?, &mut warnings)?)
         } else {
             None
         };
-        let contents = settings.own.iter().map(Source::read).collect::<Result<Vec<_>, _>>()?;
+        let contents = settings.key_sources.iter().map(KeystoreSource::read).collect::<Result<Vec<_>, _>>()?;
         let identity =
-            (!contents.is_empty()).then(|| Identity::read(settings, &contents, &mut warnings)).transpose()?;
+            (!contents.is_empty()).then(|| TlsIdentity::read(settings, &contents, &mut warnings)).transpose()?;
         let builder = ClientConfig::builder_with_provider(settings.ciphers.provider(&GROUPS).into())
             .with_protocol_versions(&settings.ciphers.versions())
             .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Brokers { trust, checks_names: settings.checks_names }));
+            .with_custom_certificate_verifier(Arc::new(BrokerCertVerifier {
+                trust,
+                verifies_host_name: settings.verifies_host_name,
+            }));
         let config = match identity {
-            Some(identity) => builder.with_client_cert_resolver(Arc::new(Own(identity.keys))),
+            Some(identity) => builder.with_client_cert_resolver(Arc::new(ClientCertResolver(identity.keys))),
             None => builder.with_no_client_auth(),
         };
         Ok(ClientTls { config: Arc::new(config), warnings: warnings.into() })
@@ -67,14 +70,14 @@ impl ClientTls {
 /// A client's keys, of which there is at least one. Prefers a key whose CA the broker names, and otherwise uses the
 /// first with a signature scheme that the broker supports.
 #[derive(Debug)]
-struct Own(Vec<Arc<CertifiedKey>>);
+struct ClientCertResolver(Vec<Arc<CertifiedKey>>);
 
-impl ResolvesClientCert for Own {
-    fn resolve(&self, authorities: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+impl ResolvesClientCert for ClientCertResolver {
+    fn resolve(&self, ca_names: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let usable = || self.0.iter().filter(|key| key.key.choose_scheme(schemes).is_some());
         let is_named = |der: &CertificateDer<'_>| {
             let issuer = Certificate::read(der).map(|certificate| certificate.issuer);
-            issuer.is_some() && authorities.iter().any(|name| Reader::new(name).take(SEQUENCE) == issuer)
+            issuer.is_some() && ca_names.iter().any(|name| Reader::new(name).take(SEQUENCE) == issuer)
         };
         usable().find(|key| key.cert.iter().any(is_named)).or_else(|| usable().next()).cloned()
     }
@@ -85,34 +88,34 @@ impl ResolvesClientCert for Own {
 }
 
 #[derive(Debug)]
-struct Brokers {
+struct BrokerCertVerifier {
     /// `None` if the user disabled verification, which lets any server impersonate the broker.
-    trust: Option<Trust>,
-    checks_names: bool,
+    trust: Option<TrustStore>,
+    verifies_host_name: bool,
 }
 
-impl ServerCertVerifier for Brokers {
+impl ServerCertVerifier for BrokerCertVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         host: &ServerName<'_>,
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trust) = &self.trust {
-            trust.check(certificate, others, now, Peer::Broker)?;
+            trust.check(certificate, intermediates, now, PeerRole::Broker)?;
         }
-        if self.checks_names {
-            let facts = CertificateFacts::read(certificate).map_err(refusal)?;
+        if self.verifies_host_name {
+            let info = CertificateInfo::read(certificate).map_err(rejection)?;
             let host = host.to_str();
-            if !facts.fits(&host) {
-                let names = if facts.names.is_empty() { facts.subject } else { facts.names.join(", ") };
-                return Err(refusal(format!(
+            if !info.matches_host(&host) {
+                let names = if info.names.is_empty() { info.subject } else { info.names.join(", ") };
+                return Err(rejection(format!(
                     "the broker's certificate is for {}, not for {host}: connect to a name in the certificate, \
                      reissue it with a subjectAltName for {host}, or set ssl.endpoint.identification.algorithm to an \
                      empty value",
-                    shown(&names)
+                    sanitize_peer_text(&names)
                 )));
             }
         }

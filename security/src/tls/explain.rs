@@ -4,9 +4,9 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherErr
 
 /// Returns a log message for a failed handshake, on either side. If a certificate was rejected, the message names it.
 pub fn explain_tls(error: &Error) -> String {
-    let known = match error {
+    let explanation = match error {
         // This crate's own message, which rustls would print in `Debug` format.
-        Error::InvalidCertificate(CertificateError::Other(OtherError(refusal))) => return refusal.to_string(),
+        Error::InvalidCertificate(CertificateError::Other(OtherError(rejection))) => return rejection.to_string(),
         Error::InvalidCertificate(error) => return error.to_string(),
         Error::NoCertificatesPresented => {
             "the client presented no certificate, but ssl.client.auth=required: set ssl.keystore.location on the \
@@ -42,5 +42,5 @@ pub fn explain_tls(error: &Error) -> String {
         }
         _ => return error.to_string(),
     };
-    known.into()
+    explanation.into()
 }

@@ -30,14 +30,14 @@ impl From<Error> for HandshakeError {
 
 /// Accumulates a client's ClientHello.
 #[derive(Default)]
-pub struct TlsHello {
+pub struct ClientHelloReader {
     /// The caller appends received bytes here.
     pub incoming: Vec<u8>,
     acceptor: Acceptor,
     read_bytes: usize,
 }
 
-impl TlsHello {
+impl ClientHelloReader {
     /// Processes the received bytes, and returns the handshake once the ClientHello is complete. Nothing is signed
     /// before then.
     ///
@@ -55,10 +55,10 @@ impl TlsHello {
                     let handshake = TlsHandshake::new(tls.config_for(&hello), server_name, take(&mut self.incoming));
                     return Ok(Some(handshake?));
                 }
-                Err((reason, mut told)) => {
+                Err((reason, mut accepted_alert)) => {
                     let mut alert = Vec::new();
                     // Writing to a `Vec` cannot fail.
-                    let _ = told.write_all(&mut alert);
+                    let _ = accepted_alert.write_all(&mut alert);
                     return Err(HandshakeError { reason, alert });
                 }
             }
@@ -76,7 +76,7 @@ pub struct TlsHandshake {
     pub incoming: Vec<u8>,
     /// The length of the prefix of `incoming` that is passed to rustls. It covers only what the handshake needs, or
     /// rustls would decrypt application data too.
-    shown_bytes: usize,
+    fed_bytes: usize,
     /// The bytes that the caller must send before waiting for more input.
     pub outgoing: Vec<u8>,
 }
@@ -91,10 +91,10 @@ pub struct TlsAccepted {
     pub certificate: Option<CertificateDer<'static>>,
 }
 
-enum Next {
-    Step,
-    Record,
-    Session,
+enum NextAction {
+    Continue,
+    NeedRecord,
+    Established,
 }
 
 impl TlsHandshake {
@@ -105,39 +105,39 @@ impl TlsHandshake {
         incoming: Vec<u8>,
     ) -> Result<TlsHandshake, Error> {
         let connection = UnbufferedServerConnection::new(config)?;
-        Ok(TlsHandshake { connection, server_name, incoming, shown_bytes: 0, outgoing: Vec::new() })
+        Ok(TlsHandshake { connection, server_name, incoming, fed_bytes: 0, outgoing: Vec::new() })
     }
 
     /// Advances the handshake as far as the received bytes allow. Returns whether it is complete.
     pub fn advance(&mut self) -> Result<bool, HandshakeError> {
         loop {
-            let shown = &mut self.incoming[..self.shown_bytes];
-            let UnbufferedStatus { discard, state, .. } = self.connection.process_tls_records(shown);
+            let fed = &mut self.incoming[..self.fed_bytes];
+            let UnbufferedStatus { discard, state, .. } = self.connection.process_tls_records(fed);
             let next = match state {
                 Ok(ConnectionState::EncodeTlsData(record)) => encode(record, &mut self.outgoing),
                 Ok(ConnectionState::TransmitTlsData(sending)) => {
                     sending.done();
-                    Next::Step
+                    NextAction::Continue
                 }
-                Ok(ConnectionState::WriteTraffic(_)) => Next::Session,
-                Ok(_) => Next::Record,
-                Err(reason) => return Err(HandshakeError { reason, alert: self.last_words() }),
+                Ok(ConnectionState::WriteTraffic(_)) => NextAction::Established,
+                Ok(_) => NextAction::NeedRecord,
+                Err(reason) => return Err(HandshakeError { reason, alert: self.take_final_output() }),
             };
             self.incoming.drain(..discard);
-            self.shown_bytes -= discard;
+            self.fed_bytes -= discard;
             match next {
-                Next::Step => {}
-                Next::Session if !self.connection.is_handshaking() => return Ok(true),
-                Next::Session | Next::Record => {
+                NextAction::Continue => {}
+                NextAction::Established if !self.connection.is_handshaking() => return Ok(true),
+                NextAction::Established | NextAction::NeedRecord => {
                     if self.incoming.len() > INCOMING_MAX_BYTES {
                         return Err(Error::from(InvalidMessage::HandshakePayloadTooLarge).into());
                     }
-                    let hidden = &self.incoming[self.shown_bytes..];
-                    self.shown_bytes += match record_bytes(hidden) {
-                        Ok(Some(bytes)) if bytes <= hidden.len() => bytes,
+                    let unfed = &self.incoming[self.fed_bytes..];
+                    self.fed_bytes += match record_bytes(unfed) {
+                        Ok(Some(bytes)) if bytes <= unfed.len() => bytes,
                         Ok(_) => return Ok(false),
                         // Pass the invalid record to rustls, which produces the right alert.
-                        Err(_) => hidden.len(),
+                        Err(_) => unfed.len(),
                     };
                 }
             }
@@ -145,15 +145,15 @@ impl TlsHandshake {
     }
 
     /// Returns the remaining output, including the alert, after a failed handshake.
-    fn last_words(&mut self) -> Vec<u8> {
-        let mut words = take(&mut self.outgoing);
+    fn take_final_output(&mut self) -> Vec<u8> {
+        let mut output = take(&mut self.outgoing);
         // Check `wants_write` first: with nothing left to send, rustls would try to parse its earlier input again.
         while self.connection.wants_write()
             && let Ok(ConnectionState::EncodeTlsData(record)) = self.connection.process_tls_records(&mut []).state
         {
-            encode(record, &mut words);
+            encode(record, &mut output);
         }
-        words
+        output
     }
 
     /// Converts a completed handshake into a session. Fails if the handshake is not complete.
@@ -164,12 +164,12 @@ impl TlsHandshake {
     }
 }
 
-fn encode(mut record: EncodeTlsData<'_, ServerConnectionData>, outgoing: &mut Vec<u8>) -> Next {
+fn encode(mut record: EncodeTlsData<'_, ServerConnectionData>, outgoing: &mut Vec<u8>) -> NextAction {
     // Encoding into an empty buffer reports the required size.
     if let Err(EncodeError::InsufficientSize(needed)) = record.encode(&mut []) {
-        let begin = outgoing.len();
-        outgoing.resize(begin + needed.required_size, 0);
-        let _ = record.encode(&mut outgoing[begin..]);
+        let start = outgoing.len();
+        outgoing.resize(start + needed.required_size, 0);
+        let _ = record.encode(&mut outgoing[start..]);
     }
-    Next::Step
+    NextAction::Continue
 }

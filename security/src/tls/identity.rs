@@ -8,10 +8,10 @@ use rustls::sign::CertifiedKey;
 use super::private_key::PrivateKey;
 use super::settings::TlsSettings;
 use super::signatures::is_signed_with;
-use super::source::Source;
-use crate::certificate::{Certificate, CertificateFacts};
+use super::source::KeystoreSource;
+use crate::certificate::{Certificate, CertificateInfo};
 use crate::escape::ShellWord;
-use crate::stores::{self, Budget, Fault, Lock, Store, is_locked};
+use crate::keystore::{self, IterationBudget, Keystore, KeystoreError, ProtectedPart, is_encrypted};
 
 /// More keys than a listener needs for all its host names.
 const MAX_KEYS: usize = 100;
@@ -19,22 +19,26 @@ const MAX_KEYS: usize = 100;
 const MAX_CHAIN: usize = 8;
 
 /// An endpoint's private keys, each with its certificate chain.
-pub(super) struct Identity {
+pub(super) struct TlsIdentity {
     pub(super) keys: Vec<Arc<CertifiedKey>>,
     /// The leaf certificate of each key.
-    pub(super) facts: Vec<CertificateFacts>,
+    pub(super) leaves: Vec<CertificateInfo>,
     /// The root of the first chain that has one. Peers need it to trust this endpoint.
     pub(super) root: Option<Vec<u8>>,
 }
 
 /// Reads a store, converting any fault to a user-facing message.
-pub(super) fn read_store(source: &Source, content: &[u8], key_password: Option<&str>) -> Result<Store, String> {
-    let passwords = candidates([source.password.as_ref().map(|password| password.reveal()), key_password]);
-    stores::read(content, &passwords).map_err(|fault| sentence(source, &fault, !passwords.is_empty()))
+pub(super) fn read_store(
+    source: &KeystoreSource,
+    content: &[u8],
+    key_password: Option<&str>,
+) -> Result<Keystore, String> {
+    let passwords = password_candidates([source.password.as_ref().map(|password| password.reveal()), key_password]);
+    keystore::read(content, &passwords).map_err(|error| error_message(source, &error, !passwords.is_empty()))
 }
 
 /// Returns each password, and also its variant without the trailing newline that `echo` adds to files and secrets.
-fn candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
+fn password_candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
     let mut all: Vec<&str> = Vec::new();
     for password in passwords.into_iter().flatten() {
         for password in [password, password.trim_end_matches(['\r', '\n'])] {
@@ -47,11 +51,13 @@ fn candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
 }
 
 /// Formats a fault as a message with the setting, the file and the remedy.
-pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> String {
+pub(super) fn error_message(source: &KeystoreSource, error: &KeystoreError, has_password: bool) -> String {
     let (name, path) = (source.name(), ShellWord(source.path()));
-    match fault {
-        Fault::Other { found, cure } => format!("{name} {found}: {}", cure.replace("FILE", &path.to_string())),
-        Fault::Locked { format, what: Lock::Store } => {
+    match error {
+        KeystoreError::Other { problem: found, remedy } => {
+            format!("{name} {found}: {}", remedy.replace("FILE", &path.to_string()))
+        }
+        KeystoreError::WrongPassword { format, part: ProtectedPart::Store } => {
             let setting = source.password_setting;
             if has_password {
                 format!(
@@ -62,27 +68,27 @@ pub(super) fn sentence(source: &Source, fault: &Fault, has_password: bool) -> St
                 format!("{name} is a password-protected {format}: set {setting}")
             }
         }
-        Fault::Locked { what: Lock::Key, .. } if has_password => format!(
+        KeystoreError::WrongPassword { part: ProtectedPart::Key, .. } if has_password => format!(
             "{name} has a private key that cannot be decrypted with ssl.key.password or ssl.keystore.password: set \
              ssl.key.password to the key's password"
         ),
-        Fault::Locked { what: Lock::Key, .. } => {
+        KeystoreError::WrongPassword { part: ProtectedPart::Key, .. } => {
             format!("{name} has an encrypted private key: set ssl.key.password")
         }
     }
 }
 
-impl Identity {
+impl TlsIdentity {
     /// Parses the keys and certificates of `settings.own`. `contents` holds the bytes of those sources, in the same
     /// order.
     pub(super) fn read(
         settings: &TlsSettings,
         contents: &[Vec<u8>],
         warnings: &mut Vec<String>,
-    ) -> Result<Identity, String> {
+    ) -> Result<TlsIdentity, String> {
         let key_password = settings.key_password.as_ref().map(|password| password.reveal());
         let (mut keys, mut certificates, mut is_text) = (Vec::new(), Vec::new(), true);
-        for (source, content) in settings.own.iter().zip(contents) {
+        for (source, content) in settings.key_sources.iter().zip(contents) {
             let store = read_store(source, content, key_password)?;
             if source.password.is_some() && !store.has_password {
                 warnings.push(format!(
@@ -99,66 +105,72 @@ impl Identity {
             );
             certificates.extend(store.certificates);
         }
-        let place = settings.own.iter().map(Source::name).collect::<Vec<_>>().join(" and ");
+        let sources = settings.key_sources.iter().map(KeystoreSource::name).collect::<Vec<_>>().join(" and ");
         let all: Vec<Certificate<'_>> = certificates.iter().filter_map(|der| Certificate::read(der)).collect();
         if all.is_empty() || keys.is_empty() || keys.len() > MAX_KEYS {
-            return Err(what_lacks(&place, settings.own.first().filter(|_| is_text), all.len(), keys.len()));
+            return Err(explain_incomplete_store(
+                &sources,
+                settings.key_sources.first().filter(|_| is_text),
+                all.len(),
+                keys.len(),
+            ));
         }
         if is_text
             && key_password.is_some()
-            && keys.iter().all(|(_, der, _)| der.as_ref().is_ok_and(|der| !is_locked(der)))
+            && keys.iter().all(|(_, der, _)| der.as_ref().is_ok_and(|der| !is_encrypted(der)))
         {
-            warnings.push(format!("{place} has an unencrypted private key: remove ssl.key.password"));
+            warnings.push(format!("{sources} has an unencrypted private key: remove ssl.key.password"));
         }
-        let (mut identity, mut faults) = (Identity { keys: Vec::new(), facts: Vec::new(), root: None }, Vec::new());
-        let mut budget = Budget::default();
+        let (mut identity, mut errors) = (TlsIdentity { keys: Vec::new(), leaves: Vec::new(), root: None }, Vec::new());
+        let mut budget = IterationBudget::default();
         for (source, der, certificate) in keys {
-            let passwords = candidates([key_password, source.password.as_ref().map(|password| password.reveal())]);
+            let passwords =
+                password_candidates([key_password, source.password.as_ref().map(|password| password.reveal())]);
             let key = der
-                .and_then(|der| stores::open_key(&der, &passwords, &mut budget))
+                .and_then(|der| keystore::decrypt_key(&der, &passwords, &mut budget))
                 .and_then(|der| PrivateKey::read(&der))
-                .map_err(|fault| sentence(source, &fault, !passwords.is_empty()));
-            let own = certificate.and_then(|index| Certificate::read(&certificates[index]));
-            match key.and_then(|key| certify(&place, &key, own, &all)) {
+                .map_err(|error| error_message(source, &error, !passwords.is_empty()));
+            let linked_certificate = certificate.and_then(|index| Certificate::read(&certificates[index]));
+            match key.and_then(|key| certify(&sources, &key, linked_certificate, &all)) {
                 Ok((key, leaf, root)) => identity.add(key, leaf, root),
-                Err(fault) => faults.push(fault),
+                Err(error) => errors.push(error),
             }
         }
         if identity.keys.is_empty() {
-            return Err(faults.swap_remove(0));
+            return Err(errors.swap_remove(0));
         }
-        warnings.extend(faults);
+        warnings.extend(errors);
         Ok(identity)
     }
 
-    fn add(&mut self, key: CertifiedKey, leaf: CertificateFacts, root: Option<&[u8]>) {
+    fn add(&mut self, key: CertifiedKey, leaf: CertificateInfo, root: Option<&[u8]>) {
         self.keys.push(Arc::new(key));
-        self.facts.push(leaf);
+        self.leaves.push(leaf);
         self.root = self.root.take().or_else(|| root.map(<[u8]>::to_vec));
     }
 }
 
 /// Explains a missing certificate or key, or too many keys. `text` is set for PEM sources, where the key and the
 /// certificates may be separate.
-fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usize) -> String {
-    let path = ShellWord(text.map_or("", Source::path));
+fn explain_incomplete_store(sources: &str, text: Option<&KeystoreSource>, certificates: usize, keys: usize) -> String {
+    let path = ShellWord(text.map_or("", KeystoreSource::path));
     match (certificates, keys) {
         (_, MAX_KEYS..) if keys > MAX_KEYS => {
             format!(
-                "{place} has {keys} private keys, but at most {MAX_KEYS} are supported: create a key store with only \
+                "{sources} has {keys} private keys, but at most {MAX_KEYS} are supported: create a key store with only \
                  the keys you need"
             )
         }
         (0, _) => format!(
-            "{place} has a private key but no certificate for it: add the certificate to the same file, for example \
+            "{sources} has a private key but no certificate for it: add the certificate to the same file, for example \
              with `cat {path} CERTIFICATE.crt > both.pem`, or set ssl.certificate.location and ssl.key.location"
         ),
         _ if text.is_none() => format!(
-            "{place} has certificates but no private key, so it may be a trust store: use the store in which `keytool \
+            "{sources} has certificates but no private key, so it may be a trust store: use the store in which `keytool \
              -list` shows a PrivateKeyEntry"
         ),
         _ => format!(
-            "{place} has certificates but no private key: if the key is in a separate file, set ssl.key.location and \
+            "{sources} has certificates but no private key: if the key is in a separate file, set ssl.key.location and \
              ssl.certificate.location, or combine them with `openssl pkcs12 -export -in {path} -inkey KEY -out \
              both.p12`"
         ),
@@ -167,35 +179,38 @@ fn what_lacks(place: &str, text: Option<&Source>, certificates: usize, keys: usi
 
 /// Pairs a key with its certificate and the available issuers. Also returns the leaf's details and the root.
 fn certify<'a>(
-    place: &str,
+    sources: &str,
     key: &PrivateKey,
-    own: Option<Certificate<'a>>,
+    linked_certificate: Option<Certificate<'a>>,
     all: &[Certificate<'a>],
-) -> Result<(CertifiedKey, CertificateFacts, Option<&'a [u8]>), String> {
-    let fitting = own.iter().chain(all).find_map(|certificate| Some((certificate, key.fitting(certificate)?)));
-    let Some((leaf, key)) = fitting else {
-        let subjects: Vec<_> = all.iter().take(3).map(|certificate| certificate.facts().subject).collect();
+) -> Result<(CertifiedKey, CertificateInfo, Option<&'a [u8]>), String> {
+    let matching = linked_certificate
+        .iter()
+        .chain(all)
+        .find_map(|certificate| Some((certificate, key.signing_key_for(certificate)?)));
+    let Some((leaf, key)) = matching else {
+        let subjects: Vec<_> = all.iter().take(3).map(|certificate| certificate.info().subject).collect();
         return Err(format!(
-            "{place} has a private key that does not match its certificate ({}): use the key with which the \
+            "{sources} has a private key that does not match its certificate ({}): use the key with which the \
              certificate was requested; `openssl x509 -noout -pubkey` and `openssl pkey -pubout` print the same \
              output for a matching pair",
             subjects.join("; ")
         ));
     };
-    let (chain, root) = chain_of(leaf, all);
-    let chain = chain.iter().map(|link| CertificateDer::from(link.whole.to_vec())).collect();
-    Ok((CertifiedKey::new(chain, key), leaf.facts(), root.map(|root| root.whole)))
+    let (chain, root) = build_chain(leaf, all);
+    let chain = chain.iter().map(|link| CertificateDer::from(link.der.to_vec())).collect();
+    Ok((CertifiedKey::new(chain, key), leaf.info(), root.map(|root| root.der)))
 }
 
 /// Builds the chain from the leaf to the last intermediate, regardless of file order. Also returns the root, if
 /// present.
-fn chain_of<'a>(leaf: &Certificate<'a>, all: &[Certificate<'a>]) -> (Vec<Certificate<'a>>, Option<Certificate<'a>>) {
+fn build_chain<'a>(leaf: &Certificate<'a>, all: &[Certificate<'a>]) -> (Vec<Certificate<'a>>, Option<Certificate<'a>>) {
     let mut chain = vec![*leaf];
     while let Some(last) = chain.last().filter(|last| !last.is_self_issued() && chain.len() < MAX_CHAIN) {
         let named = || all.iter().filter(|issuer| issuer.subject == last.issuer);
         // Prefer a matching signature, because a CA may have been recreated under the same name.
         let issuer = named().find(|issuer| is_signed_with(last, &issuer.key)).or_else(|| named().next());
-        match issuer.filter(|issuer| chain.iter().all(|link| link.whole != issuer.whole)) {
+        match issuer.filter(|issuer| chain.iter().all(|link| link.der != issuer.der)) {
             Some(issuer) => chain.push(*issuer),
             None => break,
         }

@@ -10,27 +10,27 @@ use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, NamedGroup, ServerConfig, SignatureScheme};
 
 use super::ciphers::{CHEAP_GROUPS, GROUPS};
-use super::identity::Identity;
-use super::settings::{ClientAuth, TlsSettings, digest_of};
+use super::identity::TlsIdentity;
+use super::settings::{ClientAuth, TlsSettings, content_digest};
 use super::signatures::{schemes, verify_handshake};
-use super::source::Source;
-use super::trust::{Peer, Trust, refusal, shown};
-use crate::authority::pem;
-use crate::certificate::{Certificate, CertificateFacts};
+use super::source::KeystoreSource;
+use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
+use crate::ca::pem;
+use crate::certificate::{Certificate, CertificateInfo};
 
 /// A listener's loaded and validated TLS configuration.
 #[derive(Clone, Debug)]
-pub struct ServerTls(Arc<Loaded>);
+pub struct ServerTls(Arc<ServerTlsInner>);
 
 #[derive(Debug)]
-struct Loaded {
+struct ServerTlsInner {
     config: Arc<ServerConfig>,
     /// The configuration for clients that support only the expensive key exchange group.
-    patient_config: Arc<ServerConfig>,
-    certificates: Vec<CertificateFacts>,
+    all_groups_config: Arc<ServerConfig>,
+    certificates: Vec<CertificateInfo>,
     root: Option<Vec<u8>>,
     /// `None` if clients are not asked for a certificate.
-    clients: Option<Arc<Clients>>,
+    client_verifier: Option<Arc<ClientVerifier>>,
     warnings: Vec<String>,
     digest: [u8; 32],
     may_change_subject: bool,
@@ -43,37 +43,46 @@ impl ServerTls {
     /// # Errors
     /// A message that names the setting, the file, the problem and the remedy.
     pub fn load(settings: &TlsSettings) -> Result<ServerTls, String> {
-        let contents = settings.own.iter().chain(&settings.trusted).map(Source::read).collect::<Result<Vec<_>, _>>()?;
+        let contents = settings
+            .key_sources
+            .iter()
+            .chain(&settings.trust_source)
+            .map(KeystoreSource::read)
+            .collect::<Result<Vec<_>, _>>()?;
         let mut warnings = settings.warnings.clone();
-        let identity = Identity::read(settings, &contents, &mut warnings)?;
-        let trust = match (&settings.trusted, contents.last()) {
-            (Some(source), Some(content)) => Some(Trust::read(source, content, &mut warnings)?),
+        let identity = TlsIdentity::read(settings, &contents, &mut warnings)?;
+        let trust = match (&settings.trust_source, contents.last()) {
+            (Some(source), Some(content)) => Some(TrustStore::read(source, content, &mut warnings)?),
             _ => None,
         };
         warnings.extend(
-            identity.keys.iter().zip(&identity.facts).flat_map(|(key, facts)| warnings_of(key, facts, trust.as_ref())),
+            identity
+                .keys
+                .iter()
+                .zip(&identity.leaves)
+                .flat_map(|(key, info)| certificate_warnings(key, info, trust.as_ref())),
         );
-        let asks = settings.client_auth != ClientAuth::None;
-        let clients = trust.filter(|_| asks).map(|trust| {
-            Arc::new(Clients {
+        let requests_certificate = settings.client_auth != ClientAuth::None;
+        let client_verifier = trust.filter(|_| requests_certificate).map(|trust| {
+            Arc::new(ClientVerifier {
                 trust,
-                must_show: settings.client_auth == ClientAuth::Required,
-                hosts: settings.hosts_of_clients.clone(),
+                is_required: settings.client_auth == ClientAuth::Required,
+                hosts: settings.allowed_client_hosts.clone(),
             })
         });
-        let keys = Arc::new(Keys(identity.keys.into_iter().zip(identity.facts.clone()).collect()));
+        let keys = Arc::new(SniResolver(identity.keys.into_iter().zip(identity.leaves.clone()).collect()));
         let config = |groups| {
             let builder = ServerConfig::builder_with_provider(settings.ciphers.provider(groups).into())
                 .with_protocol_versions(&settings.ciphers.versions())
                 .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?;
-            let builder = match &clients {
-                Some(clients) => builder.with_client_cert_verifier(clients.clone()),
+            let builder = match &client_verifier {
+                Some(client_verifier) => builder.with_client_cert_verifier(client_verifier.clone()),
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(keys.clone());
             // `session.rs` encrypts records with the extracted secrets.
             config.enable_secret_extraction = true;
-            if asks {
+            if requests_certificate {
                 // Disable resumption: a resumed session skips certificate verification, even if the certificate has
                 // since expired.
                 config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -81,14 +90,14 @@ impl ServerTls {
             }
             Ok::<_, String>(Arc::new(config))
         };
-        Ok(ServerTls(Arc::new(Loaded {
+        Ok(ServerTls(Arc::new(ServerTlsInner {
             config: config(&CHEAP_GROUPS)?,
-            patient_config: config(&GROUPS)?,
-            certificates: identity.facts,
+            all_groups_config: config(&GROUPS)?,
+            certificates: identity.leaves,
             root: identity.root,
-            clients,
+            client_verifier,
             warnings,
-            digest: digest_of(&contents),
+            digest: content_digest(&contents),
             may_change_subject: settings.may_change_subject,
             may_change_names: settings.may_change_names,
         })))
@@ -101,23 +110,23 @@ impl ServerTls {
 
     /// Returns the configuration that suits the key exchange groups in a ClientHello.
     pub fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
-        let has_common = |known: &[NamedGroup]| CHEAP_GROUPS.iter().any(|group| known.contains(&group.name()));
-        if hello.named_groups().is_none_or(has_common) { self.config() } else { self.0.patient_config.clone() }
+        let has_common = |offered: &[NamedGroup]| CHEAP_GROUPS.iter().any(|group| offered.contains(&group.name()));
+        if hello.named_groups().is_none_or(has_common) { self.config() } else { self.0.all_groups_config.clone() }
     }
 
     /// The certificate of each key.
-    pub fn certificates(&self) -> &[CertificateFacts] {
+    pub fn certificates(&self) -> &[CertificateInfo] {
         &self.0.certificates
     }
 
     /// The root CA that clients must trust, in PEM, if the key store contains it. Clients already trust public CAs.
-    pub fn authority(&self) -> Option<String> {
+    pub fn root_ca_pem(&self) -> Option<String> {
         self.0.root.as_ref().map(|der| pem("CERTIFICATE", der))
     }
 
     /// Whether clients must present a certificate.
-    pub fn asks_for_certificates(&self) -> bool {
-        self.0.clients.as_ref().is_some_and(|clients| clients.must_show)
+    pub fn requires_client_certificate(&self) -> bool {
+        self.0.client_verifier.as_ref().is_some_and(|client_verifier| client_verifier.is_required)
     }
 
     /// Checks a client's certificate chain as a handshake does, apart from the proof that the client has the key.
@@ -125,9 +134,9 @@ impl ServerTls {
     /// # Errors
     /// The chain is empty or not trusted, or this listener trusts no client certificates.
     pub fn check_client_chain(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
-        let (clients, (own, others)) =
-            self.0.clients.as_ref().zip(chain.split_first()).ok_or(Error::NoCertificatesPresented)?;
-        clients.verify_client_cert(own, others, now).map(drop)
+        let (client_verifier, (leaf, intermediates)) =
+            self.0.client_verifier.as_ref().zip(chain.split_first()).ok_or(Error::NoCertificatesPresented)?;
+        client_verifier.verify_client_cert(leaf, intermediates, now).map(drop)
     }
 
     /// Warnings about settings that work, but not for all clients.
@@ -145,7 +154,7 @@ impl ServerTls {
     ///
     /// # Errors
     /// A message that describes the change and the remedy.
-    pub fn may_replace(&self, old: &ServerTls) -> Result<(), String> {
+    pub fn check_replacement(&self, old: &ServerTls) -> Result<(), String> {
         for old in old.certificates() {
             let same: Vec<_> = self.certificates().iter().filter(|new| new.subject == old.subject).collect();
             if same.is_empty() && !self.0.may_change_subject {
@@ -156,7 +165,7 @@ impl ServerTls {
                 ));
             }
             let candidates = if same.is_empty() { self.certificates().iter().collect() } else { same };
-            let has_all = |new: &&CertificateFacts| old.names.iter().all(|name| new.names.contains(name));
+            let has_all = |new: &&CertificateInfo| old.names.iter().all(|name| new.names.contains(name));
             if !self.0.may_change_names && !candidates.iter().any(has_all) {
                 return Err(format!(
                     "the new certificate for {} does not cover all of {}: set ssl.allow.san.changes=true, or restart \
@@ -170,25 +179,25 @@ impl ServerTls {
     }
 }
 
-fn warnings_of(key: &CertifiedKey, facts: &CertificateFacts, trust: Option<&Trust>) -> Vec<String> {
+fn certificate_warnings(key: &CertifiedKey, info: &CertificateInfo, trust: Option<&TrustStore>) -> Vec<String> {
     let mut warnings = Vec::new();
-    if facts.names.is_empty() {
+    if info.names.is_empty() {
         warnings.push(format!(
             "the certificate for {} has no subject alternative names, so Go clients and others reject it: reissue it \
              with subjectAltName=DNS:HOST",
-            facts.subject
+            info.subject
         ));
     }
     let last = key.cert.last().and_then(|der| Certificate::read(der));
     let lacks_issuer = last.filter(|last| {
-        !last.is_self_issued() && last.tells_issuers_address() && !trust.is_some_and(|trust| trust.has_issuer_of(last))
+        !last.is_self_issued() && last.has_ca_issuers_url() && !trust.is_some_and(|trust| trust.has_issuer_of(last))
     });
     if let Some(last) = lacks_issuer {
         warnings.push(format!(
             "the certificate chain of {} lacks the certificate of {}, so clients that do not have it reject the \
              connection: append it to the chain",
-            facts.subject,
-            last.facts().issuer
+            info.subject,
+            last.info().issuer
         ));
     }
     warnings
@@ -196,48 +205,48 @@ fn warnings_of(key: &CertifiedKey, facts: &CertificateFacts, trust: Option<&Trus
 
 /// Selects one of the listener's keys by the SNI host name.
 #[derive(Debug)]
-struct Keys(Vec<(Arc<CertifiedKey>, CertificateFacts)>);
+struct SniResolver(Vec<(Arc<CertifiedKey>, CertificateInfo)>);
 
-impl ResolvesServerCert for Keys {
+impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let can_sign = |key: &CertifiedKey| key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let is_meant = |facts: &CertificateFacts| hello.server_name().is_some_and(|name| facts.fits(name));
+        let matches_sni = |info: &CertificateInfo| hello.server_name().is_some_and(|name| info.matches_host(name));
         let usable = || self.0.iter().filter(|(key, _)| can_sign(key));
-        let chosen = usable().find(|(_, facts)| is_meant(facts)).or_else(|| usable().next());
+        let chosen = usable().find(|(_, info)| matches_sni(info)).or_else(|| usable().next());
         chosen.map(|(key, _)| key.clone())
     }
 }
 
 /// The client certificate verifier.
 #[derive(Debug)]
-struct Clients {
-    trust: Trust,
-    must_show: bool,
+struct ClientVerifier {
+    trust: TrustStore,
+    is_required: bool,
     /// If not empty, the certificate must match one of these hosts.
     hosts: Vec<String>,
 }
 
-impl Clients {
+impl ClientVerifier {
     fn check_host(&self, certificate: &[u8]) -> Result<(), Error> {
         if self.hosts.is_empty() {
             return Ok(());
         }
-        let facts = CertificateFacts::read(certificate).map_err(refusal)?;
-        if self.hosts.iter().any(|host| facts.fits(host)) {
+        let info = CertificateInfo::read(certificate).map_err(rejection)?;
+        if self.hosts.iter().any(|host| info.matches_host(host)) {
             return Ok(());
         }
-        Err(refusal(format!(
+        Err(rejection(format!(
             "the certificate {} does not match any node of the cluster ({}): reissue it with a subjectAltName for one \
              of them, or set ottla.cluster.secret to the same value on every node",
-            shown(&facts.subject),
+            sanitize_peer_text(&info.subject),
             self.hosts.join(", ")
         )))
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.must_show
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -246,12 +255,12 @@ impl ClientCertVerifier for Clients {
 
     fn verify_client_cert(
         &self,
-        shown: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.check(shown, others, now, Peer::Client)?;
-        self.check_host(shown).map(|()| ClientCertVerified::assertion())
+        self.trust.check(end_entity, intermediates, now, PeerRole::Client)?;
+        self.check_host(end_entity).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

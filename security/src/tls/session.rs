@@ -21,11 +21,11 @@ use rustls::{
 /// The size of a record header: content type, version and length.
 const HEADER_BYTES: usize = 5;
 /// The maximum record size in any TLS version.
-pub const RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 2048;
+pub const RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAINTEXT_MAX_BYTES + 2048;
 /// The maximum plaintext size of a record.
-const PLAIN_MAX_BYTES: usize = 1 << 14;
+const PLAINTEXT_MAX_BYTES: usize = 1 << 14;
 /// TLS 1.3 allows less expansion than TLS 1.2 (RFC 8446, section 5.2).
-const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAIN_MAX_BYTES + 256;
+const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAINTEXT_MAX_BYTES + 256;
 /// The maximum number of consecutive records without application data.
 const IDLE_RECORDS_MAX: u8 = 32;
 const WARNING: u8 = 1;
@@ -41,22 +41,22 @@ const REQUESTED: u8 = 1;
 /// The traffic keys and the outgoing records of a connection. The caller owns the socket.
 pub struct TlsSession {
     connection: KernelConnection<ServerConnectionData>,
-    opener: Box<dyn MessageDecrypter>,
-    opened: u64,
-    sealer: Box<dyn MessageEncrypter>,
-    sealed: u64,
-    /// Encrypted records to send. `left_bytes` of the first have already been sent.
+    decrypter: Box<dyn MessageDecrypter>,
+    read_sequence: u64,
+    encrypter: Box<dyn MessageEncrypter>,
+    write_sequence: u64,
+    /// Encrypted records to send. `sent_bytes` of the first have already been sent.
     outgoing: VecDeque<Vec<u8>>,
-    left_bytes: usize,
+    sent_bytes: usize,
     /// A partly received handshake message.
-    piece: Vec<u8>,
+    partial_handshake: Vec<u8>,
     idle_records: u8,
     /// Whether `outgoing` holds a response to a handshake message. At most one is queued, so a peer that does not read
     /// cannot grow the queue.
-    has_answer: bool,
-    has_ended: bool,
+    has_queued_response: bool,
+    has_peer_closed: bool,
     /// Whether close_notify or a fatal alert has been queued.
-    has_parted: bool,
+    has_sent_close: bool,
     /// The error that ended the connection. Nothing is read or written after it.
     failure: Option<Error>,
 }
@@ -79,27 +79,27 @@ impl TlsSession {
     pub(super) fn new(connection: UnbufferedServerConnection) -> Result<TlsSession, Error> {
         let (secrets, connection) = connection.dangerous_into_kernel_connection()?;
         let suite = connection.negotiated_cipher_suite();
-        let ((opened, incoming), (sealed, outgoing)) = (secrets.rx, secrets.tx);
+        let ((read_sequence, incoming), (write_sequence, outgoing)) = (secrets.rx, secrets.tx);
         Ok(TlsSession {
             connection,
-            opener: opener(suite, incoming)?,
-            opened,
-            sealer: sealer(suite, outgoing)?,
-            sealed,
+            decrypter: decrypter(suite, incoming)?,
+            read_sequence,
+            encrypter: encrypter(suite, outgoing)?,
+            write_sequence,
             outgoing: VecDeque::new(),
-            left_bytes: 0,
-            piece: Vec::new(),
+            sent_bytes: 0,
+            partial_handshake: Vec::new(),
             idle_records: 0,
-            has_answer: false,
-            has_ended: false,
-            has_parted: false,
+            has_queued_response: false,
+            has_peer_closed: false,
+            has_sent_close: false,
             failure: None,
         })
     }
 
     /// Whether the peer has sent close_notify. Any later data must be ignored.
-    pub fn has_ended(&self) -> bool {
-        self.has_ended
+    pub fn has_peer_closed(&self) -> bool {
+        self.has_peer_closed
     }
 
     /// Whether a record was rejected. Every further read returns that error.
@@ -123,8 +123,8 @@ impl TlsSession {
     ///
     /// # Errors
     /// Any error ends the connection. The outgoing data then includes the alert for the peer.
-    pub fn open(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
-        self.guarded(|session| session.take(record))
+    pub fn decrypt_record(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
+        self.guarded(|session| session.process_record(record))
     }
 
     /// Runs `read` unless the connection has failed. An error fails the connection and queues the alert for it.
@@ -132,7 +132,7 @@ impl TlsSession {
         self.failure.clone().map_or(Ok(()), Err)?;
         read(self).inspect_err(|error| {
             self.failure = Some(error.clone());
-            if !std::mem::replace(&mut self.has_parted, true)
+            if !std::mem::replace(&mut self.has_sent_close, true)
                 && let Some(alert) = alert_for(error)
             {
                 self.alert(FATAL, alert);
@@ -140,9 +140,9 @@ impl TlsSession {
         })
     }
 
-    fn take(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
+    fn process_record(&mut self, record: &mut [u8]) -> Result<Range<usize>, Error> {
         let address = record.as_ptr().addr();
-        let Some((&mut [kind, major, minor, ..], sealed)) = record.split_first_chunk_mut::<HEADER_BYTES>() else {
+        let Some((&mut [kind, major, minor, ..], ciphertext)) = record.split_first_chunk_mut::<HEADER_BYTES>() else {
             return Err(InvalidMessage::MessageTooShort.into());
         };
         let kind = ContentType::from(kind);
@@ -150,25 +150,26 @@ impl TlsSession {
             return Err(unexpected(kind));
         }
         let version = ProtocolVersion::from(u16::from_be_bytes([major, minor]));
-        let message = self.opener.decrypt(InboundOpaqueMessage::new(kind, version, sealed), self.opened)?;
-        self.opened += 1;
-        if !self.piece.is_empty() && message.typ != ContentType::Handshake {
+        let message =
+            self.decrypter.decrypt(InboundOpaqueMessage::new(kind, version, ciphertext), self.read_sequence)?;
+        self.read_sequence += 1;
+        if !self.partial_handshake.is_empty() && message.typ != ContentType::Handshake {
             return Err(PeerMisbehaved::MessageInterleavedWithHandshakeMessage.into());
         }
         match message.typ {
             ContentType::ApplicationData if !message.payload.is_empty() => {
                 self.idle_records = 0;
-                let begin = message.payload.as_ptr().addr() - address;
-                return Ok(begin..begin + message.payload.len());
+                let start = message.payload.as_ptr().addr() - address;
+                return Ok(start..start + message.payload.len());
             }
             ContentType::ApplicationData => {}
             // RFC 8446, section 5.4.
             kind if message.payload.is_empty() => return Err(unexpected(kind)),
-            ContentType::Alert => self.take_alert(message.payload)?,
-            ContentType::Handshake if self.is_tls13() => self.take_key_update(message.payload)?,
+            ContentType::Alert => self.handle_alert(message.payload)?,
+            ContentType::Handshake if self.is_tls13() => self.handle_key_update(message.payload)?,
             // Decline TLS 1.2 renegotiation, which no client needs.
             ContentType::Handshake if message.payload.first() == Some(&CLIENT_HELLO) => {
-                if !std::mem::replace(&mut self.has_answer, true) {
+                if !std::mem::replace(&mut self.has_queued_response, true) {
                     self.alert(WARNING, AlertDescription::NoRenegotiation);
                 }
             }
@@ -178,13 +179,13 @@ impl TlsSession {
         if self.idle_records > IDLE_RECORDS_MAX { Err(PeerMisbehaved::TooManyEmptyFragments.into()) } else { Ok(0..0) }
     }
 
-    fn take_alert(&mut self, alert: &[u8]) -> Result<(), Error> {
+    fn handle_alert(&mut self, alert: &[u8]) -> Result<(), Error> {
         let &[level, description] = alert else { return Err(InvalidMessage::MissingData("AlertDescription").into()) };
         match AlertDescription::from(description) {
             _ if level != WARNING && level != FATAL => {
                 return Err(InvalidMessage::UnexpectedMessage("AlertLevel").into());
             }
-            AlertDescription::CloseNotify => self.has_ended = true,
+            AlertDescription::CloseNotify => self.has_peer_closed = true,
             AlertDescription::UserCanceled if level == WARNING => {}
             _ if level == WARNING && !self.is_tls13() => {}
             reason => return Err(Error::AlertReceived(reason)),
@@ -193,25 +194,25 @@ impl TlsSession {
     }
 
     /// Handles KeyUpdate, the only handshake message that a TLS 1.3 client may send now.
-    fn take_key_update(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        self.piece.extend_from_slice(bytes);
-        let known = self.piece.len().min(KEY_UPDATE.len());
-        if self.piece[..known] != KEY_UPDATE[..known] {
+    fn handle_key_update(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.partial_handshake.extend_from_slice(bytes);
+        let header_bytes = self.partial_handshake.len().min(KEY_UPDATE.len());
+        if self.partial_handshake[..header_bytes] != KEY_UPDATE[..header_bytes] {
             return Err(unexpected(ContentType::Handshake));
         }
-        let wanted = match self.piece[known..] {
+        let update_request = match self.partial_handshake[header_bytes..] {
             [] => return Ok(()),
-            [wanted @ (NOT_REQUESTED | REQUESTED)] => wanted,
+            [update_request @ (NOT_REQUESTED | REQUESTED)] => update_request,
             [_] => return Err(InvalidMessage::InvalidKeyUpdate.into()),
             // Data after a KeyUpdate must be in a new record, under the new keys.
             _ => return Err(PeerMisbehaved::KeyEpochWithPendingFragment.into()),
         };
-        self.piece.clear();
-        let (opened, secrets) = self.connection.update_rx_secret()?;
-        self.opener = opener(self.connection.negotiated_cipher_suite(), secrets)?;
-        self.opened = opened;
-        if wanted == REQUESTED && !std::mem::replace(&mut self.has_answer, true) {
-            self.change_keys(NOT_REQUESTED)?;
+        self.partial_handshake.clear();
+        let (read_sequence, secrets) = self.connection.update_rx_secret()?;
+        self.decrypter = decrypter(self.connection.negotiated_cipher_suite(), secrets)?;
+        self.read_sequence = read_sequence;
+        if update_request == REQUESTED && !std::mem::replace(&mut self.has_queued_response, true) {
+            self.send_key_update(NOT_REQUESTED)?;
         }
         Ok(())
     }
@@ -226,15 +227,15 @@ impl TlsSession {
         let mut rest = OutboundChunks::new(data);
         while !rest.is_empty() {
             // Reserve the last record under these keys for the KeyUpdate or close_notify.
-            if self.sealed.saturating_add(1) >= records_max(self.connection.negotiated_cipher_suite()) {
+            if self.write_sequence.saturating_add(1) >= records_max(self.connection.negotiated_cipher_suite()) {
                 if !self.is_tls13() {
                     self.close();
                     return Err(Error::EncryptError);
                 }
-                self.change_keys(REQUESTED)?;
+                self.send_key_update(REQUESTED)?;
             }
-            let (now, later) = rest.split_at(PLAIN_MAX_BYTES);
-            self.seal(ContentType::ApplicationData, now)?;
+            let (now, later) = rest.split_at(PLAINTEXT_MAX_BYTES);
+            self.encrypt_record(ContentType::ApplicationData, now)?;
             rest = later;
         }
         Ok(())
@@ -242,7 +243,7 @@ impl TlsSession {
 
     /// Queues close_notify, unless the connection is already closing.
     pub fn close(&mut self) {
-        if !std::mem::replace(&mut self.has_parted, true) {
+        if !std::mem::replace(&mut self.has_sent_close, true) {
             self.alert(WARNING, AlertDescription::CloseNotify);
         }
     }
@@ -253,8 +254,8 @@ impl TlsSession {
     }
 
     /// Fills `slices` with the data to send and returns the number of slices used.
-    pub fn to_send<'s>(&'s self, slices: &mut [IoSlice<'s>]) -> usize {
-        let mut skipped = self.left_bytes;
+    pub fn outgoing_slices<'s>(&'s self, slices: &mut [IoSlice<'s>]) -> usize {
+        let mut skipped = self.sent_bytes;
         let count = slices.len().min(self.outgoing.len());
         for (slice, record) in slices.iter_mut().zip(&self.outgoing) {
             *slice = IoSlice::new(&record[std::mem::take(&mut skipped)..]);
@@ -263,15 +264,15 @@ impl TlsSession {
     }
 
     /// Marks `bytes` of the outgoing data as sent.
-    pub fn sent(&mut self, bytes: usize) {
-        self.left_bytes += bytes;
+    pub fn mark_sent(&mut self, bytes: usize) {
+        self.sent_bytes += bytes;
         while let Some(first) = self.outgoing.front()
-            && self.left_bytes >= first.len()
+            && self.sent_bytes >= first.len()
         {
-            self.left_bytes -= first.len();
+            self.sent_bytes -= first.len();
             self.outgoing.pop_front();
         }
-        self.has_answer &= self.wants_to_send();
+        self.has_queued_response &= self.wants_to_send();
     }
 
     fn is_tls13(&self) -> bool {
@@ -280,29 +281,32 @@ impl TlsSession {
 
     fn alert(&mut self, level: u8, description: AlertDescription) {
         // Encryption fails only for oversized payloads, and the peer sees the connection close even without the alert.
-        let _ = self.seal(ContentType::Alert, (&[level, description.into()][..]).into());
+        let _ = self.encrypt_record(ContentType::Alert, (&[level, description.into()][..]).into());
     }
 
-    fn change_keys(&mut self, wanted: u8) -> Result<(), Error> {
+    fn send_key_update(&mut self, update_request: u8) -> Result<(), Error> {
         let [kind, a, b, c] = KEY_UPDATE;
-        self.seal(ContentType::Handshake, (&[kind, a, b, c, wanted][..]).into())?;
-        let (sealed, secrets) = self.connection.update_tx_secret()?;
-        self.sealer = sealer(self.connection.negotiated_cipher_suite(), secrets)?;
-        self.sealed = sealed;
+        self.encrypt_record(ContentType::Handshake, (&[kind, a, b, c, update_request][..]).into())?;
+        let (write_sequence, secrets) = self.connection.update_tx_secret()?;
+        self.encrypter = encrypter(self.connection.negotiated_cipher_suite(), secrets)?;
+        self.write_sequence = write_sequence;
         Ok(())
     }
 
-    fn seal(&mut self, typ: ContentType, payload: OutboundChunks<'_>) -> Result<(), Error> {
+    fn encrypt_record(&mut self, typ: ContentType, payload: OutboundChunks<'_>) -> Result<(), Error> {
         let plain = OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload };
-        let record = self.sealer.encrypt(plain, self.sealed)?;
-        self.sealed += 1;
+        let record = self.encrypter.encrypt(plain, self.write_sequence)?;
+        self.write_sequence += 1;
         self.outgoing.push_back(record.encode());
         Ok(())
     }
 }
 
-fn opener(suite: SupportedCipherSuite, secrets: ConnectionTrafficSecrets) -> Result<Box<dyn MessageDecrypter>, Error> {
-    let (key, iv) = parts(secrets)?;
+fn decrypter(
+    suite: SupportedCipherSuite,
+    secrets: ConnectionTrafficSecrets,
+) -> Result<Box<dyn MessageDecrypter>, Error> {
+    let (key, iv) = key_and_iv(secrets)?;
     Ok(match suite {
         SupportedCipherSuite::Tls13(suite) => suite.aead_alg.decrypter(key, iv),
         SupportedCipherSuite::Tls12(suite) => {
@@ -312,8 +316,11 @@ fn opener(suite: SupportedCipherSuite, secrets: ConnectionTrafficSecrets) -> Res
     })
 }
 
-fn sealer(suite: SupportedCipherSuite, secrets: ConnectionTrafficSecrets) -> Result<Box<dyn MessageEncrypter>, Error> {
-    let (key, iv) = parts(secrets)?;
+fn encrypter(
+    suite: SupportedCipherSuite,
+    secrets: ConnectionTrafficSecrets,
+) -> Result<Box<dyn MessageEncrypter>, Error> {
+    let (key, iv) = key_and_iv(secrets)?;
     Ok(match suite {
         SupportedCipherSuite::Tls13(suite) => suite.aead_alg.encrypter(key, iv),
         SupportedCipherSuite::Tls12(suite) => {
@@ -323,7 +330,7 @@ fn sealer(suite: SupportedCipherSuite, secrets: ConnectionTrafficSecrets) -> Res
     })
 }
 
-fn parts(secrets: ConnectionTrafficSecrets) -> Result<(AeadKey, Iv), Error> {
+fn key_and_iv(secrets: ConnectionTrafficSecrets) -> Result<(AeadKey, Iv), Error> {
     match secrets {
         ConnectionTrafficSecrets::Aes128Gcm { key, iv }
         | ConnectionTrafficSecrets::Aes256Gcm { key, iv }
@@ -376,12 +383,12 @@ mod tests {
     use super::super::ciphers::ring_provider;
     use super::super::handshake::TlsHandshake;
     use super::*;
-    use crate::Authority;
+    use crate::CertificateAuthority;
 
     const RECORDS_MAX: u64 = 20;
 
     /// Returns a provider whose cipher has a very low record limit.
-    fn short_lived(version: ProtocolVersion) -> CryptoProvider {
+    fn low_limit_provider(version: ProtocolVersion) -> CryptoProvider {
         let mut provider = ring_provider();
         provider.cipher_suites.retain(|suite| suite.version().version == version);
         provider.cipher_suites.truncate(1);
@@ -409,12 +416,12 @@ mod tests {
     }
 
     fn pair(version: ProtocolVersion) -> (ClientConnection, TlsSession) {
-        let authority = Authority::create("town", 3).unwrap();
-        let issued = authority.issue("kafka", &["kafka".to_owned()], 2).unwrap();
+        let ca = CertificateAuthority::create("town", 3).unwrap();
+        let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
         let chain =
             CertificateDer::pem_slice_iter(issued.certificate_pem.as_bytes()).collect::<Result<_, _>>().unwrap();
         let key = PrivateKeyDer::from_pem_slice(issued.key_pem.reveal().as_bytes()).unwrap();
-        let mut server = ServerConfig::builder_with_provider(short_lived(version).into())
+        let mut server = ServerConfig::builder_with_provider(low_limit_provider(version).into())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
@@ -422,7 +429,7 @@ mod tests {
             .unwrap();
         server.enable_secret_extraction = true;
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_slice(authority.certificate_pem().as_bytes()).unwrap()).unwrap();
+        roots.add(CertificateDer::from_pem_slice(ca.certificate_pem().as_bytes()).unwrap()).unwrap();
         let client = ClientConfig::builder_with_provider(ring_provider().into())
             .with_safe_default_protocol_versions()
             .unwrap()
@@ -434,9 +441,9 @@ mod tests {
             while client.wants_write() {
                 client.write_tls(&mut handshake.incoming).unwrap();
             }
-            let is_over = handshake.advance().unwrap();
+            let is_complete = handshake.advance().unwrap();
             read(&mut client, &std::mem::take(&mut handshake.outgoing));
-            if is_over {
+            if is_complete {
                 return (client, handshake.finish().unwrap().session);
             }
         }
@@ -452,28 +459,28 @@ mod tests {
     fn send(session: &mut TlsSession, client: &mut ClientConnection) {
         while session.wants_to_send() {
             let mut slices = [IoSlice::new(&[])];
-            session.to_send(&mut slices);
+            session.outgoing_slices(&mut slices);
             read(client, &slices[0]);
             let bytes = slices[0].len();
-            session.sent(bytes);
+            session.mark_sent(bytes);
         }
     }
 
     #[test]
-    fn keys_are_changed_before_they_are_used_up() {
+    fn tls13_keys_are_updated_before_the_record_limit() {
         let (mut client, mut session) = pair(ProtocolVersion::TLSv1_3);
         for round in 0..10 * RECORDS_MAX {
             session.write(&[&round.to_be_bytes()]).unwrap();
-            assert!(session.sealed < RECORDS_MAX);
+            assert!(session.write_sequence < RECORDS_MAX);
             send(&mut session, &mut client);
-            let mut heard = [0; 8];
-            std::io::Read::read_exact(&mut client.reader(), &mut heard).unwrap();
-            assert_eq!(heard, round.to_be_bytes());
+            let mut received = [0; 8];
+            std::io::Read::read_exact(&mut client.reader(), &mut received).unwrap();
+            assert_eq!(received, round.to_be_bytes());
         }
     }
 
     #[test]
-    fn a_connection_ends_when_keys_that_cannot_be_changed_are_used_up() {
+    fn tls12_connection_closes_at_the_record_limit() {
         let (mut client, mut session) = pair(ProtocolVersion::TLSv1_2);
         let written = (0..RECORDS_MAX).take_while(|_| session.write(&[b"data"]).is_ok()).count();
         assert!((10..20).contains(&written));

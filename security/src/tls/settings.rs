@@ -3,11 +3,11 @@
 use ring::digest::{Context, SHA256};
 
 use super::ciphers::Ciphers;
-use super::source::Source;
-use crate::{Get, Secret};
+use super::source::KeystoreSource;
+use crate::{Secret, SettingLookup};
 
 /// JVM-specific settings, which are ignored with a warning.
-const JVMS: [&str; 5] = [
+const JVM_ONLY_SETTINGS: [&str; 5] = [
     "ssl.provider",
     "ssl.keymanager.algorithm",
     "ssl.trustmanager.algorithm",
@@ -15,26 +15,26 @@ const JVMS: [&str; 5] = [
     "security.providers",
 ];
 /// Java's `SSLContext` names for `ssl.protocol`. As in Java, `ssl.enabled.protocols` determines the versions.
-const CONTEXTS: [&str; 8] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3", "SSLv2"];
+const SSL_CONTEXT_NAMES: [&str; 8] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3", "SSLv2"];
 /// Kafka's default engine factory, the only accepted value of `ssl.engine.factory.class`.
-const ENGINE: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
+const DEFAULT_ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
 /// The locations of keys and certificates, and the TLS policy. No file has been read yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
     /// The sources that together provide a key and its certificates. Empty for a client without a certificate.
-    pub(super) own: Vec<Source>,
+    pub(super) key_sources: Vec<KeystoreSource>,
     pub(super) key_password: Option<Secret>,
     /// The trust store. If `None`, a client trusts the system's CAs, and a server requests no certificates.
-    pub(super) trusted: Option<Source>,
+    pub(super) trust_source: Option<KeystoreSource>,
     pub(super) client_auth: ClientAuth,
     /// If not empty, a client's certificate must match one of these hosts.
-    pub(super) hosts_of_clients: Vec<String>,
+    pub(super) allowed_client_hosts: Vec<String>,
     pub(super) ciphers: Ciphers,
     /// Whether host name verification is enabled.
-    pub(super) checks_names: bool,
+    pub(super) verifies_host_name: bool,
     /// Whether the certificate chain is verified against the trust store.
-    pub(super) checks_issuers: bool,
+    pub(super) verifies_chain: bool,
     pub(super) may_change_subject: bool,
     pub(super) may_change_names: bool,
     pub(super) warnings: Vec<String>,
@@ -53,9 +53,9 @@ impl TlsSettings {
     ///
     /// # Errors
     /// A message that names the missing or invalid setting and the remedy.
-    pub fn of_server(get: Get<'_>) -> Result<TlsSettings, String> {
+    pub fn for_server(get: SettingLookup<'_>) -> Result<TlsSettings, String> {
         let settings = TlsSettings::read(get)?;
-        if settings.own.is_empty() {
+        if settings.key_sources.is_empty() {
             return Err(
                 "ssl.keystore.location is not set, but TLS requires a key and a certificate: set it to a PKCS12, \
                  JKS or PEM file, with ssl.keystore.password if needed, or put PEM text in ssl.keystore.key and \
@@ -63,10 +63,10 @@ impl TlsSettings {
                     .into(),
             );
         }
-        if settings.client_auth != ClientAuth::None && settings.trusted.is_none() {
-            let asked = if settings.client_auth == ClientAuth::Required { "required" } else { "requested" };
+        if settings.client_auth != ClientAuth::None && settings.trust_source.is_none() {
+            let mode = if settings.client_auth == ClientAuth::Required { "required" } else { "requested" };
             return Err(format!(
-                "ssl.client.auth={asked} requires ssl.truststore.location, because otherwise any certificate from a \
+                "ssl.client.auth={mode} requires ssl.truststore.location, because otherwise any certificate from a \
                  public CA would be accepted: set it to a file with the CA that signed your clients' certificates"
             ));
         }
@@ -79,8 +79,8 @@ impl TlsSettings {
     ///
     /// # Errors
     /// If no trust store is configured.
-    pub fn of_nodes(mut self, hosts: Vec<String>) -> Result<TlsSettings, String> {
-        if self.trusted.is_none() {
+    pub fn restrict_to_nodes(mut self, hosts: Vec<String>) -> Result<TlsSettings, String> {
+        if self.trust_source.is_none() {
             return Err(
                 "the nodes of the cluster cannot authenticate each other: set ssl.truststore.location to the CA of \
                  their certificates, or set ottla.cluster.secret to the same value on every node"
@@ -88,7 +88,7 @@ impl TlsSettings {
             );
         }
         self.client_auth = ClientAuth::Required;
-        self.hosts_of_clients = if self.checks_names { hosts } else { Vec::new() };
+        self.allowed_client_hosts = if self.verifies_host_name { hosts } else { Vec::new() };
         Ok(self)
     }
 
@@ -102,21 +102,21 @@ impl TlsSettings {
     ///
     /// # Errors
     /// A message that names the invalid setting and the remedy.
-    pub fn of_client(get: Get<'_>) -> Result<TlsSettings, String> {
+    pub fn for_client(get: SettingLookup<'_>) -> Result<TlsSettings, String> {
         let mut settings = TlsSettings::read(get)?;
         let value = |key| get(key).filter(|value| !value.trim().is_empty());
         if value("ssl.crl.location").is_some() {
             return Err("ssl.crl.location is set, but certificate revocation lists are not supported: remove it".into());
         }
-        if settings.trusted.is_none() {
+        if settings.trust_source.is_none() {
             let file = value("ssl.ca.location").filter(|path| path != "probe");
-            let file = file.map(|path| Source::file("ssl.ca.location", path)).transpose()?;
-            let text = value("ssl.ca.pem").map(|text| Source::text("ssl.ca.pem", text)).transpose()?;
-            settings.trusted = text.or(file);
+            let file = file.map(|path| KeystoreSource::file("ssl.ca.location", path)).transpose()?;
+            let text = value("ssl.ca.pem").map(|text| KeystoreSource::text("ssl.ca.pem", text)).transpose()?;
+            settings.trust_source = text.or(file);
         }
-        settings.checks_issuers = !value("enable.ssl.certificate.verification").is_some_and(|value| is_no(&value));
-        if !settings.checks_issuers {
-            settings.checks_names = false;
+        settings.verifies_chain = !value("enable.ssl.certificate.verification").is_some_and(|value| is_false(&value));
+        if !settings.verifies_chain {
+            settings.verifies_host_name = false;
             settings.warnings.push(
                 "enable.ssl.certificate.verification=false lets any server impersonate the broker: set \
                  ssl.truststore.location or ssl.ca.location to the broker's CA instead"
@@ -134,23 +134,28 @@ impl TlsSettings {
     /// Returns a digest of the key and trust store contents, to detect changes cheaply. Fails if a file cannot be
     /// read.
     pub fn digest(&self) -> Result<[u8; 32], String> {
-        let all = self.own.iter().chain(&self.trusted).map(Source::read).collect::<Result<Vec<_>, _>>()?;
-        Ok(digest_of(&all))
+        let all = self
+            .key_sources
+            .iter()
+            .chain(&self.trust_source)
+            .map(KeystoreSource::read)
+            .collect::<Result<Vec<_>, _>>()?;
+        Ok(content_digest(&all))
     }
 
-    fn read(get: Get<'_>) -> Result<TlsSettings, String> {
+    fn read(get: SettingLookup<'_>) -> Result<TlsSettings, String> {
         let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
-        if let Some(class) = value("ssl.engine.factory.class").filter(|class| class.trim() != ENGINE) {
+        if let Some(class) = value("ssl.engine.factory.class").filter(|class| class.trim() != DEFAULT_ENGINE_FACTORY) {
             return Err(format!(
                 "ssl.engine.factory.class={class} is a Java class, which cannot be loaded: remove it, and set \
                  ssl.keystore.location and ssl.truststore.location to the files that it reads"
             ));
         }
         let protocol = value("ssl.protocol").map(|name| name.trim().to_owned());
-        if let Some(other) = protocol.as_ref().filter(|name| !CONTEXTS.contains(&name.as_str())) {
+        if let Some(other) = protocol.as_ref().filter(|name| !SSL_CONTEXT_NAMES.contains(&name.as_str())) {
             return Err(format!("ssl.protocol={other} is not supported: remove it, or set ssl.protocol=TLSv1.3"));
         }
-        let ignored = JVMS.into_iter().filter(|key| value(key).is_some());
+        let ignored = JVM_ONLY_SETTINGS.into_iter().filter(|key| value(key).is_some());
         let mut warnings: Vec<String> =
             ignored.map(|key| format!("{key} applies only to the JVM and has no effect: remove it")).collect();
         let ciphers = Ciphers::read(
@@ -159,22 +164,22 @@ impl TlsSettings {
             &mut warnings,
         )?;
         Ok(TlsSettings {
-            own: own_sources(&value)?,
+            key_sources: read_key_sources(&value)?,
             key_password: value("ssl.key.password").map(Secret::new),
-            trusted: trusted_source(&value)?,
+            trust_source: read_trust_source(&value)?,
             client_auth: client_auth(value("ssl.client.auth").as_deref())?,
-            hosts_of_clients: Vec::new(),
+            allowed_client_hosts: Vec::new(),
             ciphers,
-            checks_names: checks_names(get("ssl.endpoint.identification.algorithm").as_deref())?,
-            checks_issuers: true,
-            may_change_subject: value("ssl.allow.dn.changes").is_some_and(|value| is_yes(&value)),
-            may_change_names: value("ssl.allow.san.changes").is_some_and(|value| is_yes(&value)),
+            verifies_host_name: verifies_host_name(get("ssl.endpoint.identification.algorithm").as_deref())?,
+            verifies_chain: true,
+            may_change_subject: value("ssl.allow.dn.changes").is_some_and(|value| is_true(&value)),
+            may_change_names: value("ssl.allow.san.changes").is_some_and(|value| is_true(&value)),
             warnings,
         })
     }
 }
 
-pub(super) fn digest_of(contents: &[Vec<u8>]) -> [u8; 32] {
+pub(super) fn content_digest(contents: &[Vec<u8>]) -> [u8; 32] {
     let mut context = Context::new(&SHA256);
     for content in contents {
         context.update(&(content.len() as u64).to_be_bytes());
@@ -185,12 +190,12 @@ pub(super) fn digest_of(contents: &[Vec<u8>]) -> [u8; 32] {
     digest
 }
 
-type Value<'a> = &'a dyn Fn(&str) -> Option<String>;
+type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Returns either a key store, or a certificate and a key that are each inline PEM or a separate file.
-fn own_sources(value: Value<'_>) -> Result<Vec<Source>, String> {
+fn read_key_sources(value: Lookup<'_>) -> Result<Vec<KeystoreSource>, String> {
     let password = value("ssl.keystore.password").map(Secret::new);
-    let mut apart = Vec::new();
+    let mut separate = Vec::new();
     for (setting, is_file) in [
         ("ssl.keystore.certificate.chain", false),
         ("ssl.keystore.key", false),
@@ -200,35 +205,39 @@ fn own_sources(value: Value<'_>) -> Result<Vec<Source>, String> {
         ("ssl.key.location", true),
     ] {
         if let Some(value) = value(setting) {
-            apart.push(if is_file { Source::file(setting, value)? } else { Source::text(setting, value)? });
+            separate.push(if is_file {
+                KeystoreSource::file(setting, value)?
+            } else {
+                KeystoreSource::text(setting, value)?
+            });
         }
     }
-    match (value("ssl.keystore.location"), apart.first()) {
+    match (value("ssl.keystore.location"), separate.first()) {
         (Some(_), Some(other)) => Err(format!(
             "ssl.keystore.location and {} are both set, but only one can provide the key: remove one of them",
             other.setting
         )),
-        (Some(path), None) => {
-            Ok(vec![Source::file("ssl.keystore.location", path)?.with_password("ssl.keystore.password", password)])
-        }
+        (Some(path), None) => Ok(vec![
+            KeystoreSource::file("ssl.keystore.location", path)?.with_password("ssl.keystore.password", password),
+        ]),
         (None, None) if password.is_some() => {
             Err("ssl.keystore.password is set, but ssl.keystore.location is not: set it to the key store file".into())
         }
-        (None, _) => Ok(apart),
+        (None, _) => Ok(separate),
     }
 }
 
-fn trusted_source(value: Value<'_>) -> Result<Option<Source>, String> {
+fn read_trust_source(value: Lookup<'_>) -> Result<Option<KeystoreSource>, String> {
     let password = value("ssl.truststore.password").map(Secret::new);
     match (value("ssl.truststore.location"), value("ssl.truststore.certificates")) {
         (Some(_), Some(_)) => {
             Err("ssl.truststore.location and ssl.truststore.certificates are both set: remove one of them".into())
         }
         (Some(path), None) => {
-            let source = Source::file("ssl.truststore.location", path)?;
+            let source = KeystoreSource::file("ssl.truststore.location", path)?;
             Ok(Some(source.with_password("ssl.truststore.password", password)))
         }
-        (None, Some(text)) => Source::text("ssl.truststore.certificates", text).map(Some),
+        (None, Some(text)) => KeystoreSource::text("ssl.truststore.certificates", text).map(Some),
         (None, None) if password.is_some() => {
             Err("ssl.truststore.password is set, but ssl.truststore.location is not: set it to the trust store file"
                 .into())
@@ -247,7 +256,7 @@ fn client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
 }
 
 /// An empty value, unlike an unset one, disables host name verification. librdkafka uses `none` for that.
-fn checks_names(value: Option<&str>) -> Result<bool, String> {
+fn verifies_host_name(value: Option<&str>) -> Result<bool, String> {
     match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
         None | Some("https") => Ok(true),
         Some("" | "none") => Ok(false),
@@ -258,10 +267,10 @@ fn checks_names(value: Option<&str>) -> Result<bool, String> {
     }
 }
 
-fn is_yes(value: &str) -> bool {
+fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-fn is_no(value: &str) -> bool {
+fn is_false(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("false")
 }

@@ -23,7 +23,7 @@ pub(super) fn is_signed_with(certificate: &Certificate<'_>, key: &PublicKey<'_>)
     algorithms().all.iter().any(|algorithm| {
         algorithm.signature_alg_id().as_ref() == certificate.signature_algorithm
             && algorithm.public_key_alg_id().as_ref() == key.algorithm
-            && algorithm.verify_signature(key.bits, certificate.signed, certificate.signature).is_ok()
+            && algorithm.verify_signature(key.bits, certificate.tbs, certificate.signature).is_ok()
     })
 }
 
@@ -36,23 +36,23 @@ pub(super) fn verify_handshake(
     is_tls13: bool,
 ) -> Result<HandshakeSignatureValid, Error> {
     let algorithms = algorithms();
-    let old = Certificate::read(certificate).filter(|certificate| certificate.version < 3);
-    match (old, is_tls13) {
+    let legacy = Certificate::read(certificate).filter(|certificate| certificate.version < 3);
+    match (legacy, is_tls13) {
         (None, true) => verify_tls13_signature(message, certificate, signed, &algorithms),
         (None, false) => verify_tls12_signature(message, certificate, signed, &algorithms),
-        (Some(old), true) => {
-            let key = SubjectPublicKeyInfoDer::from(old.key.whole);
+        (Some(legacy), true) => {
+            let key = SubjectPublicKeyInfoDer::from(legacy.key.der);
             verify_tls13_signature_with_raw_key(message, &key, signed, &algorithms)
         }
-        (Some(old), false) => {
+        (Some(legacy), false) => {
             let candidates = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-            let fits = candidates.is_some_and(|(_, candidates)| {
+            let is_valid = candidates.is_some_and(|(_, candidates)| {
                 candidates.iter().any(|algorithm| {
-                    algorithm.public_key_alg_id().as_ref() == old.key.algorithm
-                        && algorithm.verify_signature(old.key.bits, message, signed.signature()).is_ok()
+                    algorithm.public_key_alg_id().as_ref() == legacy.key.algorithm
+                        && algorithm.verify_signature(legacy.key.bits, message, signed.signature()).is_ok()
                 })
             });
-            fits.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
+            is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
         }
     }
 }

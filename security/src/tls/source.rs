@@ -10,73 +10,83 @@ const MAX_BYTES: u64 = 16 << 20;
 
 /// A setting that provides keys or certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Source {
+pub(crate) struct KeystoreSource {
     pub(crate) setting: &'static str,
-    pub(crate) place: Place,
+    pub(crate) location: SourceLocation,
     pub(crate) password: Option<Secret>,
     /// The name of the password setting, for messages.
     pub(crate) password_setting: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum SourceLocation {
     File(String),
     /// Inline PEM, which may contain a private key.
     Text(Secret),
 }
 
-impl Source {
+impl KeystoreSource {
     /// Creates a source from a setting that holds a file path.
-    pub(super) fn file(setting: &'static str, value: String) -> Result<Source, String> {
+    pub(super) fn file(setting: &'static str, value: String) -> Result<KeystoreSource, String> {
         if value.contains("-----BEGIN") {
             return Err(format!(
                 "{setting} contains PEM text instead of a file path: put the text in ssl.keystore.key, \
                  ssl.keystore.certificate.chain or ssl.truststore.certificates"
             ));
         }
-        Ok(Source { setting, place: Place::File(value.trim().into()), password: None, password_setting: "" })
+        Ok(KeystoreSource {
+            setting,
+            location: SourceLocation::File(value.trim().into()),
+            password: None,
+            password_setting: "",
+        })
     }
 
     /// Creates a source from a setting that holds PEM text. The value never appears in messages, even if it is
     /// invalid.
-    pub(super) fn text(setting: &'static str, value: String) -> Result<Source, String> {
+    pub(super) fn text(setting: &'static str, value: String) -> Result<KeystoreSource, String> {
         if !value.contains("BEGIN") {
             return Err(format!(
                 "{setting} does not contain PEM text, which starts with -----BEGIN: for a file path, use \
                  ssl.keystore.location, ssl.truststore.location, ssl.certificate.location or ssl.key.location"
             ));
         }
-        Ok(Source { setting, place: Place::Text(Secret::new(value)), password: None, password_setting: "" })
+        Ok(KeystoreSource {
+            setting,
+            location: SourceLocation::Text(Secret::new(value)),
+            password: None,
+            password_setting: "",
+        })
     }
 
-    pub(super) fn with_password(self, setting: &'static str, password: Option<Secret>) -> Source {
-        Source { password, password_setting: setting, ..self }
+    pub(super) fn with_password(self, setting: &'static str, password: Option<Secret>) -> KeystoreSource {
+        KeystoreSource { password, password_setting: setting, ..self }
     }
 
     /// The name for messages: `ssl.keystore.location=/etc/kafka.p12`, or only the setting for inline PEM.
     pub(crate) fn name(&self) -> String {
-        match &self.place {
-            Place::File(path) => format!("{}={path}", self.setting),
-            Place::Text(_) => self.setting.into(),
+        match &self.location {
+            SourceLocation::File(path) => format!("{}={path}", self.setting),
+            SourceLocation::Text(_) => self.setting.into(),
         }
     }
 
     /// The path to use in suggested commands.
     pub(crate) fn path(&self) -> &str {
-        match &self.place {
-            Place::File(path) => path,
-            Place::Text(_) => "FILE",
+        match &self.location {
+            SourceLocation::File(path) => path,
+            SourceLocation::Text(_) => "FILE",
         }
     }
 
     pub(super) fn read(&self) -> Result<Vec<u8>, String> {
-        let path = match &self.place {
-            Place::File(path) => path,
-            Place::Text(text) => return Ok(text.reveal().into()),
+        let path = match &self.location {
+            SourceLocation::File(path) => path,
+            SourceLocation::Text(text) => return Ok(text.reveal().into()),
         };
         let mut bytes = Vec::new();
-        let cannot = |error: std::io::Error| {
-            let cure = match error.kind() {
+        let read_error = |error: std::io::Error| {
+            let remedy = match error.kind() {
                 std::io::ErrorKind::NotFound => "create the file, mount it into the container, or correct the path",
                 std::io::ErrorKind::PermissionDenied => {
                     "give this process's user read access, for example with chmod or chown"
@@ -84,9 +94,9 @@ impl Source {
                 std::io::ErrorKind::IsADirectory => "specify a file instead of a directory",
                 _ => "check that it is a readable file",
             };
-            format!("{} cannot be read ({error}): {cure}", self.name())
+            format!("{} cannot be read ({error}): {remedy}", self.name())
         };
-        File::open(path).map_err(cannot)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(cannot)?;
+        File::open(path).map_err(read_error)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(read_error)?;
         if bytes.len() as u64 > MAX_BYTES {
             return Err(format!(
                 "{} is larger than 16 MiB, which is too large for a key store: correct the path",

@@ -14,15 +14,15 @@ use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertSto
 use super::ciphers::ring_provider;
 use super::identity::read_store;
 use super::signatures::is_signed_with;
-use super::source::Source;
-use crate::certificate::{Certificate, FOR_CLIENTS, FOR_SERVERS};
+use super::source::KeystoreSource;
+use crate::certificate::{CLIENT_AUTH, Certificate, SERVER_AUTH};
 
 /// The maximum length of a peer-supplied name in a message.
-const MAX_SHOWN: usize = 200;
+const LOGGED_NAME_MAX_CHARS: usize = 200;
 /// Each candidate costs signature checks, and an unauthenticated peer chooses how many it presents.
 const INTERMEDIATES_MAX: usize = 8;
 
-pub(super) struct Trust {
+pub(super) struct TrustStore {
     /// The setting and its file, for messages.
     name: String,
     path: String,
@@ -33,10 +33,10 @@ pub(super) struct Trust {
     /// The subjects of all trusted certificates.
     hints: Vec<DistinguishedName>,
     /// The client certificate verifier for `roots`; `None` if there are no roots.
-    of_clients: Option<Arc<dyn ClientCertVerifier>>,
+    client_verifier: Option<Arc<dyn ClientCertVerifier>>,
 }
 
-impl fmt::Debug for Trust {
+impl fmt::Debug for TrustStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Trust").field("name", &self.name).finish_non_exhaustive()
     }
@@ -44,13 +44,17 @@ impl fmt::Debug for Trust {
 
 /// The role of the peer that presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Peer {
+pub(super) enum PeerRole {
     Client,
     Broker,
 }
 
-impl Trust {
-    pub(super) fn read(source: &Source, content: &[u8], warnings: &mut Vec<String>) -> Result<Trust, String> {
+impl TrustStore {
+    pub(super) fn read(
+        source: &KeystoreSource,
+        content: &[u8],
+        warnings: &mut Vec<String>,
+    ) -> Result<TrustStore, String> {
         let store = read_store(source, content, None)?;
         let name = source.name();
         let (mut all, mut certificates) = (RootCertStore::empty(), Vec::new());
@@ -71,15 +75,15 @@ impl Trust {
         }
         let hints = all.subjects();
         // A trusted leaf certificate must not act as a root, or its owner could issue certificates for any identity.
-        let is_authority = |der: &[u8]| Certificate::read(der).is_some_and(|certificate| certificate.is_authority());
-        let authorities = all.roots.into_iter().zip(&certificates).filter(|(_, der)| is_authority(der));
-        let roots: Arc<RootCertStore> = Arc::new(authorities.map(|(root, _)| root).collect());
+        let is_ca = |der: &[u8]| Certificate::read(der).is_some_and(|certificate| certificate.can_sign_certificates());
+        let cas = all.roots.into_iter().zip(&certificates).filter(|(_, der)| is_ca(der));
+        let roots: Arc<RootCertStore> = Arc::new(cas.map(|(root, _)| root).collect());
         let verifier = || WebPkiClientVerifier::builder_with_provider(roots.clone(), ring_provider().into()).build();
-        let of_clients = (!roots.is_empty())
+        let client_verifier = (!roots.is_empty())
             .then(verifier)
             .transpose()
             .map_err(|error| format!("{name} cannot be used ({error}): use a file with the CA certificate"))?;
-        Ok(Trust { name, path: source.path().into(), roots, certificates, hints, of_clients })
+        Ok(TrustStore { name, path: source.path().into(), roots, certificates, hints, client_verifier })
     }
 
     /// The CA names sent to a client, so that it can choose its certificate.
@@ -94,31 +98,31 @@ impl Trust {
     /// Verifies that the certificate is itself in the trust store or chains to a trusted CA.
     pub(super) fn check(
         &self,
-        shown: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-        peer: Peer,
+        peer: PeerRole,
     ) -> Result<(), Error> {
-        let Some(certificate) = Certificate::read(shown) else { return Err(CertificateError::BadEncoding.into()) };
-        let purpose = if peer == Peer::Client { FOR_CLIENTS } else { FOR_SERVERS };
-        let is_odd =
-            certificate.version < 3 || certificate.says_it_is_an_authority() || certificate.is_for_any_but(purpose);
-        let checked = if self.certificates.iter().any(|trusted| trusted[..] == *certificate.whole) {
-            is_in_time(&certificate, now)
-        } else if is_odd {
-            self.check_directly(&certificate, others, now, purpose)
-        } else if peer == Peer::Client {
-            let nobody = || Err(CertificateError::UnknownIssuer.into());
-            self.of_clients
-                .as_ref()
-                .map_or_else(nobody, |roots| roots.verify_client_cert(shown, others, now).map(|_| ()))
+        let Some(certificate) = Certificate::read(end_entity) else { return Err(CertificateError::BadEncoding.into()) };
+        let purpose = if peer == PeerRole::Client { CLIENT_AUTH } else { SERVER_AUTH };
+        let needs_direct_check =
+            certificate.version < 3 || certificate.has_ca_flag() || certificate.permits_only_via_any_purpose(purpose);
+        let checked = if self.certificates.iter().any(|trusted| trusted[..] == *certificate.der) {
+            check_validity(&certificate, now)
+        } else if needs_direct_check {
+            self.check_directly(&certificate, intermediates, now, purpose)
+        } else if peer == PeerRole::Client {
+            let unknown_issuer = || Err(CertificateError::UnknownIssuer.into());
+            self.client_verifier.as_ref().map_or_else(unknown_issuer, |roots| {
+                roots.verify_client_cert(end_entity, intermediates, now).map(|_| ())
+            })
         } else {
             let algorithms = ring_provider().signature_verification_algorithms;
-            ParsedCertificate::try_from(shown).and_then(|parsed| {
-                verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, others, now, algorithms.all)
+            ParsedCertificate::try_from(end_entity).and_then(|parsed| {
+                verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms.all)
             })
         };
-        checked.map_err(|error| refusal(self.sentence(&certificate, &error, peer)))
+        checked.map_err(|error| rejection(self.error_message(&certificate, &error, peer)))
     }
 
     /// Verifies certificates that Java accepts but webpki rejects: version 1 (the `openssl x509 -req` default), leaves
@@ -128,32 +132,33 @@ impl Trust {
     fn check_directly(
         &self,
         certificate: &Certificate<'_>,
-        others: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
         purpose: &[u8],
     ) -> Result<(), Error> {
-        is_in_time(certificate, now)?;
-        if !certificate.is_for(purpose) {
+        check_validity(certificate, now)?;
+        if !certificate.permits_purpose(purpose) {
             return Err(CertificateError::InvalidPurpose.into());
         }
-        if !certificate.is_understood() {
+        if !certificate.knows_critical_extensions() {
             return Err(CertificateError::UnhandledCriticalExtension.into());
         }
         let signed = self.is_signed_by_root(certificate);
         if signed.is_ok() {
             return signed;
         }
-        let candidates = others.iter().filter_map(|der| Certificate::read(der)).filter(|other| {
+        let candidates = intermediates.iter().filter_map(|der| Certificate::read(der)).filter(|other| {
             other.subject == certificate.issuer
-                && other.says_it_is_an_authority()
-                && other.is_authority()
-                && other.is_for(purpose)
-                && other.is_understood()
+                && other.has_ca_flag()
+                && other.can_sign_certificates()
+                && other.permits_purpose(purpose)
+                && other.knows_critical_extensions()
                 && !other.has_name_constraints()
-                && is_in_time(other, now).is_ok()
+                && check_validity(other, now).is_ok()
         });
-        let mut between = candidates.take(INTERMEDIATES_MAX).filter(|other| is_signed_with(certificate, &other.key));
-        if between.any(|between| self.is_signed_by_root(&between).is_ok()) { Ok(()) } else { signed }
+        let mut intermediate =
+            candidates.take(INTERMEDIATES_MAX).filter(|other| is_signed_with(certificate, &other.key));
+        if intermediate.any(|intermediate| self.is_signed_by_root(&intermediate).is_ok()) { Ok(()) } else { signed }
     }
 
     fn is_signed_by_root(&self, certificate: &Certificate<'_>) -> Result<(), Error> {
@@ -166,31 +171,33 @@ impl Trust {
     }
 
     fn issuers<'a>(&'a self, certificate: &Certificate<'a>) -> impl Iterator<Item = Certificate<'a>> {
-        self.named(certificate.issuer).filter(Certificate::is_authority)
+        self.with_subject(certificate.issuer).filter(Certificate::can_sign_certificates)
     }
 
-    fn named<'a>(&'a self, subject: &'a [u8]) -> impl Iterator<Item = Certificate<'a>> {
+    fn with_subject<'a>(&'a self, subject: &'a [u8]) -> impl Iterator<Item = Certificate<'a>> {
         self.certificates.iter().filter_map(|der| Certificate::read(der)).filter(move |known| known.subject == subject)
     }
 
-    fn sentence(&self, certificate: &Certificate<'_>, error: &Error, peer: Peer) -> String {
-        let facts = certificate.facts();
-        let (subject, issuer) = (shown(&facts.subject), shown(&facts.issuer));
-        let whose = if peer == Peer::Client { "client" } else { "broker" };
-        let version = if facts.version < 3 { " (X.509 version 1)" } else { "" };
+    fn error_message(&self, certificate: &Certificate<'_>, error: &Error, peer: PeerRole) -> String {
+        let info = certificate.info();
+        let (subject, issuer) = (sanitize_peer_text(&info.subject), sanitize_peer_text(&info.issuer));
+        let role = if peer == PeerRole::Client { "client" } else { "broker" };
+        let version = if info.version < 3 { " (X.509 version 1)" } else { "" };
         let Error::InvalidCertificate(error) = error else { return error.to_string() };
         let (name, path) = (&self.name, &self.path);
-        let why = match error {
-            CertificateError::UnknownIssuer if self.named(certificate.issuer).any(|known| !known.is_authority()) => {
+        let reason = match error {
+            CertificateError::UnknownIssuer
+                if self.with_subject(certificate.issuer).any(|known| !known.can_sign_certificates()) =>
+            {
                 format!(
-                    "is signed by {issuer}, whose certificate in {name} is not a CA certificate: have the {whose}'s \
+                    "is signed by {issuer}, whose certificate in {name} is not a CA certificate: have the {role}'s \
                      certificate signed by a CA, or reissue the signer's certificate with basicConstraints=CA:TRUE"
                 )
             }
             CertificateError::UnknownIssuer => {
                 let extension = Path::new(path).extension().and_then(OsStr::to_str);
                 let path = crate::escape::ShellWord(path);
-                let cure = match extension {
+                let remedy = match extension {
                     // Do not suggest changing the system trust store, which other programs use too.
                     _ if !name.starts_with("ssl.") => {
                         "set ssl.truststore.location to a file with that CA certificate".to_owned()
@@ -204,32 +211,32 @@ impl Trust {
                     ),
                 };
                 format!(
-                    "is signed by {issuer}, which is not in {name}: {cure}, or configure the {whose} to send its full \
+                    "is signed by {issuer}, which is not in {name}: {remedy}, or configure the {role} to send its full \
                      certificate chain"
                 )
             }
             CertificateError::BadSignature => format!(
                 "is not signed with the key of {issuer} in {name}: the CA was probably recreated, so replace its \
-                 certificate there, or reissue the {whose}'s certificate"
+                 certificate there, or reissue the {role}'s certificate"
             ),
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it".into(),
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
                 "is not valid yet: synchronize the clocks on both sides".into()
             }
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => format!(
-                "is not valid for {whose} authentication: reissue it with extendedKeyUsage=serverAuth,clientAuth, or \
+                "is not valid for {role} authentication: reissue it with extendedKeyUsage=serverAuth,clientAuth, or \
                  without that extension"
             ),
             other => format!(
                 "cannot be used ({}): reissue it as X.509 version 3, with SHA-256 and CA:FALSE",
-                shown(&other.to_string())
+                sanitize_peer_text(&other.to_string())
             ),
         };
-        format!("the {whose}'s certificate {subject}{version} {why}")
+        format!("the {role}'s certificate {subject}{version} {reason}")
     }
 }
 
-fn is_in_time(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error> {
+fn check_validity(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error> {
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
     if now > certificate.not_after {
         return Err(CertificateError::Expired.into());
@@ -243,22 +250,23 @@ fn is_in_time(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error>
 /// The reason for rejecting a certificate, for the log. The peer receives `certificate_unknown`, as it does from
 /// Kafka.
 #[derive(Debug)]
-struct Refusal(String);
+struct CertificateRejection(String);
 
-impl fmt::Display for Refusal {
+impl fmt::Display for CertificateRejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for CertificateRejection {}
 
-pub(super) fn refusal(sentence: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Refusal(sentence)))).into()
+pub(super) fn rejection(message: String) -> Error {
+    CertificateError::Other(OtherError(Arc::new(CertificateRejection(message)))).into()
 }
 
 /// Sanitizes and truncates peer-supplied text for logging.
-pub(super) fn shown(text: &str) -> String {
-    let short: String = text.chars().take(MAX_SHOWN).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
+pub(super) fn sanitize_peer_text(text: &str) -> String {
+    let short: String =
+        text.chars().take(LOGGED_NAME_MAX_CHARS).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
     if short.len() < text.len() { format!("{short}…") } else { short }
 }

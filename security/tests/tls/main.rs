@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod corrupt_stores;
+mod fuzz_smoke;
 mod handshake;
-mod hostile;
 mod key_exchange;
-mod mutated;
 mod session;
 mod stores;
 
@@ -21,11 +21,11 @@ fn file(name: &str) -> String {
 type Settings<'a> = &'a [(&'a str, &'a str)];
 
 fn server(settings: Settings<'_>) -> Result<ServerTls, String> {
-    ServerTls::load(&TlsSettings::of_server(&|key| get(settings, key))?)
+    ServerTls::load(&TlsSettings::for_server(&|key| get(settings, key))?)
 }
 
 fn client(settings: Settings<'_>) -> Result<ClientTls, String> {
-    ClientTls::load(&TlsSettings::of_client(&|key| get(settings, key))?)
+    ClientTls::load(&TlsSettings::for_client(&|key| get(settings, key))?)
 }
 
 fn get(settings: Settings<'_>, key: &str) -> Option<String> {

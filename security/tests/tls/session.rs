@@ -10,7 +10,7 @@ use rustls::{
     AlertDescription, ClientConnection, ConnectionTrafficSecrets, ContentType, Error, ProtocolVersion,
     SupportedCipherSuite,
 };
-use security::{Authority, ServerTls, TlsHandshake, TlsHello, TlsSession, record_bytes};
+use security::{CertificateAuthority, ClientHelloReader, ServerTls, TlsHandshake, TlsSession, record_bytes};
 
 use super::{Settings, client, server};
 
@@ -31,38 +31,38 @@ struct Pair {
     client: ClientConnection,
     session: TlsSession,
     wire: Vec<u8>,
-    heard: Vec<u8>,
+    received: Vec<u8>,
 }
 
-fn shake(suite: &str, fragment: Option<usize>) -> Pair {
-    let authority = Authority::create("town", 3).unwrap();
-    let issued = authority.issue("kafka", &["kafka".to_owned()], 2).unwrap();
+fn connect(suite: &str, fragment: Option<usize>) -> Pair {
+    let ca = CertificateAuthority::create("town", 3).unwrap();
+    let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
     let settings: Settings<'_> = &[
         ("ssl.keystore.certificate.chain", &issued.certificate_pem),
         ("ssl.keystore.key", issued.key_pem.reveal()),
         ("ssl.cipher.suites", suite),
     ];
     let tls = server(settings).unwrap();
-    let mut config = (*client(&[("ssl.ca.pem", authority.certificate_pem())]).unwrap().config()).clone();
+    let mut config = (*client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap().config()).clone();
     config.enable_secret_extraction = true;
     config.max_fragment_size = fragment;
     let client = ClientConnection::new(Arc::new(config), ServerName::try_from("kafka").unwrap()).unwrap();
-    meet(&tls, client)
+    complete_handshake(&tls, client)
 }
 
-fn meet(tls: &ServerTls, mut client: ClientConnection) -> Pair {
-    let mut hello = TlsHello::default();
+fn complete_handshake(tls: &ServerTls, mut client: ClientConnection) -> Pair {
+    let mut hello = ClientHelloReader::default();
     let mut handshake = loop {
         // Deliver one byte at a time, as a slow network might.
         let mut bytes = Vec::new();
         client.write_tls(&mut bytes).unwrap();
-        let mut begun = None;
+        let mut started = None;
         for byte in bytes {
-            assert!(begun.is_none());
+            assert!(started.is_none());
             hello.incoming.push(byte);
-            begun = hello.read(tls).unwrap();
+            started = hello.read(tls).unwrap();
         }
-        if let Some(handshake) = begun {
+        if let Some(handshake) = started {
             break handshake;
         }
     };
@@ -71,53 +71,53 @@ fn meet(tls: &ServerTls, mut client: ClientConnection) -> Pair {
         client.write_tls(&mut handshake.incoming).unwrap();
     }
     let accepted = handshake.finish().unwrap();
-    Pair { client, session: accepted.session, wire: accepted.incoming, heard: Vec::new() }
+    Pair { client, session: accepted.session, wire: accepted.incoming, received: Vec::new() }
 }
 
 fn advance(handshake: &mut TlsHandshake, client: &mut ClientConnection) -> bool {
-    let is_over = handshake.advance().unwrap();
-    let mut answer = &std::mem::take(&mut handshake.outgoing)[..];
-    while !answer.is_empty() {
-        client.read_tls(&mut answer).unwrap();
+    let is_complete = handshake.advance().unwrap();
+    let mut response = &std::mem::take(&mut handshake.outgoing)[..];
+    while !response.is_empty() {
+        client.read_tls(&mut response).unwrap();
         client.process_new_packets().unwrap();
     }
-    is_over
+    is_complete
 }
 
 impl Pair {
     /// Sends data from the client.
-    fn say(&mut self, data: &[u8]) {
+    fn client_write(&mut self, data: &[u8]) {
         let mut rest = data;
         while !rest.is_empty() {
             rest = &rest[self.client.writer().write(rest).unwrap()..];
-            self.carry();
+            self.flush_client();
         }
     }
 
-    fn carry(&mut self) {
+    fn flush_client(&mut self) {
         while self.client.wants_write() {
             self.client.write_tls(&mut self.wire).unwrap();
         }
     }
 
     /// Makes the server read all complete records.
-    fn hear(&mut self) -> Result<(), Error> {
+    fn server_read(&mut self) -> Result<(), Error> {
         while let Some(bytes) = record_bytes(&self.wire)?.filter(|bytes| *bytes <= self.wire.len()) {
-            let data = self.session.open(&mut self.wire[..bytes])?;
-            self.heard.extend_from_slice(&self.wire[data]);
+            let data = self.session.decrypt_record(&mut self.wire[..bytes])?;
+            self.received.extend_from_slice(&self.wire[data]);
             self.wire.drain(..bytes);
         }
         Ok(())
     }
 
     /// Makes the client read the server's output, at most `step` bytes at a time.
-    fn answer(&mut self, step: usize) -> Result<Vec<u8>, Error> {
+    fn client_read(&mut self, step: usize) -> Result<Vec<u8>, Error> {
         let mut data = Vec::new();
         while self.session.wants_to_send() {
             let mut slices = [IoSlice::new(&[]); 3];
-            let count = self.session.to_send(&mut slices);
+            let count = self.session.outgoing_slices(&mut slices);
             let bytes: Vec<u8> = slices[..count].iter().flat_map(|slice| slice.iter().copied()).take(step).collect();
-            self.session.sent(bytes.len());
+            self.session.mark_sent(bytes.len());
             let mut rest = &bytes[..];
             while !rest.is_empty() {
                 self.client.read_tls(&mut rest).unwrap();
@@ -132,208 +132,210 @@ impl Pair {
     /// Extracts the client's keys from rustls, so that it can send arbitrary records.
     fn forge(self) -> Forger {
         let suite = self.client.negotiated_cipher_suite().unwrap();
-        let (sealed, secrets) = self.client.dangerous_extract_secrets().unwrap().tx;
+        let (write_sequence, secrets) = self.client.dangerous_extract_secrets().unwrap().tx;
         let (ConnectionTrafficSecrets::Aes128Gcm { key, iv } | ConnectionTrafficSecrets::Aes256Gcm { key, iv }) =
             secrets
         else {
             panic!("another cipher than was asked for")
         };
-        let sealer = match suite {
+        let encrypter = match suite {
             SupportedCipherSuite::Tls13(suite) => suite.aead_alg.encrypter(key, iv),
             SupportedCipherSuite::Tls12(suite) => suite.aead_alg.encrypter(key, &iv.as_ref()[..4], &iv.as_ref()[4..]),
         };
-        Forger { session: self.session, sealer, sealed }
+        Forger { session: self.session, encrypter, write_sequence }
     }
 }
 
 struct Forger {
     session: TlsSession,
-    sealer: Box<dyn MessageEncrypter>,
-    sealed: u64,
+    encrypter: Box<dyn MessageEncrypter>,
+    write_sequence: u64,
 }
 
 impl Forger {
-    fn say(&mut self, typ: ContentType, payload: &[u8]) -> Result<usize, Error> {
+    fn send_record(&mut self, typ: ContentType, payload: &[u8]) -> Result<usize, Error> {
         let plain = OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload: payload.into() };
-        let mut record = self.sealer.encrypt(plain, self.sealed).unwrap().encode();
-        self.sealed += 1;
-        self.session.open(&mut record).map(|data| data.len())
+        let mut record = self.encrypter.encrypt(plain, self.write_sequence).unwrap().encode();
+        self.write_sequence += 1;
+        self.session.decrypt_record(&mut record).map(|data| data.len())
     }
 
     /// The content types of the server's queued records.
-    fn answers(&self) -> Vec<ContentType> {
+    fn queued_record_types(&self) -> Vec<ContentType> {
         let mut slices = [IoSlice::new(&[]); 4];
-        let count = self.session.to_send(&mut slices);
+        let count = self.session.outgoing_slices(&mut slices);
         slices[..count].iter().map(|record| ContentType::from(record[0])).collect()
     }
 }
 
-fn noise(random: &mut Rng, length: usize) -> Vec<u8> {
+fn random_bytes(random: &mut Rng, length: usize) -> Vec<u8> {
     std::iter::repeat_with(|| random.u8(..)).take(length).collect()
 }
 
 #[test]
-fn data_arrives_as_it_was_said_whatever_its_size() {
+fn data_round_trips_at_every_size() {
     for (seed, suite) in SUITES.into_iter().enumerate() {
         let mut random = Rng::with_seed(seed as u64);
         for fragment in [None, Some(40)] {
-            let mut pair = shake(suite, fragment);
+            let mut pair = connect(suite, fragment);
             for length in [1, PLAIN_MAX_BYTES - 1, PLAIN_MAX_BYTES, PLAIN_MAX_BYTES + 1, 100_000, 3, 0, 40_000] {
-                let (question, answer) = (noise(&mut random, length), noise(&mut random, length));
-                pair.say(&question);
-                pair.hear().unwrap();
-                assert!(std::mem::take(&mut pair.heard) == question, "{suite}: {length} bytes to the server");
-                let (first, rest) = answer.split_at(length / 3);
+                let (request, response) = (random_bytes(&mut random, length), random_bytes(&mut random, length));
+                pair.client_write(&request);
+                pair.server_read().unwrap();
+                assert!(std::mem::take(&mut pair.received) == request, "{suite}: {length} bytes to the server");
+                let (first, rest) = response.split_at(length / 3);
                 pair.session.write(&[first, &[], rest]).unwrap();
                 let step = random.usize(1..30_000);
-                assert!(pair.answer(step).unwrap() == answer, "{suite}: {length} bytes to the client");
+                assert!(pair.client_read(step).unwrap() == response, "{suite}: {length} bytes to the client");
             }
         }
     }
 }
 
 #[test]
-fn what_a_client_says_with_the_end_of_its_handshake_is_heard() {
-    let mut pair = shake(TLS13, None);
-    pair.say(b"soon");
+fn data_sent_with_final_handshake_flight_is_received() {
+    let mut pair = connect(TLS13, None);
+    pair.client_write(b"soon");
     // Any leftover handshake bytes would precede this data.
-    pair.hear().unwrap();
-    assert_eq!(pair.heard, b"soon");
+    pair.server_read().unwrap();
+    assert_eq!(pair.received, b"soon");
 }
 
 #[test]
-fn keys_change_when_the_client_wants_it() {
-    let mut pair = shake(TLS13, None);
+fn client_key_updates_are_honored() {
+    let mut pair = connect(TLS13, None);
     for round in 0..100_u8 {
         pair.client.refresh_traffic_keys().unwrap();
         if round % 3 == 0 {
             // Update twice before the server responds.
             pair.client.refresh_traffic_keys().unwrap();
         }
-        pair.say(&[round; 70]);
-        pair.hear().unwrap();
+        pair.client_write(&[round; 70]);
+        pair.server_read().unwrap();
         pair.session.write(&[&[round; 20_000]]).unwrap();
-        assert!(pair.answer(7_000).unwrap() == [round; 20_000]);
+        assert!(pair.client_read(7_000).unwrap() == [round; 20_000]);
     }
-    assert!(pair.heard.chunks(70).zip(0..).all(|(said, round)| said == [round; 70]) && pair.heard.len() == 7_000);
+    assert!(
+        pair.received.chunks(70).zip(0..).all(|(chunk, round)| chunk == [round; 70]) && pair.received.len() == 7_000
+    );
 }
 
 #[test]
-fn a_change_of_keys_may_come_in_pieces_and_with_nothing_between() {
+fn key_update_may_be_fragmented_but_not_interleaved() {
     let update = [24, 0, 0, 1, 0];
-    let mut forger = shake(TLS13, None).forge();
-    assert_eq!(forger.say(ContentType::Handshake, &update[..2]), Ok(0));
-    assert_eq!(forger.say(ContentType::Handshake, &update[2..]), Ok(0));
+    let mut forger = connect(TLS13, None).forge();
+    assert_eq!(forger.send_record(ContentType::Handshake, &update[..2]), Ok(0));
+    assert_eq!(forger.send_record(ContentType::Handshake, &update[2..]), Ok(0));
     assert!(!forger.session.wants_to_send(), "the client asked for no answer");
-    assert_eq!(forger.say(ContentType::ApplicationData, b"old keys"), Err(Error::DecryptError));
+    assert_eq!(forger.send_record(ContentType::ApplicationData, b"old keys"), Err(Error::DecryptError));
 
-    let mut forger = shake(TLS13, None).forge();
-    forger.say(ContentType::Handshake, &update[..2]).unwrap();
-    forger.say(ContentType::ApplicationData, b"between").unwrap_err();
+    let mut forger = connect(TLS13, None).forge();
+    forger.send_record(ContentType::Handshake, &update[..2]).unwrap();
+    forger.send_record(ContentType::ApplicationData, b"between").unwrap_err();
 
     for wrong in [&[24, 0, 0, 1, 2][..], &[24, 0, 0, 1, 0, 24], &[24, 0, 0, 2], &[1, 0, 0, 1, 0]] {
-        let mut forger = shake(TLS13, None).forge();
-        forger.say(ContentType::Handshake, wrong).unwrap_err();
+        let mut forger = connect(TLS13, None).forge();
+        forger.send_record(ContentType::Handshake, wrong).unwrap_err();
         assert!(forger.session.wants_to_send(), "{wrong:?}: the client hears of it");
     }
 }
 
 #[test]
-fn either_side_says_when_nothing_more_comes() {
+fn close_notify_works_in_both_directions() {
     for suite in [TLS13, TLS12] {
-        let mut pair = shake(suite, None);
-        pair.say(b"last");
+        let mut pair = connect(suite, None);
+        pair.client_write(b"last");
         pair.client.send_close_notify();
-        pair.carry();
-        pair.hear().unwrap();
-        assert!(pair.session.has_ended() && pair.heard == b"last");
+        pair.flush_client();
+        pair.server_read().unwrap();
+        assert!(pair.session.has_peer_closed() && pair.received == b"last");
         // The other direction is still open.
         pair.session.write(&[b"answer"]).unwrap();
         pair.session.close();
         pair.session.close();
-        assert_eq!(pair.answer(usize::MAX).unwrap(), b"answer");
+        assert_eq!(pair.client_read(usize::MAX).unwrap(), b"answer");
         assert!(pair.client.process_new_packets().unwrap().peer_has_closed());
     }
 }
 
 #[test]
-fn a_record_that_was_changed_ends_the_connection_and_the_client_hears_why() {
+fn tampered_record_fails_with_bad_record_mac_alert() {
     for suite in SUITES {
-        let mut pair = shake(suite, None);
-        pair.say(b"a request");
+        let mut pair = connect(suite, None);
+        pair.client_write(b"a request");
         *pair.wire.last_mut().unwrap() ^= 1;
-        assert_eq!(pair.hear(), Err(Error::DecryptError));
-        assert_eq!(pair.hear(), Err(Error::DecryptError), "nor does it pass when it is tried again");
+        assert_eq!(pair.server_read(), Err(Error::DecryptError));
+        assert_eq!(pair.server_read(), Err(Error::DecryptError), "nor does it pass when it is tried again");
         pair.session.close();
-        assert_eq!(pair.answer(usize::MAX), Err(Error::AlertReceived(AlertDescription::BadRecordMac)));
+        assert_eq!(pair.client_read(usize::MAX), Err(Error::AlertReceived(AlertDescription::BadRecordMac)));
     }
 }
 
 #[test]
-fn another_handshake_is_declined() {
+fn renegotiation_is_declined() {
     let hello = [1, 0, 0, 1, 0];
-    let mut forger = shake(TLS12, None).forge();
-    assert_eq!(forger.say(ContentType::Handshake, &hello), Ok(0));
-    assert_eq!(forger.answers(), [ContentType::Alert]);
+    let mut forger = connect(TLS12, None).forge();
+    assert_eq!(forger.send_record(ContentType::Handshake, &hello), Ok(0));
+    assert_eq!(forger.queued_record_types(), [ContentType::Alert]);
     // A client that repeats the request without reading gets no second alert.
-    assert_eq!(forger.say(ContentType::ApplicationData, b"data"), Ok(4));
-    assert_eq!(forger.say(ContentType::Handshake, &hello), Ok(0));
-    assert_eq!(forger.answers(), [ContentType::Alert]);
+    assert_eq!(forger.send_record(ContentType::ApplicationData, b"data"), Ok(4));
+    assert_eq!(forger.send_record(ContentType::Handshake, &hello), Ok(0));
+    assert_eq!(forger.queued_record_types(), [ContentType::Alert]);
 }
 
 #[test]
-fn who_only_keeps_the_server_busy_is_sent_away() {
+fn too_many_records_without_data_end_the_connection() {
     const EMPTY: (ContentType, &[u8]) = (ContentType::ApplicationData, &[]);
     const CANCELED: (ContentType, &[u8]) = (ContentType::Alert, &[1, 90]);
     for (suite, (kind, payload)) in [(TLS13, EMPTY), (TLS12, EMPTY), (TLS13, CANCELED), (TLS12, CANCELED)] {
-        let mut forger = shake(suite, None).forge();
-        let mut patience = 0;
-        while forger.say(kind, payload).is_ok() {
-            patience += 1;
-            assert!(patience < 100);
+        let mut forger = connect(suite, None).forge();
+        let mut accepted = 0;
+        while forger.send_record(kind, payload).is_ok() {
+            accepted += 1;
+            assert!(accepted < 100);
         }
-        assert!(patience > 8, "a few do no harm");
+        assert!(accepted > 8, "a few do no harm");
     }
 }
 
 #[test]
-fn an_alert_ends_the_connection_without_an_answer() {
-    let mut forger = shake(TLS13, None).forge();
-    let received = forger.say(ContentType::Alert, &[2, 80]);
+fn fatal_alert_ends_the_connection_without_a_response() {
+    let mut forger = connect(TLS13, None).forge();
+    let received = forger.send_record(ContentType::Alert, &[2, 80]);
     assert_eq!(received, Err(Error::AlertReceived(AlertDescription::InternalError)));
     assert!(!forger.session.wants_to_send());
-    let mut forger = shake(TLS12, None).forge();
-    assert_eq!(forger.say(ContentType::Alert, &[1, 80]), Ok(0), "a warning, which only TLS 1.2 has");
-    forger.say(ContentType::Alert, &[2]).unwrap_err();
+    let mut forger = connect(TLS12, None).forge();
+    assert_eq!(forger.send_record(ContentType::Alert, &[1, 80]), Ok(0), "a warning, which only TLS 1.2 has");
+    forger.send_record(ContentType::Alert, &[2]).unwrap_err();
 }
 
 #[test]
-fn what_is_no_record_is_refused_by_its_header() {
+fn invalid_record_header_is_rejected() {
     assert_eq!(record_bytes(&[23, 3, 3, 0]), Ok(None));
     assert_eq!(record_bytes(&[23, 3, 3, 1, 2]), Ok(Some(263)));
     for wrong in [[99, 3, 3, 0, 1], [23, 2, 3, 0, 1], [23, 3, 3, 0x48, 1]] {
         record_bytes(&wrong).unwrap_err();
     }
-    let mut pair = shake(TLS13, None);
-    pair.session.open(&mut [23, 3, 3]).unwrap_err();
-    pair.session.open(&mut [20, 3, 3, 0, 1, 1]).unwrap_err();
+    let mut pair = connect(TLS13, None);
+    pair.session.decrypt_record(&mut [23, 3, 3]).unwrap_err();
+    pair.session.decrypt_record(&mut [20, 3, 3, 0, 1, 1]).unwrap_err();
 }
 
 /// Release builds abort on panic, so no input from an unauthenticated peer may cause one.
 #[test]
-fn who_shows_no_certificate_hears_why() {
-    let authority = Authority::create("town", 3).unwrap();
-    let issued = authority.issue("kafka", &["kafka".to_owned()], 2).unwrap();
+fn missing_client_certificate_gets_an_alert() {
+    let ca = CertificateAuthority::create("town", 3).unwrap();
+    let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
     let settings: Settings<'_> = &[
         ("ssl.keystore.certificate.chain", &issued.certificate_pem),
         ("ssl.keystore.key", issued.key_pem.reveal()),
-        ("ssl.truststore.certificates", authority.certificate_pem()),
+        ("ssl.truststore.certificates", ca.certificate_pem()),
         ("ssl.client.auth", "required"),
     ];
     let tls = server(settings).unwrap();
-    let config = client(&[("ssl.ca.pem", authority.certificate_pem())]).unwrap();
+    let config = client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap();
     let mut client = ClientConnection::new(config.config(), ServerName::try_from("kafka").unwrap()).unwrap();
-    let mut hello = TlsHello::default();
+    let mut hello = ClientHelloReader::default();
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));
@@ -341,25 +343,25 @@ fn who_shows_no_certificate_hears_why() {
     while client.wants_write() {
         client.write_tls(&mut handshake.incoming).unwrap();
     }
-    let refused = handshake.advance().unwrap_err();
-    assert!(!refused.alert.is_empty(), "{:?}", refused.reason);
-    client.read_tls(&mut &refused.alert[..]).unwrap();
+    let error = handshake.advance().unwrap_err();
+    assert!(!error.alert.is_empty(), "{:?}", error.reason);
+    client.read_tls(&mut &error.alert[..]).unwrap();
     assert!(matches!(client.process_new_packets(), Err(Error::AlertReceived(_))));
 }
 
 #[test]
-fn a_handshake_message_that_is_cut_off_is_refused() {
-    let authority = Authority::create("town", 3).unwrap();
-    let issued = authority.issue("kafka", &["kafka".to_owned()], 2).unwrap();
+fn truncated_handshake_message_is_rejected() {
+    let ca = CertificateAuthority::create("town", 3).unwrap();
+    let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
     let settings: Settings<'_> = &[
         ("ssl.keystore.certificate.chain", &issued.certificate_pem),
         ("ssl.keystore.key", issued.key_pem.reveal()),
         ("ssl.cipher.suites", TLS12),
     ];
     let tls = server(settings).unwrap();
-    let config = client(&[("ssl.ca.pem", authority.certificate_pem())]).unwrap();
+    let config = client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap();
     let mut client = ClientConnection::new(config.config(), ServerName::try_from("kafka").unwrap()).unwrap();
-    let mut hello = TlsHello::default();
+    let mut hello = ClientHelloReader::default();
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));

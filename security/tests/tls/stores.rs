@@ -1,6 +1,6 @@
 //! Tests realistic key stores, and the error messages for unusable ones.
 
-use security::{Secret, StoreFacts};
+use security::{KeystoreInfo, Secret};
 
 use super::{Settings, file, server};
 
@@ -34,22 +34,22 @@ fn every_kind_of_store_is_read() {
     ];
     for (name, format, keys, certificates) in cases {
         let bytes = std::fs::read(file(name)).unwrap();
-        let facts = StoreFacts::read(&bytes, Some(&Secret::new("changeit"))).unwrap();
-        assert_eq!((facts.format, facts.keys, facts.certificates.len()), (format, keys, certificates), "{name}");
-        let wrong = StoreFacts::read(&bytes, Some(&Secret::new("wrong")));
+        let info = KeystoreInfo::read(&bytes, Some(&Secret::new("changeit"))).unwrap();
+        assert_eq!((info.format, info.keys, info.certificates.len()), (format, keys, certificates), "{name}");
+        let wrong = KeystoreInfo::read(&bytes, Some(&Secret::new("wrong")));
         if format.contains("store") {
             assert!(wrong.unwrap_err().contains("cannot be opened"), "{name}");
         }
     }
-    let facts = StoreFacts::read(&std::fs::read(file("keytool-rsa.p12")).unwrap(), Some(&Secret::new("changeit")));
-    let leaf = &facts.unwrap().certificates[0];
+    let info = KeystoreInfo::read(&std::fs::read(file("keytool-rsa.p12")).unwrap(), Some(&Secret::new("changeit")));
+    let leaf = &info.unwrap().certificates[0];
     assert_eq!((leaf.subject.as_str(), leaf.issuer.as_str()), (r"CN=kafka,OU=a\, b,O=acme", "CN=ca,O=acme"));
     assert_eq!((leaf.names.join(" ").as_str(), leaf.version), ("kafka *.kafka.svc 10.0.0.1", 3));
 }
 
 #[test]
 fn listeners_start_with_every_kind_of_store() {
-    let own = ("ssl.key.password", "secret");
+    let key_password = ("ssl.key.password", "secret");
     let (certificate, ca) = (file("certificate.pem"), file("ca.pem"));
     let text = |name: &str| std::fs::read_to_string(file(name)).unwrap();
     let both = tempfile::NamedTempFile::new().unwrap();
@@ -62,8 +62,8 @@ fn listeners_start_with_every_kind_of_store() {
         (&[(STORE, &file("keytool-old.p12")), PASSWORD], "CN=kafka-ec"),
         (&[(STORE, &file("openssl-old.p12")), PASSWORD], "CN=kafka-ec"),
         (&[(STORE, &file("openssl-empty-password.p12"))], "CN=kafka-ec"),
-        (&[(STORE, &file("own-password.jks")), PASSWORD, own], "CN=kafka-ec"),
-        (&[(STORE, &file("own-password.jceks")), PASSWORD, own], "CN=kafka-ec"),
+        (&[(STORE, &file("own-password.jks")), PASSWORD, key_password], "CN=kafka-ec"),
+        (&[(STORE, &file("own-password.jceks")), PASSWORD, key_password], "CN=kafka-ec"),
         (&[(STORE, both.path().to_str().unwrap())], "CN=kafka-ec"),
         (&[("ssl.keystore.certificate.chain", &chain), ("ssl.keystore.key", &text("key-pkcs8.pem"))], "CN=kafka-ec"),
         (
@@ -85,28 +85,32 @@ fn listeners_start_with_every_kind_of_store() {
 
 /// Covers every OpenSSL key encryption scheme, including PEM text whose line breaks were lost.
 #[test]
-fn locked_keys_are_opened() {
+fn encrypted_keys_are_decrypted() {
     for name in ["key-aes", "key-3des", "key-pkcs12-3des", "key-pkcs5", "key-proc-type"] {
         let key = std::fs::read_to_string(file(&format!("{name}.pem"))).unwrap();
         let certificate = std::fs::read_to_string(file("certificate.pem")).unwrap();
         for key in [key.replace('\n', " "), key.replace('\n', "\\n"), key] {
-            let of = |password| {
+            let load = |password| {
                 server(&[
                     ("ssl.keystore.certificate.chain", &certificate),
                     ("ssl.keystore.key", &key),
                     ("ssl.key.password", password),
                 ])
             };
-            let subjects: Vec<_> =
-                of("changeit").unwrap().certificates().iter().map(|one| one.subject.clone()).collect();
+            let subjects: Vec<_> = load("changeit")
+                .unwrap()
+                .certificates()
+                .iter()
+                .map(|certificate| certificate.subject.clone())
+                .collect();
             assert_eq!(subjects, ["CN=kafka-ec"], "{name}");
-            assert!(of("another").unwrap_err().contains("ssl.key.password"), "{name}");
+            assert!(load("another").unwrap_err().contains("ssl.key.password"), "{name}");
         }
     }
 }
 
 #[test]
-fn what_works_only_for_some_is_a_warning() {
+fn partly_compatible_settings_produce_warnings() {
     let text = std::fs::read_to_string(file("chain.pem")).unwrap();
     let (_, without_middle) = text.split_once("-----END CERTIFICATE-----").unwrap();
     let lacking = tempfile::NamedTempFile::new().unwrap();
@@ -130,23 +134,23 @@ fn what_works_only_for_some_is_a_warning() {
 
 /// Each error names the setting, the file, the problem and the remedy.
 #[test]
-fn what_does_not_work_is_told_with_the_cure() {
-    let place = tempfile::tempdir().unwrap();
+fn unusable_keystore_errors_include_remedy() {
+    let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, bytes: &[u8]| {
-        let path = place.path().join(name);
+        let path = dir.path().join(name);
         std::fs::write(&path, bytes).unwrap();
         path.to_str().unwrap().to_owned()
     };
     let read = |name: &str| std::fs::read(file(name)).unwrap();
     let text = String::from_utf8_lossy(&read("keytool-rsa.p12")).into_owned();
-    let cut = &read("certificate.pem")[..300];
+    let truncated = &read("certificate.pem")[..300];
     let seed = String::from_utf8(read("key-proc-type.pem")).unwrap().replace("AES-128", "SEED");
     let certificate = ("ssl.certificate.location", &*file("certificate.pem"));
     let cases: &[(Settings<'_>, &[&str])] = &[
         (&[], &["ssl.keystore.location is not set"]),
         (&[PASSWORD], &["ssl.keystore.password is set", "ssl.keystore.location"]),
         (&[(STORE, "/nowhere/kafka.jks")], &["ssl.keystore.location=/nowhere/kafka.jks", "No such file"]),
-        (&[(STORE, place.path().to_str().unwrap())], &["specify a file instead of a directory"]),
+        (&[(STORE, dir.path().to_str().unwrap())], &["specify a file instead of a directory"]),
         (&[(STORE, &file("keytool-rsa.p12"))], &["keytool-rsa.p12", ": set ssl.keystore.password"]),
         (&[(STORE, &file("keytool-rsa.p12")), ("ssl.keystore.password", "x")], &["cannot be opened", "keytool -list"]),
         (&[(STORE, &file("own-password.jks")), PASSWORD], &["own-password.jks", "ssl.key.password"]),
@@ -172,7 +176,7 @@ fn what_does_not_work_is_told_with_the_cure() {
         (&[certificate, ("ssl.key.location", &file("key-explicit.pem"))], &["explicit curve parameters"]),
         (&[(STORE, &write("text.p12", text.as_bytes()))], &["text conversion"]),
         (&[(STORE, &write("half.p12", &read("keytool-rsa.p12")[..900])), PASSWORD], &["half.p12", "truncated"]),
-        (&[(STORE, &write("cut.pem", cut))], &["unterminated block"]),
+        (&[(STORE, &write("cut.pem", truncated))], &["unterminated block"]),
         (&[(STORE, &write("empty.pem", b""))], &["is empty"]),
         (&[(STORE, &write("notes.txt", b"keys are in the safe"))], &["not in PKCS12, JKS or PEM format"]),
         (&[("ssl.keystore.key", "hunter2"), certificate], &["ssl.keystore.key does not contain PEM text"]),

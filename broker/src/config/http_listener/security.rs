@@ -70,7 +70,7 @@ impl HttpWish {
                 judge.as_ref().filter(|_| TRUST.iter().all(|key| own.own(None, key).is_none())).unwrap_or(store);
             let has_own_trust = TRUST.iter().chain(&[CLIENT_AUTH]).any(|key| own.own(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
-            let tls = TlsSettings::of_server(&|key| match own.own(None, key) {
+            let tls = TlsSettings::for_server(&|key| match own.own(None, key) {
                 // Client certificates are optional: probes have none, and browsers may have one.
                 None if key == CLIENT_AUTH => (!known_by_certificate.is_empty()).then(|| "requested".to_owned()),
                 None if key.starts_with("ssl.truststore.") => with_made.of_tls(judge, key),

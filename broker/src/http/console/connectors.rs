@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use security::{ClientTls, HttpLimits, HttpPlace, HttpRequest, ask_within, percent_encoded};
+use security::{ClientTls, HttpLimits, HttpRequest, HttpUrl, http_request_within, percent_encoded};
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
@@ -17,7 +17,7 @@ use crate::config::ConnectClusters;
 use crate::panics::{self, Panicked};
 
 /// The size limit is generous because a response includes the stack traces of all failed tasks.
-const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), answer_max_bytes: 16 << 20 };
+const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), response_max_bytes: 16 << 20 };
 /// Limits concurrent requests, because each blocks a thread.
 static TURNS: Semaphore = Semaphore::const_new(4);
 
@@ -38,7 +38,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
             Ok(connectors) => (connectors, None),
             Err(problem) => (Vec::new(), Some(problem.message)),
         };
-        told.push(json!({ "url": clusters.places[place].url, "problem": problem, "connectors": connectors }));
+        told.push(json!({ "url": clusters.places[place].text, "problem": problem, "connectors": connectors }));
     }
     Ok(json!({ "clusters": told }))
 }
@@ -87,13 +87,13 @@ async fn send(
     let turn = TURNS.acquire().await;
     let asking = panics::spawn_blocking(move || {
         let _turn = turn;
-        let place: &HttpPlace = &clusters.places[place];
+        let place: &HttpUrl = &clusters.places[place];
         let tls = if place.is_tls { Some(clusters.tls()?) } else { None };
-        let target = place.below(&target);
+        let target = place.join_path(&target);
         // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
-        ask_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
+        http_request_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
     });
     // DNS resolution can take longer than the request timeout.
     let asked = timeout(2 * LIMITS.timeout, asking)

@@ -35,7 +35,7 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
     }
     let certificates = asker.broker().logins().certificates().iter().find(|known| known.listener() == listener.name);
     let tls = certificates.map(|certificates| certificates.tls());
-    let (authority, brokers) = (tls.as_ref().and_then(|tls| tls.authority()), brokers(asker, listener, came_by));
+    let (authority, brokers) = (tls.as_ref().and_then(|tls| tls.root_ca_pem()), brokers(asker, listener, came_by));
     let login = match &listener.security.sasl {
         Some(sasl) => {
             let user = Some(&asker.client().principal).filter(|user| !user.is_anonymous()).map(|user| user.name());
@@ -45,7 +45,7 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
             let mechanism = if is_of_plain { Some("PLAIN") } else { snippets::mechanism(names) };
             mechanism.map(|mechanism| Login::Password { mechanism, user })
         }
-        None if tls.as_ref().is_some_and(|tls| tls.asks_for_certificates()) => Some(Login::Certificate),
+        None if tls.as_ref().is_some_and(|tls| tls.requires_client_certificate()) => Some(Login::Certificate),
         None => Some(Login::Nothing),
     };
     let snippets = login.map_or_else(Vec::new, |login| {

@@ -53,13 +53,13 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
     let credential = match (parts.remove("password"), parts.remove("saltedpassword")) {
         (Some(password), _) => {
             let salt = given_salt.map_or_else(random_salt, Ok)?;
-            ScramCredential::of_password(mechanism, &Secret::new(password), salt, iterations)
+            ScramCredential::from_password(mechanism, &Secret::new(password), salt, iterations)
         }
         (None, Some(salted)) => {
             let missing = || input("You must supply 'salt' with 'saltedpassword' to add-scram".into());
             let salt = given_salt.ok_or_else(missing)?;
             let salted = base64::decode(salted).ok_or_else(|| undecodable("saltedPassword"))?;
-            ScramCredential::of_salted_password(mechanism, &salted, salt, iterations)
+            ScramCredential::from_salted_password(mechanism, &salted, salt, iterations)
         }
         (None, None) => {
             return Err(input("You must supply one of 'password' or 'saltedpassword' to add-scram".into()));
@@ -93,12 +93,12 @@ mod tests {
             (made.name.as_str(), made.mechanism, made.credential.iterations),
             ("alice", Mechanism::ScramSha512, 8192)
         );
-        assert!(made.credential.fits(Mechanism::ScramSha512, &Secret::new("se=cret")));
+        assert!(made.credential.matches_password(Mechanism::ScramSha512, &Secret::new("se=cret")));
         let (salt, secret) = (b"some salt", Secret::new("secret"));
         let salted = base64::encode(&salted_password(Mechanism::ScramSha256, &secret, salt, 4096));
         let salt = base64::encode(salt);
         let made = user(&format!("SCRAM-SHA-256=[name=bob,salt={salt},saltedpassword={salted}]")).unwrap();
-        assert!(made.credential.fits(Mechanism::ScramSha256, &secret));
+        assert!(made.credential.matches_password(Mechanism::ScramSha256, &secret));
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! Tests valid and forged tokens with all algorithms, and the related settings.
 
 mod network;
-mod published;
+mod rfc_vectors;
 mod signer;
 
-use super::keys::read_keys;
+use super::jwks::read_keys;
 use super::*;
-use crate::{ClientLogin, base64};
-use published::{ES256, MODULUS, RS256, X, Y};
+use crate::{SaslClient, base64};
+use rfc_vectors::{ES256, MODULUS, RS256, X, Y};
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING};
 use serde_json::{Value, json};
 use signer::Signer;
@@ -43,7 +43,7 @@ fn read(settings: &BTreeMap<&str, &str>) -> Result<BearerSettings, String> {
 }
 
 #[test]
-fn published_tokens_are_checked_by_their_keys() {
+fn rfc_example_tokens_verify_with_their_keys() {
     let keys = json!({"keys": [
         {"kty": "oct", "k": "AAAA"},
         {"kty": "RSA", "use": "enc", "n": MODULUS, "e": "AQAB"},
@@ -56,21 +56,21 @@ fn published_tokens_are_checked_by_their_keys() {
     for (token, algorithm, key) in [(RS256, "RS256", &keys[0]), (ES256, "ES256", &keys[1])] {
         let (message, signature) = token.rsplit_once('.').unwrap();
         let signature = base64::decode_url(signature).unwrap();
-        assert!(key.has_signed(algorithm, message.as_bytes(), &signature));
-        assert!(!key.has_signed(algorithm, &message.as_bytes()[1..], &signature));
-        assert!(!key.has_signed("none", message.as_bytes(), &[]));
+        assert!(key.verify(algorithm, message.as_bytes(), &signature));
+        assert!(!key.verify(algorithm, &message.as_bytes()[1..], &signature));
+        assert!(!key.verify("none", message.as_bytes(), &[]));
     }
 }
 
 #[test]
-fn tokens_of_each_algorithm_name_their_user() {
+fn tokens_of_every_algorithm_yield_their_subject() {
     let (rsa, small, large) = (
         Signer::rsa(),
-        Signer::curve(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"),
-        Signer::curve(&ECDSA_P384_SHA384_FIXED_SIGNING, "P-384"),
+        Signer::ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"),
+        Signer::ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING, "P-384"),
     );
-    let edwards = Signer::edwards();
-    let keys = [rsa.public("r"), small.public("s"), large.public("l"), edwards.public("e")];
+    let edwards = Signer::ed25519();
+    let keys = [rsa.public_jwk("r"), small.public_jwk("s"), large.public_jwk("l"), edwards.public_jwk("e")];
     let (verifier, _directory) = verifier(&keys, &[]);
     for (signer, id, algorithms) in [
         (&edwards, "e", &["EdDSA", "Ed25519"][..]),
@@ -88,13 +88,13 @@ fn tokens_of_each_algorithm_name_their_user() {
 }
 
 #[test]
-fn forged_tokens_are_refused() {
-    let (rsa, stranger) = (Signer::rsa(), Signer::curve(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"));
-    let mut narrow = rsa.public("narrow");
+fn forged_tokens_are_rejected() {
+    let (rsa, unknown_signer) = (Signer::rsa(), Signer::ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"));
+    let mut narrow = rsa.public_jwk("narrow");
     narrow["alg"] = "PS256".into();
-    let (verifier, _directory) = verifier(&[rsa.public("r"), narrow], &[]);
+    let (verifier, _directory) = verifier(&[rsa.public_jwk("r"), narrow], &[]);
     let good = rsa.sign("RS256", Some("r"), &claims());
-    let refused = |token: &str, reason: &str| {
+    let assert_rejected = |token: &str, reason: &str| {
         let error = verifier.verify(token, NOW_MS).unwrap_err();
         assert!(error.contains(reason), "{error}");
     };
@@ -107,36 +107,39 @@ fn forged_tokens_are_refused() {
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, secret);
         format!("{message}.{}", base64::encode_url(ring::hmac::sign(&key, message.as_bytes()).as_ref()))
     };
-    refused(&hs256(&base64::decode_url(MODULUS).unwrap()), "its signature algorithm HS256 is not supported");
-    refused(&hs256(MODULUS.as_bytes()), "its signature algorithm HS256 is not supported");
+    assert_rejected(&hs256(&base64::decode_url(MODULUS).unwrap()), "its signature algorithm HS256 is not supported");
+    assert_rejected(&hs256(MODULUS.as_bytes()), "its signature algorithm HS256 is not supported");
     for algorithm in ["none", "None", "RS1", "ES512", ""] {
-        refused(
+        assert_rejected(
             &rsa.sign(algorithm, Some("r"), &claims()),
             "is not supported: configure the issuer to use one of RS256",
         );
     }
-    refused(&rsa.sign("ES256", Some("r"), &claims()), "its ES256 signature");
-    refused(&jwt::unsigned(claims().as_object().unwrap()), "its signature algorithm none is not supported");
-    refused(&stranger.sign("ES256", Some("r"), &claims()), "its ES256 signature");
-    refused(&stranger.sign("ES256", None, &claims()), "its ES256 signature");
-    refused(&rsa.sign("RS256", Some("narrow"), &claims()), "its RS256 signature");
-    refused(&rsa.sign("RS256", Some("x\ny"), &claims()), "its key ID is [x\\ny], but");
-    refused(&rsa.sign_parts(r#"{"alg":"RS256","crit":["b64"],"b64":false}"#, &claims().to_string()), "crit");
-    refused(&good[..good.len() - 6], "its RS256 signature");
+    assert_rejected(&rsa.sign("ES256", Some("r"), &claims()), "its ES256 signature");
+    assert_rejected(
+        &jwt::encode_unsigned(claims().as_object().unwrap()),
+        "its signature algorithm none is not supported",
+    );
+    assert_rejected(&unknown_signer.sign("ES256", Some("r"), &claims()), "its ES256 signature");
+    assert_rejected(&unknown_signer.sign("ES256", None, &claims()), "its ES256 signature");
+    assert_rejected(&rsa.sign("RS256", Some("narrow"), &claims()), "its RS256 signature");
+    assert_rejected(&rsa.sign("RS256", Some("x\ny"), &claims()), "its key ID is [x\\ny], but");
+    assert_rejected(&rsa.sign_parts(r#"{"alg":"RS256","crit":["b64"],"b64":false}"#, &claims().to_string()), "crit");
+    assert_rejected(&good[..good.len() - 6], "its RS256 signature");
 
     // Modified claims with the original signature.
     let parts: Vec<&str> = good.split('.').collect();
     let root = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
-    refused(&format!("{}.{root}.{}", parts[0], parts[2]), "its RS256 signature");
+    assert_rejected(&format!("{}.{root}.{}", parts[0], parts[2]), "its RS256 signature");
     for junk in ["", ".", "..", "a.b.c", "e30.e30.", "W10.W10.AA", &good.replace('.', "")] {
         assert!(verifier.verify(junk, NOW_MS).is_err(), "{junk}");
     }
 }
 
 #[test]
-fn claims_have_to_be_of_the_issuer_for_us_and_in_time() {
+fn issuer_audience_subject_and_time_claims_are_validated() {
     let rsa = Signer::rsa();
-    let (verifier, _directory) = verifier(&[rsa.public("r")], &[]);
+    let (verifier, _directory) = verifier(&[rsa.public_jwk("r")], &[]);
     let check = |claim: &str, value: Value| {
         let mut claims = claims();
         match value {
@@ -182,11 +185,11 @@ fn claims_have_to_be_of_the_issuer_for_us_and_in_time() {
 
 /// A byte order mark and null claims are tolerated.
 #[test]
-fn files_and_claims_are_read_as_people_write_them() {
+fn byte_order_mark_and_null_claims_are_tolerated() {
     let rsa = Signer::rsa();
-    let published = format!("\u{feff}{}", json!({"keys": [rsa.public("r")]}));
-    assert_eq!(read_keys(published.as_bytes()).unwrap().len(), 1);
-    let (verifier, _directory) = verifier(&[rsa.public("r")], &[]);
+    let jwks = format!("\u{feff}{}", json!({"keys": [rsa.public_jwk("r")]}));
+    assert_eq!(read_keys(jwks.as_bytes()).unwrap().len(), 1);
+    let (verifier, _directory) = verifier(&[rsa.public_jwk("r")], &[]);
     let mut claims = claims();
     (claims["nbf"], claims["scope"]) = (Value::Null, Value::Null);
     assert!(verifier.verify(&rsa.sign("RS256", None, &claims), NOW_MS).is_ok());
@@ -196,9 +199,9 @@ fn files_and_claims_are_read_as_people_write_them() {
 fn a_key_set_without_a_usable_key_withdraws_the_keys() {
     let rsa = Signer::rsa();
     let token = rsa.sign("RS256", Some("r"), &claims());
-    let mut for_encryption = rsa.public("r");
+    let mut for_encryption = rsa.public_jwk("r");
     for_encryption["use"] = "enc".into();
-    for (published, is_withdrawn) in [
+    for (jwks, is_withdrawn) in [
         (json!({"keys": []}).to_string(), true),
         (json!({"keys": [for_encryption]}).to_string(), true),
         (json!({"keys": [{"kty": "oct", "kid": "r", "k": "AAAA"}]}).to_string(), true),
@@ -206,15 +209,15 @@ fn a_key_set_without_a_usable_key_withdraws_the_keys() {
         (String::new(), false),
         (json!({"error": "busy"}).to_string(), false),
     ] {
-        let (verifier, directory) = verifier(&[rsa.public("r")], &[]);
-        std::fs::write(directory.path().join("jwks.json"), &published).unwrap();
+        let (verifier, directory) = verifier(&[rsa.public_jwk("r")], &[]);
+        std::fs::write(directory.path().join("jwks.json"), &jwks).unwrap();
         verifier.refresh(NOW_MS).unwrap_err();
-        assert_eq!(verifier.verify(&token, NOW_MS).is_err(), is_withdrawn, "{published}");
+        assert_eq!(verifier.verify(&token, NOW_MS).is_err(), is_withdrawn, "{jwks}");
     }
 }
 
 #[test]
-fn a_file_of_keys_has_to_be_there() {
+fn jwks_file_must_exist_and_list_keys() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("jwks.json");
     let url = format!("file://{}", path.display());
@@ -226,14 +229,14 @@ fn a_file_of_keys_has_to_be_there() {
     let settings = read(&settings).unwrap();
     let check = || settings.check_file().unwrap_err();
     assert!(check().contains("jwks.json: No such file"), "{}", check());
-    std::fs::write(&path, Signer::rsa().public("r").to_string()).unwrap();
+    std::fs::write(&path, Signer::rsa().public_jwk("r").to_string()).unwrap();
     assert!(check().contains("it has no list of keys: save the issuer's JWKS there"), "{}", check());
-    std::fs::write(&path, json!({"keys": [Signer::rsa().public("r")]}).to_string()).unwrap();
+    std::fs::write(&path, json!({"keys": [Signer::rsa().public_jwk("r")]}).to_string()).unwrap();
     assert_eq!(settings.check_file(), Ok(()));
 }
 
 #[test]
-fn half_a_configuration_is_refused_with_its_cure() {
+fn incomplete_settings_are_rejected_with_remedy() {
     let url = ("sasl.oauthbearer.jwks.endpoint.url", "file:///keys.json");
     let issuer = ("sasl.oauthbearer.expected.issuer", "https://issuer");
     let audience = ("sasl.oauthbearer.expected.audience", "kafka");
@@ -269,15 +272,15 @@ fn half_a_configuration_is_refused_with_its_cure() {
 }
 
 #[test]
-fn unsigned_tokens_pass_only_where_nothing_is_signed() {
+fn unsigned_tokens_are_accepted_only_in_unsecured_mode() {
     let jaas = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required \
                 unsecuredLoginStringClaim_sub=\"alice\" unsecuredLoginListClaim_scope=\"|a|b\" unsecuredValidatorRequiredScope=b;";
     let settings = BTreeMap::from([("ottla.oauthbearer.unsecured", "true"), ("sasl.jaas.config", jaas)]);
     let development = BearerVerifier::new(read(&settings).unwrap());
     assert!(!development.needs_refresh(NOW_MS));
-    let (strict, _directory) = verifier(&[Signer::rsa().public("r")], &[]);
+    let (strict, _directory) = verifier(&[Signer::rsa().public_jwk("r")], &[]);
 
-    let token = shown_token(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", jaas)], NOW_MS).unwrap();
+    let token = sent_token(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", jaas)], NOW_MS).unwrap();
     assert_eq!(development.verify(&token, NOW_MS).map(|bearer| bearer.user).as_deref(), Ok("alice"));
     assert!(development.verify(&token, NOW_MS + 3_600_000).unwrap_err().starts_with("it expired"));
     assert!(strict.verify(&token, NOW_MS).is_err());
@@ -288,48 +291,48 @@ fn unsigned_tokens_pass_only_where_nothing_is_signed() {
             .starts_with("it is signed")
     );
 
-    let of_librdkafka = [
+    let librdkafka_settings = [
         ("sasl.mechanisms", "OAUTHBEARER"),
         ("enable.sasl.oauthbearer.unsecure.jwt", "true"),
         ("sasl.oauthbearer.config", "principal=bob scope=b lifeSeconds=60"),
     ];
-    let token = shown_token(&of_librdkafka, NOW_MS).unwrap();
+    let token = sent_token(&librdkafka_settings, NOW_MS).unwrap();
     let bearer = development.verify(&token, NOW_MS).unwrap();
     assert_eq!((bearer.user.as_str(), bearer.expires_unix_ms), ("bob", NOW_MS + 60_000));
 }
 
 /// Returns the token in the first message of a client with these settings.
-fn shown_token(settings: &[(&str, &str)], now_unix_ms: i64) -> Result<String, String> {
-    let message = login(settings)?.begin(now_unix_ms)?.1;
+fn sent_token(settings: &[(&str, &str)], now_unix_ms: i64) -> Result<String, String> {
+    let message = sasl_client(settings)?.start(now_unix_ms)?.1;
     let message = String::from_utf8(message).unwrap();
     Ok(message.split_once("auth=Bearer ").unwrap().1.split('\u{1}').next().unwrap().to_owned())
 }
 
-fn login(settings: &[(&str, &str)]) -> Result<ClientLogin, String> {
+fn sasl_client(settings: &[(&str, &str)]) -> Result<SaslClient, String> {
     let settings: BTreeMap<&str, &str> = settings.iter().copied().collect();
-    ClientLogin::read(&|key| settings.get(key).map(|value| (*value).to_owned()))
+    SaslClient::read(&|key| settings.get(key).map(|value| (*value).to_owned()))
 }
 
 #[test]
-fn a_client_reads_a_token_file_each_time_and_hears_a_refusal_out() {
+fn client_rereads_token_file_and_acknowledges_rejection() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("token");
     let url = format!("file://{}", path.display());
     let settings = [("sasl.mechanism", "OAUTHBEARER"), ("sasl.oauthbearer.token.endpoint.url", url.as_str())];
-    assert!(shown_token(&settings, 0).unwrap_err().starts_with("cannot read the token file "));
+    assert!(sent_token(&settings, 0).unwrap_err().starts_with("cannot read the token file "));
     for token in ["one", "two"] {
         std::fs::write(&path, format!("{token}\n")).unwrap();
-        assert_eq!(shown_token(&settings, 0).as_deref(), Ok(token));
+        assert_eq!(sent_token(&settings, 0).as_deref(), Ok(token));
     }
-    let (mut exchange, _) = login(&settings).unwrap().begin(0).unwrap();
+    let (mut exchange, _) = sasl_client(&settings).unwrap().start(0).unwrap();
     assert_eq!(exchange.next(br#"{"status":"invalid_token"}"#), Ok(Some(vec![1])));
     assert!(exchange.next(b"").unwrap_err().contains("invalid_token"));
-    let (mut exchange, _) = login(&settings).unwrap().begin(0).unwrap();
+    let (mut exchange, _) = sasl_client(&settings).unwrap().start(0).unwrap();
     assert_eq!(exchange.next(b""), Ok(None));
 }
 
 #[test]
-fn a_client_that_cannot_have_a_token_is_told_what_to_set() {
+fn missing_token_source_error_names_the_setting() {
     let oauth = ("sasl.mechanism", "OAUTHBEARER");
     for (settings, reason) in [
         (vec![oauth], "no token source is configured: set sasl.oauthbearer.token.endpoint.url"),
@@ -342,7 +345,7 @@ fn a_client_that_cannot_have_a_token_is_told_what_to_set() {
             "sasl.login.callback.handler.class=com.example.Handler is not supported",
         ),
     ] {
-        let error = login(&settings).err().unwrap();
+        let error = sasl_client(&settings).err().unwrap();
         assert!(error.starts_with(reason), "{error}");
     }
 }

@@ -1,9 +1,9 @@
 //! Tests against a local HTTP issuer of keys and tokens, and against servers that send invalid responses.
 
-use super::super::place::Place;
+use super::super::location::ResourceLocation;
 use super::*;
-use crate::http::{HttpLimits, HttpRequest, ask};
-use crate::{Authority, ServerTls, TlsSettings};
+use crate::http::{HttpLimits, HttpRequest, http_request};
+use crate::{CertificateAuthority, ServerTls, TlsSettings};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -11,17 +11,17 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 /// Serves one response per connection, and reports the requests.
-fn issuer(answers: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, Receiver<String>) {
+fn start_issuer(responses: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (sender, requests) = channel();
     thread::spawn(move || {
-        for answer in answers {
+        for response in responses {
             let (socket, _) = listener.accept().unwrap();
             // The client may disconnect early, after rejecting the certificate or reaching its size limit.
             let request = match &tls {
-                None => reply(socket, &answer),
-                Some(tls) => reply(StreamOwned::new(ServerConnection::new(tls.config()).unwrap(), socket), &answer),
+                None => reply(socket, &response),
+                Some(tls) => reply(StreamOwned::new(ServerConnection::new(tls.config()).unwrap(), socket), &response),
             };
             drop(request.map(|request| sender.send(request)));
         }
@@ -29,7 +29,7 @@ fn issuer(answers: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, Receiver
     (address, requests)
 }
 
-fn reply(mut stream: impl Read + Write, answer: &str) -> io::Result<String> {
+fn reply(mut stream: impl Read + Write, response: &str) -> io::Result<String> {
     let mut reader = BufReader::new(&mut stream);
     let (mut request, mut length) = (String::new(), 0);
     while !request.ends_with("\r\n\r\n") && reader.read_line(&mut request)? > 0 {
@@ -38,7 +38,7 @@ fn reply(mut stream: impl Read + Write, answer: &str) -> io::Result<String> {
     }
     let mut body = vec![0; length];
     reader.read_exact(&mut body)?;
-    stream.write_all(answer.as_bytes()).and_then(|()| stream.flush()).unwrap_or_default();
+    stream.write_all(response.as_bytes()).and_then(|()| stream.flush()).unwrap_or_default();
     Ok(request + &String::from_utf8_lossy(&body))
 }
 
@@ -47,11 +47,11 @@ fn ok(body: &str) -> String {
 }
 
 #[test]
-fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
+fn jwks_is_fetched_over_http_and_refreshed_for_unknown_key() {
     let rsa = Signer::rsa();
-    let keys = |id| json!({"keys": [rsa.public(id)]}).to_string();
+    let keys = |id| json!({"keys": [rsa.public_jwk(id)]}).to_string();
     let (old, new) = (keys("old"), keys("new"));
-    let (address, requests) = issuer(vec![ok(&old), "HTTP/1.1 503 Busy\r\n\r\n".into(), ok(&new)], None);
+    let (address, requests) = start_issuer(vec![ok(&old), "HTTP/1.1 503 Busy\r\n\r\n".into(), ok(&new)], None);
     let url = format!("http://{address}/keys?v=1");
     let settings = BTreeMap::from([
         ("sasl.oauthbearer.jwks.endpoint.url", url.as_str()),
@@ -68,8 +68,8 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
     assert!(verifier.needs_refresh(NOW_MS + 3_600_000) && verifier.needs_refresh(NOW_MS - 1));
 
     assert!(verifier.verify(&token("new"), NOW_MS).unwrap_err().contains("has [old]"));
-    assert!(verifier.lacks_key_of(&token("new"), NOW_MS) && !verifier.lacks_key_of(&token("old"), NOW_MS));
-    assert!(!verifier.lacks_key_of(&token("new"), NOW_MS + 3_600_000), "no key helps an expired token");
+    assert!(verifier.may_need_new_key(&token("new"), NOW_MS) && !verifier.may_need_new_key(&token("old"), NOW_MS));
+    assert!(!verifier.may_need_new_key(&token("new"), NOW_MS + 3_600_000), "no key helps an expired token");
     assert!(verifier.refresh(NOW_MS + 10_000).unwrap_err().ends_with("the request failed with status 503"));
     assert!(!verifier.needs_refresh(NOW_MS + 10_099) && verifier.needs_refresh(NOW_MS + 10_100));
     assert!(verifier.verify(&token("old"), NOW_MS + 10_000).is_ok(), "what there was stays");
@@ -79,10 +79,10 @@ fn keys_come_over_http_and_are_asked_for_again_when_one_is_missing() {
 }
 
 #[test]
-fn keys_that_have_moved_are_followed() {
+fn jwks_redirects_are_followed() {
     let moved = |url: &str| format!("HTTP/1.1 302 Found\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n");
-    let keys = ok(&json!({"keys": [Signer::rsa().public("r")]}).to_string());
-    let (address, requests) = issuer([vec![moved("/new"), keys], vec![moved("/new"); 4]].concat(), None);
+    let keys = ok(&json!({"keys": [Signer::rsa().public_jwk("r")]}).to_string());
+    let (address, requests) = start_issuer([vec![moved("/new"), keys], vec![moved("/new"); 4]].concat(), None);
     let url = format!("http://{address}/old");
     let settings = BTreeMap::from([
         ("sasl.oauthbearer.jwks.endpoint.url", url.as_str()),
@@ -93,12 +93,12 @@ fn keys_that_have_moved_are_followed() {
     assert_eq!(verifier.refresh(NOW_MS), Ok(()));
     assert!(requests.recv().unwrap().starts_with("GET /old "));
     assert!(requests.recv().unwrap().starts_with("GET /new "));
-    let in_circles = verifier.refresh(NOW_MS).unwrap_err();
-    assert!(in_circles.ends_with("/new: redirected to /new: use that URL instead"), "{in_circles}");
+    let loop_error = verifier.refresh(NOW_MS).unwrap_err();
+    assert!(loop_error.ends_with("/new: redirected to /new: use that URL instead"), "{loop_error}");
 }
 
 #[test]
-fn answers_of_all_shapes_are_read_and_endless_ones_are_not() {
+fn valid_responses_are_parsed_and_malformed_or_oversized_ones_fail() {
     let endless = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(2 << 20));
     let long = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{}", 2 << 20, "x".repeat(2 << 20));
     let cases = [
@@ -113,25 +113,28 @@ fn answers_of_all_shapes_are_read_and_endless_ones_are_not() {
         (long, Err("the response is truncated or exceeds")),
         (endless, Err("the response is truncated or exceeds")),
     ];
-    let (address, _requests) = issuer(cases.iter().map(|(answer, _): &(String, _)| answer.clone()).collect(), None);
-    let Ok(Place::Http(place)) = Place::parse("k", &format!("http://{address}/")) else { panic!("no place") };
+    let (address, _requests) =
+        start_issuer(cases.iter().map(|(response, _): &(String, _)| response.clone()).collect(), None);
+    let Ok(ResourceLocation::Http(url)) = ResourceLocation::parse("k", &format!("http://{address}/")) else {
+        panic!("no place")
+    };
     let request = HttpRequest { method: "GET", target: "/", authorization: None, body: None };
-    for (answer, expected) in cases {
-        let answer = &answer[..answer.len().min(80)];
-        match (ask(&place, None, request, HttpLimits::SMALL), expected) {
-            (Ok(found), Ok(body)) => assert_eq!(String::from_utf8(found.body).unwrap(), body, "{answer}"),
-            (Err(found), Err(reason)) => assert!(found.contains(reason), "{answer}: {found}"),
-            (found, _) => panic!("{answer}: {:?}", found.map(|answer| answer.status)),
+    for (response, expected) in cases {
+        let response = &response[..response.len().min(80)];
+        match (http_request(&url, None, request, HttpLimits::SMALL), expected) {
+            (Ok(found), Ok(body)) => assert_eq!(String::from_utf8(found.body).unwrap(), body, "{response}"),
+            (Err(found), Err(reason)) => assert!(found.contains(reason), "{response}: {found}"),
+            (found, _) => panic!("{response}: {:?}", found.map(|response| response.status)),
         }
     }
 }
 
 #[test]
-fn a_client_asks_for_a_token_and_keeps_it_for_most_of_its_life() {
-    let refusal = r#"{"error":"invalid_client","error_description":"who?"}"#;
-    let (address, requests) = issuer(
+fn client_fetches_token_and_caches_it_for_most_of_its_lifetime() {
+    let error_body = r#"{"error":"invalid_client","error_description":"who?"}"#;
+    let (address, requests) = start_issuer(
         vec![
-            format!("HTTP/1.1 401 No\r\nContent-Length: {}\r\n\r\n{refusal}", refusal.len()),
+            format!("HTTP/1.1 401 No\r\nContent-Length: {}\r\n\r\n{error_body}", error_body.len()),
             ok(r#"{"access_token":"one","expires_in":100}"#),
             ok(r#"{"access_token":"two"}"#),
         ],
@@ -140,46 +143,46 @@ fn a_client_asks_for_a_token_and_keeps_it_for_most_of_its_life() {
     let url = format!("http://{address}/token");
     let jaas = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required clientId=\"me\" \
                 clientSecret=\"s:e\" scope=\"a b\" extension_logicalCluster=\"lkc-1\";";
-    let login = login(&[
+    let client = sasl_client(&[
         ("sasl.mechanism", "OAUTHBEARER"),
         ("sasl.oauthbearer.token.endpoint.url", &url),
         ("sasl.jaas.config", jaas),
     ])
     .unwrap();
-    let error = login.begin(NOW_MS).err().unwrap();
+    let error = client.start(NOW_MS).err().unwrap();
     assert!(error.ends_with("/token failed: status 401 invalid_client: who?"), "{error}");
-    let asked = requests.recv().unwrap();
+    let request = requests.recv().unwrap();
     assert!(
-        asked.starts_with("POST /token HTTP/1.1\r\n")
-            && asked.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a+b")
+        request.starts_with("POST /token HTTP/1.1\r\n")
+            && request.ends_with("\r\n\r\ngrant_type=client_credentials&scope=a+b")
     );
-    assert!(asked.contains(&format!("Authorization: Basic {}\r\n", base64::encode(b"me:s:e"))), "{asked}");
+    assert!(request.contains(&format!("Authorization: Basic {}\r\n", base64::encode(b"me:s:e"))), "{request}");
 
-    let shown = |now| String::from_utf8(login.begin(now).unwrap().1).unwrap();
-    assert_eq!(shown(NOW_MS), "n,,\u{1}auth=Bearer one\u{1}logicalCluster=lkc-1\u{1}\u{1}");
-    assert!(shown(NOW_MS + 79_999).contains("Bearer one"));
-    assert!(shown(NOW_MS + 80_000).contains("Bearer two"));
-    assert!(!format!("{login:?}").contains("Basic"));
+    let first_message = |now| String::from_utf8(client.start(now).unwrap().1).unwrap();
+    assert_eq!(first_message(NOW_MS), "n,,\u{1}auth=Bearer one\u{1}logicalCluster=lkc-1\u{1}\u{1}");
+    assert!(first_message(NOW_MS + 79_999).contains("Bearer one"));
+    assert!(first_message(NOW_MS + 80_000).contains("Bearer two"));
+    assert!(!format!("{client:?}").contains("Basic"));
 }
 
 #[test]
-fn keys_over_https_need_an_authority_that_the_jaas_entry_trusts() {
-    let authority = Authority::create("issuers", 1).unwrap();
-    let issued = authority.issue("issuer", &["127.0.0.1".into()], 1).unwrap();
-    let tls = TlsSettings::of_server(&|key| match key {
+fn jwks_over_https_requires_ca_in_jaas_truststore() {
+    let ca = CertificateAuthority::create("issuers", 1).unwrap();
+    let issued = ca.issue("issuer", &["127.0.0.1".into()], 1).unwrap();
+    let tls = TlsSettings::for_server(&|key| match key {
         "ssl.keystore.type" => Some("PEM".into()),
         "ssl.keystore.key" => Some(issued.key_pem.reveal().into()),
         "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
         _ => None,
     });
-    let keys = ok(&json!({"keys": [Signer::rsa().public("r")]}).to_string());
-    let (address, _requests) = issuer(vec![keys.clone(), keys], Some(ServerTls::load(&tls.unwrap()).unwrap()));
+    let keys = ok(&json!({"keys": [Signer::rsa().public_jwk("r")]}).to_string());
+    let (address, _requests) = start_issuer(vec![keys.clone(), keys], Some(ServerTls::load(&tls.unwrap()).unwrap()));
     let url = format!("https://{address}/");
-    let stranger = Authority::create("strangers", 1).unwrap();
-    for (trusted, is_trusted) in [(&stranger, false), (&authority, true)] {
+    let other_ca = CertificateAuthority::create("strangers", 1).unwrap();
+    for (trusted, is_trusted) in [(&other_ca, false), (&ca, true)] {
         let jaas = format!(
             "{} required ssl.truststore.type=PEM ssl.truststore.certificates=\"{}\";",
-            crate::JaasModule::class_of(crate::Mechanism::OAuthBearer),
+            crate::JaasModule::login_module_class(crate::Mechanism::OAuthBearer),
             trusted.certificate_pem().replace('\n', "\\n")
         );
         let settings = BTreeMap::from([

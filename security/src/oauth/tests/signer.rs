@@ -1,6 +1,6 @@
 //! A test token issuer with every supported key type.
 
-use super::published::{DP, DQ, MODULUS, P, PRIVATE, Q, QI};
+use super::rfc_vectors::{DP, DQ, MODULUS, P, PRIVATE_EXPONENT, Q, QI};
 use crate::base64;
 use ring::rand::SystemRandom;
 use ring::rsa::{KeyPair, KeyPairComponents, PublicKeyComponents};
@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 pub(super) enum Signer {
     Rsa(KeyPair),
-    Curve(EcdsaKeyPair, &'static str),
-    Edwards(Ed25519KeyPair),
+    Ecdsa(EcdsaKeyPair, &'static str),
+    Ed25519(Ed25519KeyPair),
 }
 
 impl Signer {
@@ -21,7 +21,7 @@ impl Signer {
         let number = |text| base64::decode_url(text).unwrap();
         let components = KeyPairComponents {
             public_key: PublicKeyComponents { n: number(MODULUS), e: number("AQAB") },
-            d: number(PRIVATE),
+            d: number(PRIVATE_EXPONENT),
             p: number(P),
             q: number(Q),
             dP: number(DP),
@@ -31,25 +31,25 @@ impl Signer {
         Signer::Rsa(KeyPair::from_components(&components).unwrap())
     }
 
-    pub(super) fn curve(algorithm: &'static EcdsaSigningAlgorithm, name: &'static str) -> Signer {
+    pub(super) fn ecdsa(algorithm: &'static EcdsaSigningAlgorithm, name: &'static str) -> Signer {
         let random = SystemRandom::new();
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
-        Signer::Curve(EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap(), name)
+        Signer::Ecdsa(EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap(), name)
     }
 
-    pub(super) fn edwards() -> Signer {
-        Signer::Edwards(Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap())
+    pub(super) fn ed25519() -> Signer {
+        Signer::Ed25519(Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap())
     }
 
     /// Returns the public key as a JWK.
-    pub(super) fn public(&self, id: &str) -> Value {
+    pub(super) fn public_jwk(&self, id: &str) -> Value {
         match self {
             Signer::Rsa(_) => json!({"kty": "RSA", "kid": id, "n": MODULUS, "e": "AQAB"}),
-            Signer::Edwards(pair) => {
+            Signer::Ed25519(pair) => {
                 let public = base64::encode_url(pair.public_key().as_ref());
                 json!({"kty": "OKP", "kid": id, "crv": "Ed25519", "x": public})
             }
-            Signer::Curve(pair, curve) => {
+            Signer::Ecdsa(pair, curve) => {
                 let point = &pair.public_key().as_ref()[1..];
                 let (x, y) = point.split_at(point.len() / 2);
                 json!({"kty": "EC", "kid": id, "crv": curve, "x": base64::encode_url(x), "y": base64::encode_url(y)})
@@ -83,8 +83,8 @@ impl Signer {
                 pair.sign(padding, &random, message.as_bytes(), &mut signature).unwrap();
                 signature
             }
-            Signer::Edwards(pair) => pair.sign(message.as_bytes()).as_ref().to_vec(),
-            Signer::Curve(pair, _) => pair.sign(&random, message.as_bytes()).unwrap().as_ref().to_vec(),
+            Signer::Ed25519(pair) => pair.sign(message.as_bytes()).as_ref().to_vec(),
+            Signer::Ecdsa(pair, _) => pair.sign(&random, message.as_bytes()).unwrap().as_ref().to_vec(),
         };
         format!("{message}.{}", base64::encode_url(&signature))
     }

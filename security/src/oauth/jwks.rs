@@ -8,15 +8,15 @@ use serde_json::Value;
 const KEYS_MAX: usize = 100;
 
 #[derive(Debug)]
-pub(super) struct Key {
+pub(super) struct Jwk {
     pub(super) id: Option<String>,
     /// The only algorithm that the key may be used with, if specified.
     algorithm: Option<String>,
-    public: Public,
+    public: JwkPublicKey,
 }
 
 #[derive(Debug)]
-enum Public {
+enum JwkPublicKey {
     Rsa {
         modulus: Vec<u8>,
         exponent: Vec<u8>,
@@ -32,7 +32,7 @@ pub(super) const ALGORITHMS: &[&str] =
     &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
 
 /// Parses a JWKS and returns its usable signature verification keys, possibly none.
-pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
+pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Jwk>, String> {
     // Windows editors may add a byte order mark.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let document: Value = serde_json::from_slice(text).map_err(|_| "it is not valid JSON")?;
@@ -40,43 +40,49 @@ pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Key>, String> {
     if listed.len() > KEYS_MAX {
         return Err(format!("it has {} keys, but at most {KEYS_MAX} are supported", listed.len()));
     }
-    Ok(listed.iter().filter_map(Key::read).collect())
+    Ok(listed.iter().filter_map(Jwk::read).collect())
 }
 
-impl Key {
-    fn read(key: &Value) -> Option<Key> {
+impl Jwk {
+    fn read(key: &Value) -> Option<Jwk> {
         let text = |name: &str| key.get(name).and_then(Value::as_str);
         let number = |name: &str| base64::decode_url(text(name)?);
         let is_for_signatures = text("use").is_none_or(|purpose| purpose == "sig")
-            && key.get("key_ops").and_then(Value::as_array).is_none_or(|uses| uses.iter().any(|one| one == "verify"));
+            && key
+                .get("key_ops")
+                .and_then(Value::as_array)
+                .is_none_or(|uses| uses.iter().any(|operation| operation == "verify"));
         let point = |size: usize| {
             let (x, y) = (padded(number("x")?, size)?, padded(number("y")?, size)?);
             Some([&[4][..], &x, &y].concat())
         };
         let public = match (text("kty")?, text("crv")) {
-            ("RSA", _) => Public::Rsa { modulus: trimmed(number("n")?), exponent: trimmed(number("e")?) },
-            ("EC", Some("P-256")) => Public::P256(point(32)?),
-            ("EC", Some("P-384")) => Public::P384(point(48)?),
-            ("OKP", Some("Ed25519")) => Public::Ed25519(number("x")?),
+            ("RSA", _) => JwkPublicKey::Rsa {
+                modulus: strip_leading_zeros(number("n")?),
+                exponent: strip_leading_zeros(number("e")?),
+            },
+            ("EC", Some("P-256")) => JwkPublicKey::P256(point(32)?),
+            ("EC", Some("P-384")) => JwkPublicKey::P384(point(48)?),
+            ("OKP", Some("Ed25519")) => JwkPublicKey::Ed25519(number("x")?),
             _ => return None,
         };
         let (id, algorithm) = (text("kid").map(str::to_owned), text("alg").map(str::to_owned));
-        is_for_signatures.then_some(Key { id, algorithm, public })
+        is_for_signatures.then_some(Jwk { id, algorithm, public })
     }
 
     /// Verifies a signature. Returns false if `algorithm` is not allowed for this key.
-    pub(super) fn has_signed(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
+    pub(super) fn verify(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
         if self.algorithm.as_ref().is_some_and(|only| only != algorithm) {
             return false;
         }
-        let by_rsa = |parameters: &RsaParameters, n: &Vec<u8>, e: &Vec<u8>| {
+        let verify_rsa = |parameters: &RsaParameters, n: &Vec<u8>, e: &Vec<u8>| {
             RsaPublicKeyComponents { n, e }.verify(parameters, message, signature).is_ok()
         };
-        let by_curve = |algorithm: &'static EcdsaVerificationAlgorithm, point: &Vec<u8>| {
+        let verify_ecdsa = |algorithm: &'static EcdsaVerificationAlgorithm, point: &Vec<u8>| {
             UnparsedPublicKey::new(algorithm, point).verify(message, signature).is_ok()
         };
         match (&self.public, algorithm) {
-            (Public::Rsa { modulus, exponent }, _) => {
+            (JwkPublicKey::Rsa { modulus, exponent }, _) => {
                 let parameters = match algorithm {
                     "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
                     "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
@@ -86,11 +92,11 @@ impl Key {
                     "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
                     _ => return false,
                 };
-                by_rsa(parameters, modulus, exponent)
+                verify_rsa(parameters, modulus, exponent)
             }
-            (Public::P256(point), "ES256") => by_curve(&signature::ECDSA_P256_SHA256_FIXED, point),
-            (Public::P384(point), "ES384") => by_curve(&signature::ECDSA_P384_SHA384_FIXED, point),
-            (Public::Ed25519(key), "EdDSA" | "Ed25519") => {
+            (JwkPublicKey::P256(point), "ES256") => verify_ecdsa(&signature::ECDSA_P256_SHA256_FIXED, point),
+            (JwkPublicKey::P384(point), "ES384") => verify_ecdsa(&signature::ECDSA_P384_SHA384_FIXED, point),
+            (JwkPublicKey::Ed25519(key), "EdDSA" | "Ed25519") => {
                 UnparsedPublicKey::new(&signature::ED25519, key).verify(message, signature).is_ok()
             }
             _ => false,
@@ -99,14 +105,14 @@ impl Key {
 }
 
 /// Strips leading zeros, which some issuers add when the high bit is set.
-fn trimmed(number: Vec<u8>) -> Vec<u8> {
+fn strip_leading_zeros(number: Vec<u8>) -> Vec<u8> {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     number[zeros..].to_vec()
 }
 
 /// Left-pads a coordinate, because some issuers omit leading zeros.
 fn padded(number: Vec<u8>, size: usize) -> Option<Vec<u8>> {
-    let number = trimmed(number);
+    let number = strip_leading_zeros(number);
     let mut padded = vec![0; size.checked_sub(number.len())?];
     padded.extend(number);
     Some(padded)

@@ -1,5 +1,5 @@
 //! Password-based encryption of keys and stores: PBES2 (PKCS#5 version 2), the older PKCS12 schemes, and the JKS
-//! scheme. Still older schemes are in `older_locks.rs`.
+//! scheme. Still older schemes are in `legacy_pbe.rs`.
 
 use std::num::NonZeroU32;
 
@@ -7,12 +7,12 @@ use aes::cipher::{Array, BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, 
 use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, digest};
 use ring::pbkdf2;
 
-use super::jks::wide;
-use super::older_locks::OldLock;
-use super::{Fault, Lock};
+use super::jks::utf16_be;
+use super::legacy_pbe::LegacyPbe;
+use super::{KeystoreError, ProtectedPart};
 use crate::der::{INTEGER, OCTET_STRING, OID, Reader, SEQUENCE};
 use crate::distinguished_name::dotted;
-use crate::secret::is_equal;
+use crate::secret::constant_time_eq;
 
 /// `pkcs-5`: 1.2.840.113549.1.5.
 pub(super) const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
@@ -24,9 +24,9 @@ pub(super) const HMAC_SHA256: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2, 9
 const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
 pub(super) const AES_256: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 42];
 /// 1.2.840.113549.1.12.1. Arcs 3 to 6 are the PKCS12 encryption schemes.
-const PKCS12_OWN: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
+const PKCS12_PBE: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
 /// 1.3.6.1.4.1.42.2.17.1.1, the key encryption scheme of JKS stores.
-const JAVAS_OWN: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
+const JKS_KEY_PROTECTOR: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
 
 /// The total number of password hash iterations allowed per store, which takes a few seconds. Current stores use ten
 /// thousand per operation.
@@ -34,97 +34,101 @@ const MAX_ITERATIONS: u64 = 10_000_000;
 
 /// The remaining hash iterations for one store.
 #[derive(Debug)]
-pub(crate) struct Budget(u64);
+pub(crate) struct IterationBudget(u64);
 
-impl Default for Budget {
-    fn default() -> Budget {
-        Budget(MAX_ITERATIONS)
+impl Default for IterationBudget {
+    fn default() -> IterationBudget {
+        IterationBudget(MAX_ITERATIONS)
     }
 }
 
-impl Budget {
-    pub(super) fn spend(&mut self, iterations: u64) -> Result<NonZeroU32, Fault> {
+impl IterationBudget {
+    pub(super) fn spend(&mut self, iterations: u64) -> Result<NonZeroU32, KeystoreError> {
         let count = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
         match (count, self.0.checked_sub(iterations)) {
             (Some(count), Some(rest)) => {
                 self.0 = rest;
                 Ok(count)
             }
-            _ => {
-                Err(Fault::foreign(format!("requires {iterations} password hash iterations, which exceeds the limit")))
-            }
+            _ => Err(KeystoreError::unsupported(format!(
+                "requires {iterations} password hash iterations, which exceeds the limit"
+            ))),
         }
     }
 }
 
 /// Whether a private key is encrypted.
-pub(crate) fn is_locked(der: &[u8]) -> bool {
+pub(crate) fn is_encrypted(der: &[u8]) -> bool {
     Reader::new(der).enter(SEQUENCE).is_some_and(|inside| inside.next_tag() == Some(SEQUENCE))
 }
 
 /// Decrypts a private key, trying each password. An unencrypted key is returned unchanged.
-pub(crate) fn open_key(der: &[u8], passwords: &[&str], budget: &mut Budget) -> Result<Vec<u8>, Fault> {
-    let sealed = Reader::new(der)
+pub(crate) fn decrypt_key(
+    der: &[u8],
+    passwords: &[&str],
+    budget: &mut IterationBudget,
+) -> Result<Vec<u8>, KeystoreError> {
+    let ciphertext = Reader::new(der)
         .enter(SEQUENCE)
         .and_then(|mut inside| Some((inside.take(SEQUENCE)?, inside.take(OCTET_STRING)?)));
-    let Some((algorithm, sealed)) = sealed else { return Ok(der.into()) };
+    let Some((algorithm, ciphertext)) = ciphertext else { return Ok(der.into()) };
     // A wrong password can yield valid padding by chance, so check the structure too.
     let is_key =
         |der: &Vec<u8>| Reader::new(der).enter(SEQUENCE).is_some_and(|inside| inside.next_tag() == Some(INTEGER));
     // Some stores have an empty password, which the settings cannot distinguish from an unset one.
     for password in if passwords.is_empty() { &[""] } else { passwords } {
-        if let Some(der) = decrypt(algorithm, password, sealed, budget)?.filter(is_key) {
+        if let Some(der) = decrypt(algorithm, password, ciphertext, budget)?.filter(is_key) {
             return Ok(der);
         }
     }
-    Err(Fault::Locked { format: "private key", what: Lock::Key })
+    Err(KeystoreError::WrongPassword { format: "private key", part: ProtectedPart::Key })
 }
 
-/// Decrypts `sealed` with `algorithm`, an object identifier and its parameters. Returns `None` if the password is
+/// Decrypts `ciphertext` with `algorithm`, an object identifier and its parameters. Returns `None` if the password is
 /// wrong.
 pub(super) fn decrypt(
     algorithm: &[u8],
     password: &str,
-    sealed: &[u8],
-    budget: &mut Budget,
-) -> Result<Option<Vec<u8>>, Fault> {
+    ciphertext: &[u8],
+    budget: &mut IterationBudget,
+) -> Result<Option<Vec<u8>>, KeystoreError> {
     let mut reader = Reader::new(algorithm);
     let name = reader.take(OID).unwrap_or_default();
-    let damaged = || Fault::damaged("key store");
-    if name == JAVAS_OWN {
-        return Ok(javas_own(password, sealed));
+    let damaged = || KeystoreError::corrupt("key store");
+    if name == JKS_KEY_PROTECTOR {
+        return Ok(decrypt_jks_key(password, ciphertext));
     }
-    if let Some(lock) = OldLock::named(name) {
-        return lock.open(reader, password, sealed, budget);
+    if let Some(scheme) = LegacyPbe::from_oid(name) {
+        return scheme.decrypt(reader, password, ciphertext, budget);
     }
     if name == PBES2 {
-        return pbes2(reader.enter(SEQUENCE).ok_or_else(damaged)?, password, sealed, budget);
+        return pbes2(reader.enter(SEQUENCE).ok_or_else(damaged)?, password, ciphertext, budget);
     }
-    let own = name.strip_prefix(PKCS12_OWN).and_then(|last| match last {
+    let pkcs12_scheme = name.strip_prefix(PKCS12_PBE).and_then(|last| match last {
         [3] => Some((24, Cipher::TripleDes)),
         [4] => Some((16, Cipher::TripleDes)),
         [5] => Some((16, Cipher::Rc2)),
         [6] => Some((5, Cipher::Rc2)),
         _ => None,
     });
-    let Some((key_bytes, cipher)) = own else { return Err(unknown(name)) };
+    let Some((key_bytes, cipher)) = pkcs12_scheme else { return Err(unsupported_algorithm(name)) };
     let mut parameters = reader.enter(SEQUENCE).ok_or_else(damaged)?;
     let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
     let iterations = parameters.small_integer().ok_or_else(damaged)?;
     // Implementations encode an empty password either as zero bytes or as a terminated empty string.
-    let hashing = Hashing { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
-    for password in spellings(password) {
-        let key = derive(&hashing, 1, &password, key_bytes, budget)?;
-        let vector = derive(&hashing, 2, &password, 8, budget)?;
-        if let Some(opened) = cipher.decrypt(&key, &vector, sealed) {
-            return Ok(Some(opened));
+    let kdf = Pkcs12KdfParams { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
+    for password in password_encodings(password) {
+        let key = pkcs12_kdf(&kdf, 1, &password, key_bytes, budget)?;
+        let iv = pkcs12_kdf(&kdf, 2, &password, 8, budget)?;
+        if let Some(plaintext) = cipher.decrypt(&key, &iv, ciphertext) {
+            return Ok(Some(plaintext));
         }
     }
     Ok(None)
 }
 
-fn unknown(name: &[u8]) -> Fault {
-    Fault::other(
+fn unsupported_algorithm(name: &[u8]) -> KeystoreError {
+    KeystoreError::other(
         format!("is encrypted with an unsupported algorithm ({})", dotted(name)),
         "convert it with `openssl pkcs8 -topk8 -v2 aes256 -in FILE -out NEW.key`, or, for a key store, with `keytool \
          -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12`",
@@ -135,15 +139,15 @@ fn unknown(name: &[u8]) -> Fault {
 fn pbes2(
     mut parameters: Reader<'_>,
     password: &str,
-    sealed: &[u8],
-    budget: &mut Budget,
-) -> Result<Option<Vec<u8>>, Fault> {
-    let damaged = || Fault::damaged("key store");
+    ciphertext: &[u8],
+    budget: &mut IterationBudget,
+) -> Result<Option<Vec<u8>>, KeystoreError> {
+    let damaged = || KeystoreError::corrupt("key store");
     let mut function = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
     let mut scheme = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
     let function_name = function.take(OID).ok_or_else(damaged)?;
     if function_name != PBKDF2 {
-        return Err(unknown(function_name));
+        return Err(unsupported_algorithm(function_name));
     }
     let name = scheme.take(OID).ok_or_else(damaged)?;
     let (cipher, key_bytes) = match (name.strip_prefix(AES), name.strip_prefix(RSADSI)) {
@@ -151,11 +155,11 @@ fn pbes2(
         (Some([22]), _) => (Cipher::Aes, 24),
         (Some([42]), _) => (Cipher::Aes, 32),
         (_, Some([3, 7])) => (Cipher::TripleDes, 24),
-        _ => return Err(unknown(name)),
+        _ => return Err(unsupported_algorithm(name)),
     };
-    let vector = scheme.take(OCTET_STRING).ok_or_else(damaged)?;
+    let iv = scheme.take(OCTET_STRING).ok_or_else(damaged)?;
     let key = pbkdf2_key(function.enter(SEQUENCE).ok_or_else(damaged)?, password, key_bytes, budget)?;
-    Ok(cipher.decrypt(&key, vector, sealed))
+    Ok(cipher.decrypt(&key, iv, ciphertext))
 }
 
 /// Derives a key from DER-encoded PBKDF2 parameters.
@@ -163,19 +167,19 @@ pub(super) fn pbkdf2_key(
     mut parameters: Reader<'_>,
     password: &str,
     key_bytes: usize,
-    budget: &mut Budget,
-) -> Result<Vec<u8>, Fault> {
-    let damaged = || Fault::damaged("key store");
+    budget: &mut IterationBudget,
+) -> Result<Vec<u8>, KeystoreError> {
+    let damaged = || KeystoreError::corrupt("key store");
     let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
     let iterations = budget.spend(parameters.small_integer().ok_or_else(damaged)?)?;
-    parameters.take(INTEGER); // the key's length, which the cipher says too
+    parameters.take(INTEGER); // Skip the key length, which the cipher determines.
     let hash = parameters.enter(SEQUENCE).map_or(Some(&[2, 7][..]), |mut hash| hash.take(OID)?.strip_prefix(RSADSI));
     let algorithm = match hash {
         Some([2, 7]) => pbkdf2::PBKDF2_HMAC_SHA1,
         Some([2, 9]) => pbkdf2::PBKDF2_HMAC_SHA256,
         Some([2, 10]) => pbkdf2::PBKDF2_HMAC_SHA384,
         Some([2, 11]) => pbkdf2::PBKDF2_HMAC_SHA512,
-        _ => return Err(Fault::foreign("uses an unsupported password hash algorithm")),
+        _ => return Err(KeystoreError::unsupported("uses an unsupported password hash algorithm")),
     };
     let mut key = vec![0; key_bytes];
     pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut key);
@@ -184,29 +188,29 @@ pub(super) fn pbkdf2_key(
 
 /// Returns the PKCS12 encodings of a password: UTF-16BE with a two-byte terminator, and also zero bytes for an empty
 /// password.
-pub(super) fn spellings(password: &str) -> Vec<Vec<u8>> {
-    let mut text = wide(password);
+pub(super) fn password_encodings(password: &str) -> Vec<Vec<u8>> {
+    let mut text = utf16_be(password);
     text.extend([0, 0]);
     if password.is_empty() { vec![text, Vec::new()] } else { vec![text] }
 }
 
 /// The parameters of the PKCS12 key derivation.
 #[derive(Clone, Copy)]
-pub(super) struct Hashing<'a> {
+pub(super) struct Pkcs12KdfParams<'a> {
     pub(super) algorithm: &'static digest::Algorithm,
     pub(super) salt: &'a [u8],
     pub(super) iterations: u64,
 }
 
 /// The PKCS12 key derivation function (RFC 7292, appendix B.2).
-pub(super) fn derive(
-    hashing: &Hashing<'_>,
+pub(super) fn pkcs12_kdf(
+    kdf: &Pkcs12KdfParams<'_>,
     id: u8,
     password: &[u8],
     length: usize,
-    budget: &mut Budget,
-) -> Result<Vec<u8>, Fault> {
-    let Hashing { algorithm, salt, iterations } = *hashing;
+    budget: &mut IterationBudget,
+) -> Result<Vec<u8>, KeystoreError> {
+    let Pkcs12KdfParams { algorithm, salt, iterations } = *kdf;
     let block = algorithm.block_len();
     let fill =
         |bytes: &[u8]| -> Vec<u8> { bytes.iter().copied().cycle().take(bytes.len().next_multiple_of(block)).collect() };
@@ -233,17 +237,17 @@ pub(super) fn derive(
 }
 
 /// Decrypts a JKS key. The data is a salt, the key XORed with a SHA-1 keystream, and a checksum.
-fn javas_own(password: &str, sealed: &[u8]) -> Option<Vec<u8>> {
-    let (salt, rest) = sealed.split_first_chunk::<20>()?;
-    let (hidden, checksum) = rest.split_last_chunk::<20>()?;
-    let password = wide(password);
+fn decrypt_jks_key(password: &str, ciphertext: &[u8]) -> Option<Vec<u8>> {
+    let (salt, rest) = ciphertext.split_first_chunk::<20>()?;
+    let (encrypted, checksum) = rest.split_last_chunk::<20>()?;
+    let password = utf16_be(password);
     let sha1 = |bytes: &[u8]| digest(&SHA1_FOR_LEGACY_USE_ONLY, &[&password, bytes].concat());
-    let (mut key, mut hash) = (Vec::with_capacity(hidden.len()), sha1(salt));
-    for chunk in hidden.chunks(20) {
+    let (mut key, mut hash) = (Vec::with_capacity(encrypted.len()), sha1(salt));
+    for chunk in encrypted.chunks(20) {
         key.extend(chunk.iter().zip(hash.as_ref()).map(|(byte, mask)| byte ^ mask));
         hash = sha1(hash.as_ref());
     }
-    is_equal(sha1(&key).as_ref(), checksum).then_some(key)
+    constant_time_eq(sha1(&key).as_ref(), checksum).then_some(key)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -255,52 +259,52 @@ pub(super) enum Cipher {
 }
 
 impl Cipher {
-    pub(super) fn decrypt(self, key: &[u8], vector: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn decrypt(self, key: &[u8], iv: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>> {
         match (self, key.len()) {
-            (Cipher::Des, _) => open_blocks(&des::Des::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::Aes, 16) => open_blocks(&aes::Aes128::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::Aes, 24) => open_blocks(&aes::Aes192::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::Aes, _) => open_blocks(&aes::Aes256::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::TripleDes, 16) => open_blocks(&des::TdesEde2::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::TripleDes, _) => open_blocks(&des::TdesEde3::new_from_slice(key).ok()?, vector, sealed),
-            (Cipher::Rc2, _) => open_blocks(&rc2::Rc2::new_with_eff_key_len(key, key.len() * 8), vector, sealed),
+            (Cipher::Des, _) => decrypt_cbc(&des::Des::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::Aes, 16) => decrypt_cbc(&aes::Aes128::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::Aes, 24) => decrypt_cbc(&aes::Aes192::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::Aes, _) => decrypt_cbc(&aes::Aes256::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::TripleDes, 16) => decrypt_cbc(&des::TdesEde2::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::TripleDes, _) => decrypt_cbc(&des::TdesEde3::new_from_slice(key).ok()?, iv, ciphertext),
+            (Cipher::Rc2, _) => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(key, key.len() * 8), iv, ciphertext),
         }
     }
 }
 
 /// Decrypts in CBC mode and removes the PKCS#7 padding.
-fn open_blocks<C: BlockCipherDecrypt + BlockSizeUser>(cipher: &C, vector: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+fn decrypt_cbc<C: BlockCipherDecrypt + BlockSizeUser>(cipher: &C, iv: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>> {
     let size = C::block_size();
-    if vector.len() != size || sealed.is_empty() || !sealed.len().is_multiple_of(size) {
+    if iv.len() != size || ciphertext.is_empty() || !ciphertext.len().is_multiple_of(size) {
         return None;
     }
-    let mut opened = Vec::with_capacity(sealed.len());
-    let mut previous = vector;
-    for block in sealed.chunks(size) {
+    let mut plaintext = Vec::with_capacity(ciphertext.len());
+    let mut previous = iv;
+    for block in ciphertext.chunks(size) {
         let mut plain = Array::try_from(block).ok()?;
         cipher.decrypt_block(&mut plain);
-        opened.extend(plain.iter().zip(previous).map(|(byte, mask)| byte ^ mask));
+        plaintext.extend(plain.iter().zip(previous).map(|(byte, mask)| byte ^ mask));
         previous = block;
     }
-    let padding = *opened.last()?;
-    let end = opened.len().checked_sub(padding.into())?;
-    let is_padding = (1..=size).contains(&padding.into()) && opened[end..].iter().all(|byte| *byte == padding);
-    opened.truncate(end);
-    is_padding.then_some(opened)
+    let padding = *plaintext.last()?;
+    let end = plaintext.len().checked_sub(padding.into())?;
+    let is_padding = (1..=size).contains(&padding.into()) && plaintext[end..].iter().all(|byte| *byte == padding);
+    plaintext.truncate(end);
+    is_padding.then_some(plaintext)
 }
 
 /// Encrypts with AES-256-CBC and PKCS#7 padding.
-pub(super) fn seal_blocks(key: &[u8; 32], vector: &[u8; 16], plain: &[u8]) -> Vec<u8> {
+pub(super) fn encrypt_aes_cbc(key: &[u8; 32], iv: &[u8; 16], plain: &[u8]) -> Vec<u8> {
     let cipher = aes::Aes256::new(&Array::from(*key));
     let padding = 16 - plain.len() % 16;
     let padded = [plain, &vec![padding as u8; padding]].concat();
-    let (mut sealed, mut previous) = (Vec::with_capacity(padded.len()), Array::from(*vector));
+    let (mut ciphertext, mut previous) = (Vec::with_capacity(padded.len()), Array::from(*iv));
     for block in padded.chunks(16) {
         for (mask, byte) in previous.iter_mut().zip(block) {
             *mask ^= byte;
         }
         cipher.encrypt_block(&mut previous);
-        sealed.extend_from_slice(&previous);
+        ciphertext.extend_from_slice(&previous);
     }
-    sealed
+    ciphertext
 }

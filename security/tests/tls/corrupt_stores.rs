@@ -7,7 +7,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use fastrand::Rng;
-use security::{CertificateFacts, Secret, StoreFacts};
+use security::{CertificateInfo, KeystoreInfo, Secret};
 
 use super::file;
 
@@ -15,43 +15,43 @@ use super::file;
 const MEMORY_PER_BYTE: usize = 64;
 const FREE_MEMORY_BYTES: usize = 256 << 10;
 /// The number of mutations per store, some read with a password and some without.
-const CHANGES: usize = 300;
+const MUTATIONS: usize = 300;
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
-    static HELD: Cell<usize> = const { Cell::new(0) };
+    static ALLOCATED_BYTES: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
 // SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        HELD.set(HELD.get() + layout.size());
-        PEAK.set(PEAK.get().max(HELD.get()));
+        ALLOCATED_BYTES.set(ALLOCATED_BYTES.get() + layout.size());
+        PEAK.set(PEAK.get().max(ALLOCATED_BYTES.get()));
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        HELD.set(HELD.get().saturating_sub(layout.size()));
+        ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().saturating_sub(layout.size()));
         unsafe { System.dealloc(pointer, layout) }
     }
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-fn check(bytes: &[u8], password: Option<&Secret>, what: &dyn Fn() -> String) {
-    let before = HELD.get();
+fn check(bytes: &[u8], password: Option<&Secret>, describe: &dyn Fn() -> String) {
+    let before = ALLOCATED_BYTES.get();
     PEAK.set(before);
-    let _ = StoreFacts::read(bytes, password);
-    let _ = CertificateFacts::read(bytes);
+    let _ = KeystoreInfo::read(bytes, password);
+    let _ = CertificateInfo::read(bytes);
     let (peak, allowed) = (PEAK.get() - before, FREE_MEMORY_BYTES + MEMORY_PER_BYTE * bytes.len());
-    assert!(peak <= allowed, "{} held {peak} of {allowed} bytes", what());
+    assert!(peak <= allowed, "{} held {peak} of {allowed} bytes", describe());
 }
 
 #[test]
-fn damaged_stores_are_refused_in_bounded_memory() {
+fn corrupt_stores_are_parsed_in_bounded_memory() {
     let password = Secret::new("changeit");
     let names = [
         "trust.jks",
@@ -69,7 +69,7 @@ fn damaged_stores_are_refused_in_bounded_memory() {
     for (seed, name) in (0..).zip(names) {
         let original = std::fs::read(file(name)).unwrap();
         let mut random = Rng::with_seed(seed);
-        for change in 0..CHANGES {
+        for mutation in 0..MUTATIONS {
             let mut bytes = original.clone();
             // Favor the start of the file, where the length fields have the most effect.
             for _ in 0..random.usize(1..4) {
@@ -86,8 +86,8 @@ fn damaged_stores_are_refused_in_bounded_memory() {
                 }
             }
             // Without a password the MAC check is skipped, so parsing goes deeper.
-            let password = (change % 4 == 0).then_some(&password);
-            check(&bytes, password, &|| format!("{name}, seed {seed}, change {change}"));
+            let password = (mutation % 4 == 0).then_some(&password);
+            check(&bytes, password, &|| format!("{name}, seed {seed}, change {mutation}"));
         }
     }
 }

@@ -27,18 +27,18 @@ fn mutated(seeds: &[Vec<u8>], random: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn records_are_accepted_and_refused_as_by_rustls() {
+fn records_are_accepted_and_rejected_like_rustls() {
     let seeds = tls_records::seeds();
     assert!(seeds.iter().filter(|seed| tls_records::check(seed)).count() > seeds.len() / 2);
-    let refused = (0..ROUNDS).filter(|seed| {
+    let rejected = (0..ROUNDS).filter(|seed| {
         let bytes = mutated(&seeds, &mut Rng::with_seed(*seed));
         std::panic::catch_unwind(|| tls_records::check(&bytes)).unwrap_or_else(|_| panic!("seed {seed}: {bytes:?}"))
     });
-    assert!((ROUNDS / 4..ROUNDS).contains(&(refused.count() as u64)));
+    assert!((ROUNDS / 4..ROUNDS).contains(&(rejected.count() as u64)));
 }
 
 #[test]
-fn no_changed_certificate_is_trusted() {
+fn mutated_certificate_is_never_trusted() {
     let seeds = certificate_chain::seeds();
     let verdicts: Vec<bool> = seeds.iter().map(|seed| certificate_chain::check(seed)).collect();
     assert_eq!(verdicts, [true, true, true, true, false, false, false]);

@@ -4,76 +4,78 @@
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
-use super::{Fault, Lock, Store, StoredKey};
+use super::{Keystore, KeystoreError, ProtectedPart, StoredKey};
 
 const FORMAT: &str = "JKS store";
-const FORMAT_OF_JCE: &str = "JCEKS store";
+const JCEKS_FORMAT: &str = "JCEKS store";
 /// A fixed string that Java includes in the store's integrity hash.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 const DIGEST_BYTES: usize = 20;
 
-pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
-    let is_of_jce = bytes.starts_with(&[0xce]);
-    let format = if is_of_jce { FORMAT_OF_JCE } else { FORMAT };
-    let (content, digest) = bytes.split_last_chunk::<DIGEST_BYTES>().ok_or_else(|| Fault::damaged(format))?;
-    let store = entries(content).ok_or_else(|| match is_of_jce {
-        true => Fault::foreign("is a JCEKS store that is corrupt or contains secret keys, which are not supported"),
-        false => Fault::damaged(format),
+pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
+    let is_jceks = bytes.starts_with(&[0xce]);
+    let format = if is_jceks { JCEKS_FORMAT } else { FORMAT };
+    let (content, digest) = bytes.split_last_chunk::<DIGEST_BYTES>().ok_or_else(|| KeystoreError::corrupt(format))?;
+    let store = entries(content).ok_or_else(|| match is_jceks {
+        true => KeystoreError::unsupported(
+            "is a JCEKS store that is corrupt or contains secret keys, which are not supported",
+        ),
+        false => KeystoreError::corrupt(format),
     })?;
-    let store = Store { format, ..store };
+    let store = Keystore { format, ..store };
     // Like Java, skip the integrity check if there is no password.
-    if !passwords.is_empty() && !passwords.iter().any(|password| digest_of(password, content) == digest) {
-        return Err(Fault::Locked { format, what: Lock::Store });
+    if !passwords.is_empty() && !passwords.iter().any(|password| integrity_digest(password, content) == digest) {
+        return Err(KeystoreError::WrongPassword { format, part: ProtectedPart::Store });
     }
     Ok(store)
 }
 
-fn digest_of(password: &str, content: &[u8]) -> Vec<u8> {
+fn integrity_digest(password: &str, content: &[u8]) -> Vec<u8> {
     let mut context = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
-    context.update(&wide(password));
+    context.update(&utf16_be(password));
     context.update(WHITENER);
     context.update(content);
     context.finish().as_ref().into()
 }
 
 /// Encodes a password as UTF-16BE, as Java does.
-pub(super) fn wide(password: &str) -> Vec<u8> {
+pub(super) fn utf16_be(password: &str) -> Vec<u8> {
     password.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 
-fn entries(content: &[u8]) -> Option<Store> {
-    let mut reader = Fields(content.get(4..)?);
+fn entries(content: &[u8]) -> Option<Keystore> {
+    let mut reader = JksReader(content.get(4..)?);
     let version = reader.number()?;
     if !matches!(version, 1 | 2) {
         return None;
     }
-    let mut store = Store { has_password: true, ..Store::default() };
+    let mut store = Keystore { has_password: true, ..Keystore::default() };
     for _ in 0..reader.number()? {
         let kind = reader.number()?;
         reader.string()?; // the alias
-        reader.take(8)?; // when it was added
+        reader.take(8)?; // the creation time
         // Java trusts the certificate entries of a trust store, and the leaf certificate of each key entry.
-        let own = store.certificates.len();
+        let first_index = store.certificates.len();
         match kind {
             1 => {
                 let der = reader.bytes()?.to_vec();
                 for _ in 0..reader.number()? {
                     store.certificates.push(reader.certificate(version)?);
                 }
-                let certificate = (store.certificates.len() > own).then_some(own);
+                let certificate = (store.certificates.len() > first_index).then_some(first_index);
                 store.keys.push(StoredKey { der: Ok(der), certificate });
             }
             2 => store.certificates.push(reader.certificate(version)?),
             _ => return None,
         }
-        store.trusted.extend((store.certificates.len() > own).then_some(own));
+        store.trusted.extend((store.certificates.len() > first_index).then_some(first_index));
     }
     reader.0.is_empty().then_some(store)
 }
 
-struct Fields<'a>(&'a [u8]);
+struct JksReader<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> JksReader<'a> {
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;

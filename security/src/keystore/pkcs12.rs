@@ -7,14 +7,16 @@ use ring::hmac;
 use ring::rand::SecureRandom;
 
 use super::encryption::{
-    AES_256, Budget, HMAC_SHA256, Hashing, PBES2, PBKDF2, decrypt, derive, pbkdf2_key, seal_blocks, spellings,
+    AES_256, HMAC_SHA256, IterationBudget, PBES2, PBKDF2, Pkcs12KdfParams, decrypt, encrypt_aes_cbc,
+    password_encodings, pbkdf2_key, pkcs12_kdf,
 };
-use super::{Fault, Lock, Store, StoredKey};
+use super::{Keystore, KeystoreError, ProtectedPart, StoredKey};
 use crate::certificate::Certificate;
 use crate::der::{
-    EXPLICIT_0, INTEGER, NULL, OCTET_STRING, OID, Reader, SEQUENCE, SET, element, from_ber, integer, pieces, sequence,
+    EXPLICIT_0, INTEGER, NULL, OCTET_STRING, OID, Reader, SEQUENCE, SET, element, from_ber, integer, join_segments,
+    sequence,
 };
-use crate::secret::is_equal;
+use crate::secret::constant_time_eq;
 
 const FORMAT: &str = "PKCS12 store";
 const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
@@ -36,30 +38,30 @@ const MAX_DEPTH: usize = 4;
 /// The iteration count for written stores, the same as `keytool`'s.
 const ITERATIONS: u32 = 10_000;
 
-pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
-    let mut reading = Reading { budget: Budget::default(), bags: Bags::default(), has_password: false };
-    let der = from_ber(bytes).ok_or_else(damaged)?;
-    let (content, mac) = outer(&der).ok_or_else(damaged)?;
+pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
+    let mut parser = Pkcs12Parser { budget: IterationBudget::default(), bags: Bags::default(), has_password: false };
+    let der = from_ber(bytes).ok_or_else(corrupt)?;
+    let (content, mac) = outer(&der).ok_or_else(corrupt)?;
     let passwords = match mac {
         // Like Java, skip the MAC check if there is no password. The store is then readable only if its contents are
         // not encrypted.
         Some(mac) if !passwords.is_empty() => {
-            let fitting = reading.fitting(mac, content, passwords)?;
-            vec![fitting.ok_or(Fault::Locked { format: FORMAT, what: Lock::Store })?]
+            let matching = parser.matching_password(mac, content, passwords)?;
+            vec![matching.ok_or(KeystoreError::WrongPassword { format: FORMAT, part: ProtectedPart::Store })?]
         }
         _ if passwords.is_empty() => vec![""],
         _ => passwords.to_vec(),
     };
-    let safe = from_ber(content).ok_or_else(damaged)?;
-    let mut parts = Reader::new(&safe).enter(SEQUENCE).ok_or_else(damaged)?;
+    let safe = from_ber(content).ok_or_else(corrupt)?;
+    let mut parts = Reader::new(&safe).enter(SEQUENCE).ok_or_else(corrupt)?;
     while let Some(mut part) = parts.enter(SEQUENCE) {
-        reading.part(&mut part, &passwords)?;
+        parser.read_content_info(&mut part, &passwords)?;
     }
-    Ok(reading.bags.into_store(reading.has_password || mac.is_some()))
+    Ok(parser.bags.into_store(parser.has_password || mac.is_some()))
 }
 
-fn damaged() -> Fault {
-    Fault::damaged(FORMAT)
+fn corrupt() -> KeystoreError {
+    KeystoreError::corrupt(FORMAT)
 }
 
 /// Returns the authenticated content and the MAC, if any.
@@ -71,8 +73,8 @@ fn outer(der: &[u8]) -> Option<(&[u8], Option<Reader<'_>>)> {
     Some((content.enter(EXPLICIT_0)?.take(OCTET_STRING)?, outer.enter(SEQUENCE)))
 }
 
-struct Reading {
-    budget: Budget,
+struct Pkcs12Parser {
+    budget: IterationBudget,
     bags: Bags,
     has_password: bool,
 }
@@ -90,54 +92,54 @@ struct Attributes {
     is_trusted: bool,
 }
 
-impl Reading {
+impl Pkcs12Parser {
     /// Returns the password that matches the MAC.
-    fn fitting<'a>(
+    fn matching_password<'a>(
         &mut self,
         mac: Reader<'_>,
         content: &[u8],
         passwords: &[&'a str],
-    ) -> Result<Option<&'a str>, Fault> {
+    ) -> Result<Option<&'a str>, KeystoreError> {
         for password in passwords {
-            if self.is_signed_with(mac, content, password)? {
+            if self.verify_mac(mac, content, password)? {
                 return Ok(Some(password));
             }
         }
         Ok(None)
     }
 
-    fn is_signed_with(&mut self, mut mac: Reader<'_>, content: &[u8], password: &str) -> Result<bool, Fault> {
-        let mut info = mac.enter(SEQUENCE).ok_or_else(damaged)?;
-        let mut algorithm = info.enter(SEQUENCE).ok_or_else(damaged)?;
-        let (name, expected) = (algorithm.take(OID).ok_or_else(damaged)?, info.take(OCTET_STRING).ok_or_else(damaged)?);
+    fn verify_mac(&mut self, mut mac: Reader<'_>, content: &[u8], password: &str) -> Result<bool, KeystoreError> {
+        let mut info = mac.enter(SEQUENCE).ok_or_else(corrupt)?;
+        let mut algorithm = info.enter(SEQUENCE).ok_or_else(corrupt)?;
+        let (name, expected) = (algorithm.take(OID).ok_or_else(corrupt)?, info.take(OCTET_STRING).ok_or_else(corrupt)?);
         if name == PBMAC1 {
-            let mut parameters = algorithm.enter(SEQUENCE).ok_or_else(damaged)?;
-            let mut function = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
-            function.take(OID).ok_or_else(damaged)?;
-            let function = function.enter(SEQUENCE).ok_or_else(damaged)?;
-            let hash = parameters.enter(SEQUENCE).and_then(|mut scheme| scheme.take(OID)).ok_or_else(damaged)?;
+            let mut parameters = algorithm.enter(SEQUENCE).ok_or_else(corrupt)?;
+            let mut function = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
+            function.take(OID).ok_or_else(corrupt)?;
+            let function = function.enter(SEQUENCE).ok_or_else(corrupt)?;
+            let hash = parameters.enter(SEQUENCE).and_then(|mut scheme| scheme.take(OID)).ok_or_else(corrupt)?;
             let (hash, length) = match hash.last() {
                 Some(9) => (hmac::HMAC_SHA256, 32),
                 Some(10) => (hmac::HMAC_SHA384, 48),
                 Some(11) => (hmac::HMAC_SHA512, 64),
-                _ => return Err(Fault::foreign("uses an unsupported MAC algorithm")),
+                _ => return Err(KeystoreError::unsupported("uses an unsupported MAC algorithm")),
             };
             let key = pbkdf2_key(function, password, length, &mut self.budget)?;
-            return Ok(is_equal(hmac::sign(&hmac::Key::new(hash, &key), content).as_ref(), expected));
+            return Ok(constant_time_eq(hmac::sign(&hmac::Key::new(hash, &key), content).as_ref(), expected));
         }
         let (hash, keyed) = match (name == SHA1, name.strip_prefix(SHA2)) {
             (true, _) => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
             (_, Some([1])) => (&digest::SHA256, hmac::HMAC_SHA256),
             (_, Some([2])) => (&digest::SHA384, hmac::HMAC_SHA384),
             (_, Some([3])) => (&digest::SHA512, hmac::HMAC_SHA512),
-            _ => return Err(Fault::foreign("uses an unsupported MAC algorithm")),
+            _ => return Err(KeystoreError::unsupported("uses an unsupported MAC algorithm")),
         };
-        let salt = mac.take(OCTET_STRING).ok_or_else(damaged)?;
-        let iterations = if mac.is_empty() { 1 } else { mac.small_integer().ok_or_else(damaged)? };
-        let hashing = Hashing { algorithm: hash, salt, iterations };
-        for password in spellings(password) {
-            let key = derive(&hashing, 3, &password, hash.output_len(), &mut self.budget)?;
-            if is_equal(hmac::sign(&hmac::Key::new(keyed, &key), content).as_ref(), expected) {
+        let salt = mac.take(OCTET_STRING).ok_or_else(corrupt)?;
+        let iterations = if mac.is_empty() { 1 } else { mac.small_integer().ok_or_else(corrupt)? };
+        let kdf = Pkcs12KdfParams { algorithm: hash, salt, iterations };
+        for password in password_encodings(password) {
+            let key = pkcs12_kdf(&kdf, 3, &password, hash.output_len(), &mut self.budget)?;
+            if constant_time_eq(hmac::sign(&hmac::Key::new(keyed, &key), content).as_ref(), expected) {
                 return Ok(true);
             }
         }
@@ -145,41 +147,45 @@ impl Reading {
     }
 
     /// Reads one set of bags, either plain or encrypted.
-    fn part(&mut self, part: &mut Reader<'_>, passwords: &[&str]) -> Result<(), Fault> {
-        let name = part.take(OID).ok_or_else(damaged)?;
-        let mut content = part.enter(EXPLICIT_0).ok_or_else(damaged)?;
+    fn read_content_info(
+        &mut self,
+        read_content_info: &mut Reader<'_>,
+        passwords: &[&str],
+    ) -> Result<(), KeystoreError> {
+        let name = read_content_info.take(OID).ok_or_else(corrupt)?;
+        let mut content = read_content_info.enter(EXPLICIT_0).ok_or_else(corrupt)?;
         if name == DATA {
-            let bags = content.take(OCTET_STRING).ok_or_else(damaged)?;
-            return self.bags.read(bags, 0).ok_or_else(damaged);
+            let bags = content.take(OCTET_STRING).ok_or_else(corrupt)?;
+            return self.bags.read(bags, 0).ok_or_else(corrupt);
         }
         if name != ENCRYPTED_DATA {
-            return Err(Fault::foreign("is encrypted with a certificate instead of a password"));
+            return Err(KeystoreError::unsupported("is encrypted with a certificate instead of a password"));
         }
         self.has_password = true;
-        let (algorithm, sealed) = sealed_content(content).ok_or_else(damaged)?;
+        let (algorithm, ciphertext) = encrypted_content(content).ok_or_else(corrupt)?;
         for password in passwords {
-            let opened = decrypt(algorithm, password, &sealed, &mut self.budget)?;
+            let plaintext = decrypt(algorithm, password, &ciphertext, &mut self.budget)?;
             // A wrong password can yield valid padding by chance, so check that the bags parse.
-            if opened.is_some_and(|bags| self.bags.read(&bags, 0).is_some()) {
+            if plaintext.is_some_and(|bags| self.bags.read(&bags, 0).is_some()) {
                 return Ok(());
             }
         }
-        Err(Fault::Locked { format: FORMAT, what: Lock::Store })
+        Err(KeystoreError::WrongPassword { format: FORMAT, part: ProtectedPart::Store })
     }
 }
 
-fn sealed_content(mut content: Reader<'_>) -> Option<(&[u8], Vec<u8>)> {
+fn encrypted_content(mut content: Reader<'_>) -> Option<(&[u8], Vec<u8>)> {
     let mut data = content.enter(SEQUENCE)?;
     data.take(INTEGER)?;
     let mut data = data.enter(SEQUENCE)?;
     data.take(OID)?;
     let algorithm = data.take(SEQUENCE)?;
-    let sealed = match data.next_tag()? {
+    let ciphertext = match data.next_tag()? {
         0x80 => data.take(0x80)?.to_vec(),
-        0xa0 => pieces(data.take(0xa0)?)?,
+        0xa0 => join_segments(data.take(0xa0)?)?,
         _ => return None,
     };
-    Some((algorithm, sealed))
+    Some((algorithm, ciphertext))
 }
 
 impl Bags {
@@ -192,7 +198,7 @@ impl Bags {
             let mut value = bag.enter(EXPLICIT_0)?;
             let attributes = bag.enter(SET).map(Attributes::read).unwrap_or_default();
             match kind {
-                [1 | 2] => self.keys.push((attributes, value.any()?.whole.into())),
+                [1 | 2] => self.keys.push((attributes, value.next_element()?.der.into())),
                 [3] => {
                     let mut certificate = value.enter(SEQUENCE)?;
                     if certificate.take(OID)? == X509 {
@@ -200,15 +206,15 @@ impl Bags {
                         self.certificates.push((attributes, der.into()));
                     }
                 }
-                [6] => self.read(value.any()?.whole, depth + 1)?,
+                [6] => self.read(value.next_element()?.der, depth + 1)?,
                 _ => {} // revocation lists and other secrets
             }
         }
         Some(())
     }
 
-    fn into_store(self, has_password: bool) -> Store {
-        let mut store = Store { format: FORMAT, has_password, ..Store::default() };
+    fn into_store(self, has_password: bool) -> Keystore {
+        let mut store = Keystore { format: FORMAT, has_password, ..Keystore::default() };
         let only_certificates = self.keys.is_empty();
         let mut owners = HashMap::new();
         for (index, (attributes, der)) in self.certificates.into_iter().enumerate() {
@@ -246,8 +252,8 @@ impl Attributes {
 
 /// Writes a store with one key and its chain, leaf first. OpenSSL and Java releases since 2021 can read it.
 pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) -> Result<Vec<u8>, String> {
-    let own = chain.first().and_then(|der| Certificate::read(der)).ok_or("the private key has no certificate")?;
-    let id = digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, own.key.whole);
+    let leaf = chain.first().and_then(|der| Certificate::read(der)).ok_or("the private key has no certificate")?;
+    let id = digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, leaf.key.der);
     let attribute = |name: &[u8], value: &[u8]| sequence(&[&element(OID, &[name]), &element(SET, &[value])]);
     let name: Vec<u8> = alias.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let attributes = element(
@@ -260,22 +266,22 @@ pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) 
     let bag = |kind: u8, value: &[u8], attributes: &[u8]| {
         sequence(&[&element(OID, &[BAG, &[kind]]), &element(EXPLICIT_0, &[value]), attributes])
     };
-    let (algorithm, sealed) = seal(key, password)?;
-    let key_bag = bag(2, &sequence(&[&algorithm, &element(OCTET_STRING, &[&sealed])]), &attributes);
+    let (algorithm, ciphertext) = encrypt(key, password)?;
+    let key_bag = bag(2, &sequence(&[&algorithm, &element(OCTET_STRING, &[&ciphertext])]), &attributes);
     let certificate_bags: Vec<Vec<u8>> = (chain.iter().enumerate())
         .map(|(index, der)| {
             let value = element(EXPLICIT_0, &[&element(OCTET_STRING, &[der])]);
             bag(3, &sequence(&[&element(OID, &[X509]), &value]), if index == 0 { &attributes } else { &[] })
         })
         .collect();
-    let (algorithm, sealed) = seal(&sequence(&[&certificate_bags.concat()]), password)?;
-    let sealed = sequence(&[&element(OID, &[DATA]), &algorithm, &element(0x80, &[&sealed])]);
+    let (algorithm, ciphertext) = encrypt(&sequence(&[&certificate_bags.concat()]), password)?;
+    let ciphertext = sequence(&[&element(OID, &[DATA]), &algorithm, &element(0x80, &[&ciphertext])]);
     let content = |name: &[u8], value: &[u8]| sequence(&[&element(OID, &[name]), &element(EXPLICIT_0, &[value])]);
     let safe = sequence(&[
         &content(DATA, &element(OCTET_STRING, &[&sequence(&[&key_bag])])),
-        &content(ENCRYPTED_DATA, &sequence(&[&integer(&[0]), &sealed])),
+        &content(ENCRYPTED_DATA, &sequence(&[&integer(&[0]), &ciphertext])),
     ]);
-    let mac = sign(&safe, password)?;
+    let mac = mac_data(&safe, password)?;
     Ok(sequence(&[&integer(&[3]), &content(DATA, &element(OCTET_STRING, &[&safe])), &mac]))
 }
 
@@ -286,24 +292,24 @@ fn random<const N: usize>() -> Result<[u8; N], String> {
 }
 
 /// Encrypts with PBES2. Returns the algorithm identifier and the ciphertext.
-fn seal(plain: &[u8], password: &str) -> Result<(Vec<u8>, Vec<u8>), String> {
-    let (salt, vector) = (random::<16>()?, random::<16>()?);
+fn encrypt(plain: &[u8], password: &str) -> Result<(Vec<u8>, Vec<u8>), String> {
+    let (salt, iv) = (random::<16>()?, random::<16>()?);
     let hash = sequence(&[&element(OID, &[HMAC_SHA256]), &element(NULL, &[])]);
     let parameters = sequence(&[&element(OCTET_STRING, &[&salt]), &integer(&ITERATIONS.to_be_bytes()), &hash]);
     let mut key = [0; 32];
     let iterations = std::num::NonZeroU32::new(ITERATIONS).ok_or("no iterations")?;
     ring::pbkdf2::derive(ring::pbkdf2::PBKDF2_HMAC_SHA256, iterations, &salt, password.as_bytes(), &mut key);
     let function = sequence(&[&element(OID, &[PBKDF2]), &parameters]);
-    let cipher = sequence(&[&element(OID, &[AES_256]), &element(OCTET_STRING, &[&vector])]);
+    let cipher = sequence(&[&element(OID, &[AES_256]), &element(OCTET_STRING, &[&iv])]);
     let algorithm = sequence(&[&element(OID, &[PBES2]), &sequence(&[&function, &cipher])]);
-    Ok((algorithm, seal_blocks(&key, &vector, plain)))
+    Ok((algorithm, encrypt_aes_cbc(&key, &iv, plain)))
 }
 
-fn sign(content: &[u8], password: &str) -> Result<Vec<u8>, String> {
+fn mac_data(content: &[u8], password: &str) -> Result<Vec<u8>, String> {
     let salt = random::<16>()?;
-    let password = spellings(password).swap_remove(0);
-    let hashing = Hashing { algorithm: &digest::SHA256, salt: &salt, iterations: ITERATIONS.into() };
-    let key = derive(&hashing, 3, &password, 32, &mut Budget::default());
+    let password = password_encodings(password).swap_remove(0);
+    let kdf = Pkcs12KdfParams { algorithm: &digest::SHA256, salt: &salt, iterations: ITERATIONS.into() };
+    let key = pkcs12_kdf(&kdf, 3, &password, 32, &mut IterationBudget::default());
     let key = hmac::Key::new(hmac::HMAC_SHA256, &key.map_err(|_| "the password cannot be hashed")?);
     let algorithm = sequence(&[&element(OID, &[SHA2, &[1]]), &element(NULL, &[])]);
     let info = sequence(&[&algorithm, &element(OCTET_STRING, &[hmac::sign(&key, content).as_ref()])]);

@@ -2,14 +2,14 @@
 //! name.
 
 mod encryption;
-mod fault;
+mod error;
 mod jks;
-mod older_locks;
+mod legacy_pbe;
 mod pem;
 mod pkcs12;
 
-pub(crate) use encryption::{Budget, is_locked, open_key};
-pub(crate) use fault::{Fault, Lock};
+pub(crate) use encryption::{IterationBudget, decrypt_key, is_encrypted};
+pub(crate) use error::{KeystoreError, ProtectedPart};
 pub(crate) use pkcs12::write as write_pkcs12;
 
 use crate::certificate::Certificate;
@@ -19,7 +19,7 @@ const SIGNED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 2];
 
 /// The keys and certificates in a file.
 #[derive(Debug, Default)]
-pub(crate) struct Store {
+pub(crate) struct Keystore {
     /// The format's name, for messages.
     pub(crate) format: &'static str,
     pub(crate) keys: Vec<StoredKey>,
@@ -34,7 +34,7 @@ pub(crate) struct Store {
 /// A private key, which may have its own password.
 pub(crate) struct StoredKey {
     /// The key in PKCS#8 (encrypted or not), PKCS#1 or SEC1.
-    pub(crate) der: Result<Vec<u8>, Fault>,
+    pub(crate) der: Result<Vec<u8>, KeystoreError>,
     /// The index of the certificate that the store associates with this key.
     pub(crate) certificate: Option<usize>,
 }
@@ -46,22 +46,22 @@ impl std::fmt::Debug for StoredKey {
 }
 
 /// Reads a store, trying each password. The keys stay encrypted.
-pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
+pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     match bytes {
-        [] => Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting")),
-        _ if was_text(bytes) => Err(Fault::other(
+        [] => Err(KeystoreError::other("is empty", "write a key store or PEM text to it, or remove the setting")),
+        _ if is_text_mangled(bytes) => Err(KeystoreError::other(
             "is a key store that was irreversibly corrupted by a text conversion",
             "copy the original again in binary mode, and exclude it from variable substitution in build tools",
         )),
         [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => jks::read(bytes, passwords),
-        [0, 0, 0, 1 | 2, ..] => Err(Fault::bouncy_castles()),
+        [0, 0, 0, 1 | 2, ..] => Err(KeystoreError::bouncy_castle()),
         [SEQUENCE, ..] => {
-            let mut store = Store { format: "DER file", ..Store::default() };
+            let mut store = Keystore { format: "DER file", ..Keystore::default() };
             match kind(bytes) {
-                Some(Kind::Pkcs12) => pkcs12::read(bytes, passwords),
+                Some(DerKind::Pkcs12) => pkcs12::read(bytes, passwords),
                 Some(kind) if store.add(kind, bytes) => Ok(store),
-                _ if from_ber(bytes).is_none() => Err(Fault::damaged("PKCS12 store or certificate")),
-                _ => Err(Fault::bouncy_castles()),
+                _ if from_ber(bytes).is_none() => Err(KeystoreError::corrupt("PKCS12 store or certificate")),
+                _ => Err(KeystoreError::bouncy_castle()),
             }
         }
         _ => pem::read(bytes, passwords),
@@ -69,50 +69,50 @@ pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
 }
 
 /// Detects a binary store that went through a text conversion, which replaces invalid bytes with U+FFFD.
-fn was_text(bytes: &[u8]) -> bool {
+fn is_text_mangled(bytes: &[u8]) -> bool {
     let replaced = bytes.windows(3).filter(|bytes| *bytes == [0xef, 0xbf, 0xbd]).count();
     replaced > 3 && !bytes.windows(6).any(|bytes| bytes == b"-BEGIN")
 }
 
 /// The type of a DER object. It is detected from the content, because PEM labels are often wrong.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Kind {
+enum DerKind {
     Pkcs12,
     Certificate,
     /// A certificate bundle, as Windows exports.
     Pkcs7,
     Key,
-    Request,
+    SigningRequest,
     Other,
 }
 
-fn kind(der: &[u8]) -> Option<Kind> {
+fn kind(der: &[u8]) -> Option<DerKind> {
     if der.get(1) == Some(&0x80) {
         return kind(&from_ber(der)?);
     }
     let mut inside = Reader::new(der).enter(SEQUENCE)?;
-    let (first, second) = (inside.any()?, inside.next_tag());
+    let (first, second) = (inside.next_element()?, inside.next_tag());
     Some(match (first.tag, first.content, second) {
-        (INTEGER, [3], Some(SEQUENCE)) => Kind::Pkcs12,
-        (INTEGER, _, Some(SEQUENCE | INTEGER | OCTET_STRING)) | (SEQUENCE, _, Some(OCTET_STRING)) => Kind::Key,
-        (OID, SIGNED_DATA, _) => Kind::Pkcs7,
-        (SEQUENCE, [INTEGER, 1, 0, ..], Some(SEQUENCE)) if Certificate::read(der).is_none() => Kind::Request,
-        (SEQUENCE, _, Some(SEQUENCE)) if Certificate::read(der).is_some() => Kind::Certificate,
-        _ => Kind::Other,
+        (INTEGER, [3], Some(SEQUENCE)) => DerKind::Pkcs12,
+        (INTEGER, _, Some(SEQUENCE | INTEGER | OCTET_STRING)) | (SEQUENCE, _, Some(OCTET_STRING)) => DerKind::Key,
+        (OID, SIGNED_DATA, _) => DerKind::Pkcs7,
+        (SEQUENCE, [INTEGER, 1, 0, ..], Some(SEQUENCE)) if Certificate::read(der).is_none() => DerKind::SigningRequest,
+        (SEQUENCE, _, Some(SEQUENCE)) if Certificate::read(der).is_some() => DerKind::Certificate,
+        _ => DerKind::Other,
     })
 }
 
-impl Store {
+impl Keystore {
     /// Adds the keys or certificates in `der`. Returns whether there were any.
-    fn add(&mut self, kind: Kind, der: &[u8]) -> bool {
+    fn add(&mut self, kind: DerKind, der: &[u8]) -> bool {
         let certificates = match kind {
-            Kind::Key => {
+            DerKind::Key => {
                 self.keys.push(StoredKey { der: Ok(der.into()), certificate: None });
                 return true;
             }
-            Kind::Certificate => Certificate::read(der).map(|certificate| vec![certificate.whole.to_vec()]),
-            Kind::Pkcs7 => certificates_of_pkcs7(der),
-            Kind::Pkcs12 | Kind::Request | Kind::Other => None,
+            DerKind::Certificate => Certificate::read(der).map(|certificate| vec![certificate.der.to_vec()]),
+            DerKind::Pkcs7 => pkcs7_certificates(der),
+            DerKind::Pkcs12 | DerKind::SigningRequest | DerKind::Other => None,
         };
         let certificates = certificates.unwrap_or_default();
         let before = self.certificates.len();
@@ -122,7 +122,7 @@ impl Store {
     }
 }
 
-fn certificates_of_pkcs7(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+fn pkcs7_certificates(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     let der = from_ber(bytes)?;
     let mut outer = Reader::new(&der).enter(SEQUENCE)?;
     outer.take(OID)?;
@@ -131,8 +131,8 @@ fn certificates_of_pkcs7(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     data.take(SET)?;
     data.take(SEQUENCE)?;
     let (mut inside, mut certificates) = (data.enter(EXPLICIT_0)?, Vec::new());
-    while let Some(element) = inside.any() {
-        certificates.extend(Certificate::read(element.whole).map(|certificate| certificate.whole.to_vec()));
+    while let Some(element) = inside.next_element() {
+        certificates.extend(Certificate::read(element.der).map(|certificate| certificate.der.to_vec()));
     }
     Some(certificates)
 }

@@ -1,46 +1,46 @@
 //! The client side of SASL authentication.
 
-use crate::{Get, JaasModule, Mechanism, Secret, oauth, parse_jaas, plain, scram};
+use crate::{JaasModule, Mechanism, Secret, SettingLookup, oauth, parse_jaas, plain, scram};
 
 /// A client's SASL mechanism and credentials, used on each of its connections.
 #[derive(Debug)]
-pub struct ClientLogin {
+pub struct SaslClient {
     mechanism: Mechanism,
-    identity: Identity,
+    credentials: Credentials,
 }
 
 #[derive(Debug)]
-enum Identity {
+enum Credentials {
     /// A user name and password, or a delegation token's id and HMAC.
     Password {
         user: String,
         password: Secret,
         is_token: bool,
     },
-    Bearer(oauth::Identity),
+    Bearer(oauth::BearerCredentials),
 }
 
-impl ClientLogin {
+impl SaslClient {
     /// PLAIN credentials. The password is sent to the server.
-    pub fn plain(user: impl Into<String>, password: Secret) -> ClientLogin {
-        ClientLogin::password(Mechanism::Plain, user.into(), password, false)
+    pub fn plain(user: impl Into<String>, password: Secret) -> SaslClient {
+        SaslClient::password(Mechanism::Plain, user.into(), password, false)
     }
 
     /// SCRAM credentials. The password is not sent to the server.
-    pub fn scram(mechanism: Mechanism, user: impl Into<String>, password: Secret) -> ClientLogin {
-        ClientLogin::password(mechanism, user.into(), password, false)
+    pub fn scram(mechanism: Mechanism, user: impl Into<String>, password: Secret) -> SaslClient {
+        SaslClient::password(mechanism, user.into(), password, false)
     }
 
     /// A delegation token's id and base64 HMAC. Requires a SCRAM mechanism.
-    pub fn token(mechanism: Mechanism, id: impl Into<String>, hmac: Secret) -> ClientLogin {
-        ClientLogin::password(mechanism, id.into(), hmac, true)
+    pub fn token(mechanism: Mechanism, id: impl Into<String>, hmac: Secret) -> SaslClient {
+        SaslClient::password(mechanism, id.into(), hmac, true)
     }
 
     /// Reads `sasl.mechanism` and `sasl.jaas.config`, or librdkafka's `sasl.username` and `sasl.password`.
     ///
     /// # Errors
     /// A message that names the missing or invalid setting and the remedy.
-    pub(crate) fn read(get: Get<'_>) -> Result<ClientLogin, String> {
+    pub(crate) fn read(get: SettingLookup<'_>) -> Result<SaslClient, String> {
         let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
         let name = value("sasl.mechanism").or_else(|| value("sasl.mechanisms")).ok_or(
             "sasl.mechanism is not set, and Kafka's default, GSSAPI, is not supported: set it to SCRAM-SHA-512, \
@@ -51,15 +51,15 @@ impl ClientLogin {
         let module = value("sasl.jaas.config").map(read).transpose();
         let module = module.map_err(|problem| format!("sasl.jaas.config: {problem}"))?;
         if mechanism == Mechanism::OAuthBearer {
-            let identity = oauth::Identity::read(get, module.as_ref())?;
-            return Ok(ClientLogin { mechanism, identity: Identity::Bearer(identity) });
+            let credentials = oauth::BearerCredentials::read(get, module.as_ref())?;
+            return Ok(SaslClient { mechanism, credentials: Credentials::Bearer(credentials) });
         }
         let option = |name: &str| module.as_ref().and_then(|module| module.option(name)).cloned();
         let find = |name: &str| {
             let found =
                 option(name).or_else(|| get(&format!("sasl.{name}")).filter(|text| !text.is_empty()).map(Secret::new));
             found.ok_or_else(|| {
-                let class = JaasModule::class_of(mechanism);
+                let class = JaasModule::login_module_class(mechanism);
                 format!(
                     "the SASL {name} is missing: set sasl.jaas.config={class} required username=\"NAME\" \
                      password=\"PASSWORD\";"
@@ -68,11 +68,11 @@ impl ClientLogin {
         };
         let (user, password) = (find("username")?, find("password")?);
         let is_token = option("tokenauth").is_some_and(|value| value.reveal().eq_ignore_ascii_case("true"));
-        Ok(ClientLogin::password(mechanism, user.reveal().to_owned(), password, is_token))
+        Ok(SaslClient::password(mechanism, user.reveal().to_owned(), password, is_token))
     }
 
-    fn password(mechanism: Mechanism, user: String, password: Secret, is_token: bool) -> ClientLogin {
-        ClientLogin { mechanism, identity: Identity::Password { user, password, is_token } }
+    fn password(mechanism: Mechanism, user: String, password: Secret, is_token: bool) -> SaslClient {
+        SaslClient { mechanism, credentials: Credentials::Password { user, password, is_token } }
     }
 
     /// The mechanism to request in SaslHandshake.
@@ -82,8 +82,8 @@ impl ClientLogin {
 
     /// The user name, if it is known before authentication.
     pub fn user(&self) -> Option<&str> {
-        match &self.identity {
-            Identity::Password { user, is_token: false, .. } => Some(user),
+        match &self.credentials {
+            Credentials::Password { user, is_token: false, .. } => Some(user),
             _ => None,
         }
     }
@@ -93,17 +93,17 @@ impl ClientLogin {
     ///
     /// # Errors
     /// If the first message cannot be built, for example because no token is available.
-    pub fn begin(&self, now_unix_ms: i64) -> Result<(ClientExchange, Vec<u8>), String> {
-        match &self.identity {
-            Identity::Password { user, password, .. } if self.mechanism == Mechanism::Plain => {
-                Ok((ClientExchange(State::LastWord), plain::message(user, password)))
+    pub fn start(&self, now_unix_ms: i64) -> Result<(ClientExchange, Vec<u8>), String> {
+        match &self.credentials {
+            Credentials::Password { user, password, .. } if self.mechanism == Mechanism::Plain => {
+                Ok((ClientExchange(State::AwaitingAcceptance), plain::message(user, password)))
             }
-            Identity::Password { user, password, is_token } => {
-                let (client, message) = scram::Client::begin(self.mechanism, user, password.clone(), *is_token)?;
+            Credentials::Password { user, password, is_token } => {
+                let (client, message) = scram::Client::start(self.mechanism, user, password.clone(), *is_token)?;
                 Ok((ClientExchange(State::Scram(Box::new(client))), message))
             }
-            Identity::Bearer(identity) => {
-                let (client, message) = oauth::Client::begin(identity, now_unix_ms)?;
+            Credentials::Bearer(credentials) => {
+                let (client, message) = oauth::Client::start(credentials, now_unix_ms)?;
                 Ok((ClientExchange(State::Bearer(client)), message))
             }
         }
@@ -115,7 +115,7 @@ pub struct ClientExchange(State);
 
 enum State {
     /// The client has sent its last message and awaits the server's acceptance.
-    LastWord,
+    AwaitingAcceptance,
     Scram(Box<scram::Client>),
     Bearer(oauth::Client),
 }
@@ -127,8 +127,10 @@ impl ClientExchange {
     /// If the server's message is invalid. The connection must then not be used.
     pub fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match &mut self.0 {
-            State::LastWord if challenge.is_empty() => Ok(None),
-            State::LastWord => Err("the server sent an unexpected message after authentication completed".into()),
+            State::AwaitingAcceptance if challenge.is_empty() => Ok(None),
+            State::AwaitingAcceptance => {
+                Err("the server sent an unexpected message after authentication completed".into())
+            }
             State::Scram(client) => client.next(challenge),
             State::Bearer(client) => client.next(challenge),
         }

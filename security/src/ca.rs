@@ -10,17 +10,17 @@ use rustls::SignatureScheme;
 use rustls::pki_types::UnixTime;
 use rustls::sign::SigningKey;
 
-use crate::certificate::{Certificate, bits};
+use crate::certificate::{Certificate, bit_string_bytes};
 use crate::der::{BIT_STRING, EXPLICIT_0, OCTET_STRING, OID, Reader, SEQUENCE, element, integer, sequence};
 use crate::der_time::write_time;
-use crate::distinguished_name::of_common_name;
-use crate::stores::{self, Budget, write_pkcs12};
+use crate::distinguished_name::encode_common_name;
+use crate::keystore::{self, IterationBudget, write_pkcs12};
 use crate::tls::PrivateKey;
 use crate::{Secret, base64};
 
-const SECONDS_A_DAY: i64 = 86_400;
+const SECONDS_PER_DAY: i64 = 86_400;
 /// Certificates are backdated by this much to tolerate clock skew.
-const HEAD_START_SECONDS: i64 = 3600;
+const BACKDATE_SECONDS: i64 = 3600;
 
 /// The supported CA signature schemes and their DER algorithm identifiers.
 const SCHEMES: [(SignatureScheme, &[u8]); 4] = [
@@ -31,7 +31,7 @@ const SCHEMES: [(SignatureScheme, &[u8]); 4] = [
 ];
 
 /// A certificate authority, either generated or loaded.
-pub struct Authority {
+pub struct CertificateAuthority {
     certificate_pem: String,
     key_pem: Secret,
     certificate: Vec<u8>,
@@ -39,18 +39,18 @@ pub struct Authority {
 }
 
 /// An issued certificate and its private key.
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The leaf certificate followed by the CA certificate.
     pub certificate_pem: String,
     /// The private key as unencrypted PKCS#8.
     pub key_pem: Secret,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates a self-signed CA that is valid for `days`. Fails if the system's random number generator fails.
-    pub fn create(name: &str, days: u32) -> Result<Authority, String> {
-        let key = new_key()?;
-        let name = of_common_name(name);
+    pub fn create(name: &str, days: u32) -> Result<CertificateAuthority, String> {
+        let key = generate_key()?;
+        let name = encode_common_name(name);
         // Basic constraints CA:TRUE; key usage keyCertSign and cRLSign.
         let extensions = [
             extension(&[0x55, 0x1d, 19], true, &sequence(&[&[0x01, 1, 0xff]])),
@@ -58,27 +58,27 @@ impl Authority {
             key_identifier(&key.public)?,
         ]
         .concat();
-        let contents = Contents { subject: &name, key: &key.public, extensions: &extensions, days };
-        let certificate = sign(&*key.signer, &name, &contents)?;
+        let fields = CertificateFields { subject: &name, key: &key.public, extensions: &extensions, days };
+        let certificate = sign(&*key.signer, &name, &fields)?;
         let certificate_pem = pem("CERTIFICATE", &certificate);
-        Ok(Authority { certificate_pem, key_pem: key.pem, certificate, key: key.signer })
+        Ok(CertificateAuthority { certificate_pem, key_pem: key.pem, certificate, key: key.signer })
     }
 
     /// Loads an existing CA. The key may be of any type that TLS can sign with.
     ///
     /// # Errors
     /// If the certificate or the key is invalid, or they do not match.
-    pub fn load(certificate_pem: &str, key_pem: &Secret) -> Result<Authority, String> {
-        let certificates = read(certificate_pem, "certificate")?.certificates;
+    pub fn load(certificate_pem: &str, key_pem: &Secret) -> Result<CertificateAuthority, String> {
+        let certificates = read_pem(certificate_pem, "certificate")?.certificates;
         let certificate = certificates.into_iter().next().ok_or("the CA certificate is missing")?;
-        let key = read(key_pem.reveal(), "key")?.keys.into_iter().next().ok_or("the CA key is missing")?;
-        let key = key.der.and_then(|der| stores::open_key(&der, &[], &mut Budget::default()));
-        let key = key.and_then(|der| PrivateKey::read(&der)).map_err(|fault| fault.about("the CA key"))?;
-        let key = Certificate::read(&certificate).and_then(|certificate| key.fitting(&certificate));
+        let key = read_pem(key_pem.reveal(), "key")?.keys.into_iter().next().ok_or("the CA key is missing")?;
+        let key = key.der.and_then(|der| keystore::decrypt_key(&der, &[], &mut IterationBudget::default()));
+        let key = key.and_then(|der| PrivateKey::read(&der)).map_err(|error| error.message_for("the CA key"))?;
+        let key = Certificate::read(&certificate).and_then(|certificate| key.signing_key_for(&certificate));
         let key = key.ok_or(
             "the CA key does not match the CA certificate: use a key and certificate that were created together",
         )?;
-        Ok(Authority { certificate_pem: certificate_pem.into(), key_pem: key_pem.clone(), certificate, key })
+        Ok(CertificateAuthority { certificate_pem: certificate_pem.into(), key_pem: key_pem.clone(), certificate, key })
     }
 
     /// The CA certificate, for the trust stores of peers.
@@ -96,11 +96,11 @@ impl Authority {
     ///
     /// # Errors
     /// If a name is not valid in a certificate.
-    pub fn issue(&self, common_name: &str, names: &[String], days: u32) -> Result<Issued, String> {
-        let own = Certificate::read(&self.certificate).ok_or("the CA certificate is corrupt")?;
-        let key = new_key()?;
-        let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, own.key.bits);
-        let issuers_key = element(0x80, &[own.key_identifier().unwrap_or(hash.as_ref())]);
+    pub fn issue(&self, common_name: &str, names: &[String], days: u32) -> Result<IssuedCertificate, String> {
+        let ca_certificate = Certificate::read(&self.certificate).ok_or("the CA certificate is corrupt")?;
+        let key = generate_key()?;
+        let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, ca_certificate.key.bits);
+        let authority_key_id = element(0x80, &[ca_certificate.key_identifier().unwrap_or(hash.as_ref())]);
         let mut extensions = [
             extension(&[0x55, 0x1d, 19], true, &sequence(&[])),
             extension(&[0x55, 0x1d, 15], true, &[BIT_STRING, 2, 7, 0b1000_0000]),
@@ -111,34 +111,34 @@ impl Authority {
                 &sequence(&[&[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 2]]),
             ),
             key_identifier(&key.public)?,
-            extension(&[0x55, 0x1d, 35], false, &sequence(&[&issuers_key])),
+            extension(&[0x55, 0x1d, 35], false, &sequence(&[&authority_key_id])),
         ]
         .concat();
         if !names.is_empty() {
             let names = names.iter().map(|name| alternative_name(name)).collect::<Result<Vec<_>, _>>()?;
             extensions.extend(extension(&[0x55, 0x1d, 17], false, &sequence(&[&names.concat()])));
         }
-        let issuer = sequence(&[own.subject]);
-        let subject = of_common_name(common_name);
-        let contents = Contents { subject: &subject, key: &key.public, extensions: &extensions, days };
-        let leaf = sign(&*self.key, &issuer, &contents)?;
+        let issuer = sequence(&[ca_certificate.subject]);
+        let subject = encode_common_name(common_name);
+        let fields = CertificateFields { subject: &subject, key: &key.public, extensions: &extensions, days };
+        let leaf = sign(&*self.key, &issuer, &fields)?;
         let certificate_pem = pem("CERTIFICATE", &leaf) + &pem("CERTIFICATE", &self.certificate);
-        Ok(Issued { certificate_pem, key_pem: key.pem })
+        Ok(IssuedCertificate { certificate_pem, key_pem: key.pem })
     }
 }
 
-impl Issued {
+impl IssuedCertificate {
     /// Exports the key and chain as a password-protected PKCS12 store, for example for Java clients. Fails if the
     /// system's random number generator fails.
     pub fn pkcs12(&self, password: &Secret) -> Result<Vec<u8>, String> {
-        let chain = read(&self.certificate_pem, "certificate")?.certificates;
-        let key = read(self.key_pem.reveal(), "key")?.keys.into_iter().next().and_then(|key| key.der.ok());
+        let chain = read_pem(&self.certificate_pem, "certificate")?.certificates;
+        let key = read_pem(self.key_pem.reveal(), "key")?.keys.into_iter().next().and_then(|key| key.der.ok());
         write_pkcs12(&key.ok_or("the private key is missing")?, &chain, "kafka", password.reveal())
     }
 }
 
 /// A newly generated key pair.
-struct NewKey {
+struct GeneratedKey {
     pem: Secret,
     signer: Arc<dyn SigningKey>,
     /// The public key as a DER `SubjectPublicKeyInfo`.
@@ -146,50 +146,50 @@ struct NewKey {
 }
 
 /// The fields of a certificate, apart from its issuer.
-struct Contents<'a> {
+struct CertificateFields<'a> {
     subject: &'a [u8],
     key: &'a [u8],
     extensions: &'a [u8],
     days: u32,
 }
 
-fn read(pem: &str, what: &str) -> Result<stores::Store, String> {
-    stores::read(pem.as_bytes(), &[]).map_err(|fault| fault.about(&format!("the {what}")))
+fn read_pem(pem: &str, label: &str) -> Result<keystore::Keystore, String> {
+    keystore::read(pem.as_bytes(), &[]).map_err(|error| error.message_for(&format!("the {label}")))
 }
 
-fn new_key() -> Result<NewKey, String> {
-    let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new());
-    let made = made.map_err(|_| "the system's random number generator failed")?;
-    match PrivateKey::read(made.as_ref()) {
-        Ok(PrivateKey::Whole(signer)) => {
+fn generate_key() -> Result<GeneratedKey, String> {
+    let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new());
+    let pkcs8 = pkcs8.map_err(|_| "the system's random number generator failed")?;
+    match PrivateKey::read(pkcs8.as_ref()) {
+        Ok(PrivateKey::Complete(signer)) => {
             let public =
                 signer.public_key().map(|public| public.to_vec()).ok_or("the generated key has no public key")?;
-            Ok(NewKey { pem: Secret::new(pem("PRIVATE KEY", made.as_ref())), signer, public })
+            Ok(GeneratedKey { pem: Secret::new(pem("PRIVATE KEY", pkcs8.as_ref())), signer, public })
         }
         _ => Err("the generated key cannot be read".into()),
     }
 }
 
-fn sign(key: &dyn SigningKey, issuer: &[u8], contents: &Contents<'_>) -> Result<Vec<u8>, String> {
+fn sign(key: &dyn SigningKey, issuer: &[u8], fields: &CertificateFields<'_>) -> Result<Vec<u8>, String> {
     let signer =
         key.choose_scheme(&SCHEMES.map(|(scheme, _)| scheme)).ok_or("the CA key cannot be used for signing")?;
     let algorithm = SCHEMES.iter().find(|(scheme, _)| *scheme == signer.scheme()).map(|(_, name)| sequence(&[name]));
     let algorithm = algorithm.ok_or("the CA key cannot be used for signing")?;
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|_| "the system's random number generator failed")?;
-    serial[0] = serial[0] & 0x7f | 0x40; // never negative, always as long
+    serial[0] = serial[0] & 0x7f | 0x40; // Keep the serial number positive and 16 bytes long.
     // Use the same clock that rustls validates certificates with.
     let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
-    let until = now.saturating_add(i64::from(contents.days) * SECONDS_A_DAY);
+    let not_after = now.saturating_add(i64::from(fields.days) * SECONDS_PER_DAY);
     let signed = sequence(&[
         &element(EXPLICIT_0, &[&integer(&[2])]),
         &integer(&serial),
         &algorithm,
         issuer,
-        &sequence(&[&write_time(now - HEAD_START_SECONDS), &write_time(until)]),
-        contents.subject,
-        contents.key,
-        &element(0xa3, &[&sequence(&[contents.extensions])]),
+        &sequence(&[&write_time(now - BACKDATE_SECONDS), &write_time(not_after)]),
+        fields.subject,
+        fields.key,
+        &element(0xa3, &[&sequence(&[fields.extensions])]),
     ]);
     let signature = signer.sign(&signed).map_err(|error| format!("signing with the CA key failed: {error}"))?;
     Ok(sequence(&[&signed, &algorithm, &element(BIT_STRING, &[&[0], &signature])]))
@@ -203,7 +203,7 @@ fn extension(name: &[u8], is_critical: bool, value: &[u8]) -> Vec<u8> {
 fn key_identifier(public: &[u8]) -> Result<Vec<u8>, String> {
     let mut key = Reader::new(public).enter(SEQUENCE).ok_or("the generated key has no public key")?;
     key.take(SEQUENCE);
-    let key = key.take(BIT_STRING).and_then(bits).ok_or("the generated key has no public key")?;
+    let key = key.take(BIT_STRING).and_then(bit_string_bytes).ok_or("the generated key has no public key")?;
     let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, key);
     Ok(extension(&[0x55, 0x1d, 14], false, &element(OCTET_STRING, &[hash.as_ref()])))
 }
@@ -215,8 +215,8 @@ fn alternative_name(name: &str) -> Result<Vec<u8>, String> {
         Ok(IpAddr::V6(address)) => return Ok(element(0x87, &[&address.octets()])),
         Err(_) => {}
     }
-    let is_fit = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_' | b'*');
-    if name.is_empty() || name.len() > 253 || !name.bytes().all(is_fit) {
+    let is_valid_char = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_' | b'*');
+    if name.is_empty() || name.len() > 253 || !name.bytes().all(is_valid_char) {
         return Err(format!(
             "{name:?} is not a valid host name for a certificate: use letters, digits, dots and hyphens"
         ));

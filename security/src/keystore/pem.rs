@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use super::older_locks::openssls_own;
-use super::{Fault, Kind, Store, StoredKey, kind, read as read_any};
+use super::legacy_pbe::encrypted_pem_to_der;
+use super::{DerKind, Keystore, KeystoreError, StoredKey, kind, read as read_any};
 use crate::base64;
 
 const FORMAT: &str = "PEM file";
 
-struct Block<'a> {
+struct PemBlock<'a> {
     label: &'a str,
     /// The text between the BEGIN and END lines.
     body: &'a str,
@@ -16,20 +16,20 @@ struct Block<'a> {
     at: usize,
 }
 
-pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
+pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     // Word processors replace hyphens with dashes.
-    let text = text_of(bytes).replace('–', "-").replace('—', "--");
-    let mut store = Store { format: FORMAT, ..Store::default() };
+    let text = decode_text(bytes).replace('–', "-").replace('—', "--");
+    let mut store = Keystore { format: FORMAT, ..Keystore::default() };
     let mut others: Vec<String> = Vec::new();
     let mut rest = &text[..];
     while let Some(block) = next_block(&text, &mut rest)? {
-        if let Some(key) = odd_key(&block) {
+        if let Some(key) = tool_specific_key(&block) {
             store.keys.push(StoredKey { der: key, certificate: None });
             continue;
         }
         // Skip EC and DH parameters, which would be mistaken for keys.
         if block.label.ends_with("PARAMETERS") {
-            others.push(shown(block.label));
+            others.push(sanitize_label(block.label));
             others.truncate(3);
             continue;
         }
@@ -38,15 +38,19 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
             || block.label.contains("PKCS7");
         let der = decode(block.body);
         match der.as_deref().and_then(kind) {
-            Some(Kind::Request) => others.insert(0, "CERTIFICATE REQUEST".to_owned()),
+            Some(DerKind::SigningRequest) => others.insert(0, "CERTIFICATE REQUEST".to_owned()),
             Some(kind) if der.is_some_and(|der| store.add(kind, &der)) => {}
             _ if is_wanted => {
-                return Err(Fault::other(
-                    format!("has a corrupt {:?} block at line {}", shown(block.label), line(&text, block.at)),
+                return Err(KeystoreError::other(
+                    format!(
+                        "has a corrupt {:?} block at line {}",
+                        sanitize_label(block.label),
+                        line_number(&text, block.at)
+                    ),
                     "copy the whole block again, from -----BEGIN to END-----",
                 ));
             }
-            _ => others.push(shown(block.label)),
+            _ => others.push(sanitize_label(block.label)),
         }
         others.truncate(3);
     }
@@ -54,29 +58,29 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Store, Fault> {
         return Ok(store);
     }
     if others.iter().any(|label| label.contains("REQUEST")) {
-        return Err(Fault::other(
+        return Err(KeystoreError::other(
             "contains a certificate signing request instead of a certificate",
             "have it signed, for example with `openssl x509 -req -in FILE -CA ca.crt -CAkey ca.key -days 365`, and \
              use the resulting file",
         ));
     }
     if !others.is_empty() {
-        return Err(Fault::other(
+        return Err(KeystoreError::other(
             format!("contains only {}", others.join(", ")),
             "use a file with a -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- block",
         ));
     }
-    without_blocks(&text, passwords)
+    read_base64_store(&text, passwords)
 }
 
 /// Text without PEM blocks may be a base64-encoded store, as in Kubernetes secrets.
-fn without_blocks(text: &str, passwords: &[&str]) -> Result<Store, Fault> {
+fn read_base64_store(text: &str, passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     if text.trim().is_empty() {
-        return Err(Fault::other("is empty", "write a key store or PEM text to it, or remove the setting"));
+        return Err(KeystoreError::other("is empty", "write a key store or PEM text to it, or remove the setting"));
     }
     match decode(text) {
         Some(store) if matches!(store.first(), Some(0x30 | 0xfe)) => read_any(&store, passwords),
-        _ => Err(Fault::other(
+        _ => Err(KeystoreError::other(
             "is not in PKCS12, JKS or PEM format",
             "use a file that `keytool -list -keystore FILE` or `openssl x509 -in FILE` can read",
         )),
@@ -84,41 +88,41 @@ fn without_blocks(text: &str, passwords: &[&str]) -> Result<Store, Fault> {
 }
 
 /// Handles tool-specific key formats: OpenSSL's legacy encryption and OpenSSH.
-fn odd_key(block: &Block<'_>) -> Option<Result<Vec<u8>, Fault>> {
+fn tool_specific_key(block: &PemBlock<'_>) -> Option<Result<Vec<u8>, KeystoreError>> {
     if block.body.contains("Proc-Type") && block.body.contains("ENCRYPTED") {
-        let key = openssls_own(block.body).ok_or_else(|| {
-            Fault::other(
+        let key = encrypted_pem_to_der(block.body).ok_or_else(|| {
+            KeystoreError::other(
                 "has a key in OpenSSL's legacy encryption format with an unsupported cipher",
                 "convert it with `openssl pkcs8 -topk8 -in FILE -out NEW.key`",
             )
         });
         return Some(key);
     }
-    let in_opensshs =
-        || Fault::other("has a key in OpenSSH format", "convert it with `ssh-keygen -p -m PKCS8 -f FILE`");
-    (block.label == "OPENSSH PRIVATE KEY").then(|| Err(in_opensshs()))
+    let openssh_error =
+        || KeystoreError::other("has a key in OpenSSH format", "convert it with `ssh-keygen -p -m PKCS8 -f FILE`");
+    (block.label == "OPENSSH PRIVATE KEY").then(|| Err(openssh_error()))
 }
 
 /// Returns the next block and advances `rest` past it.
-fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<Block<'a>>, Fault> {
+fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<PemBlock<'a>>, KeystoreError> {
     let Some(begin) = rest.find("-BEGIN") else { return Ok(None) };
     let at = text.len() - rest.len() + begin;
-    let cut_off = || {
-        Fault::other(
-            format!("has an unterminated block at line {}", line(text, at)),
+    let unterminated = || {
+        KeystoreError::other(
+            format!("has an unterminated block at line {}", line_number(text, at)),
             "copy the whole block again, from -----BEGIN to END-----",
         )
     };
-    let behind = &rest[begin + "-BEGIN".len()..];
-    let (label, body) = behind.split_once('-').ok_or_else(cut_off)?;
+    let tail = &rest[begin + "-BEGIN".len()..];
+    let (label, body) = tail.split_once('-').ok_or_else(unterminated)?;
     let body = body.trim_start_matches('-');
-    let (body, end) = body.split_once("-END").ok_or_else(cut_off)?;
+    let (body, end) = body.split_once("-END").ok_or_else(unterminated)?;
     if body.contains("-BEGIN") {
-        return Err(cut_off());
+        return Err(unterminated());
     }
     // Skip the label of the END line.
     *rest = end.split_once('-').map_or("", |(_, rest)| rest);
-    Ok(Some(Block { label: label.trim(), body: body.trim_end_matches('-'), at }))
+    Ok(Some(PemBlock { label: label.trim(), body: body.trim_end_matches('-'), at }))
 }
 
 /// Decodes base64 whose line breaks may have become spaces or a literal `\n` in environment variables or YAML.
@@ -134,25 +138,25 @@ pub(super) fn decode(body: &str) -> Option<Vec<u8>> {
 }
 
 /// Decodes UTF-8, or the UTF-16 that Windows tools write.
-fn text_of(bytes: &[u8]) -> Cow<'_, str> {
-    let wide = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
+fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
+    let from_utf16 = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
         Cow::Owned(String::from_utf16_lossy(&units))
     };
     match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        [first, 0, _, 0, ..] if *first != 0 => wide(bytes, u16::from_le_bytes),
-        [0, first, 0, _, ..] if *first != 0 => wide(bytes, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
+        [first, 0, _, 0, ..] if *first != 0 => from_utf16(bytes, u16::from_le_bytes),
+        [0, first, 0, _, ..] if *first != 0 => from_utf16(bytes, u16::from_be_bytes),
         _ => String::from_utf8_lossy(bytes),
     }
 }
 
-fn line(text: &str, at: usize) -> usize {
+fn line_number(text: &str, at: usize) -> usize {
     1 + text[..at].matches('\n').count()
 }
 
 /// Sanitizes and truncates an untrusted label for logging.
-fn shown(label: &str) -> String {
+fn sanitize_label(label: &str) -> String {
     label.chars().filter(|character| !character.is_control()).take(40).collect()
 }

@@ -4,7 +4,7 @@ use super::proxy::HttpProxy;
 
 /// A parsed http or https URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HttpPlace {
+pub struct HttpUrl {
     /// Whether the scheme is https.
     pub is_tls: bool,
     /// The host name or IP address, without IPv6 brackets.
@@ -14,54 +14,54 @@ pub struct HttpPlace {
     /// Path and query.
     pub target: String,
     /// The original URL, for messages.
-    pub url: String,
+    pub text: String,
     /// A configured proxy, which takes precedence over the proxy environment variables.
     pub proxy: Option<Box<HttpProxy>>,
 }
 
-impl HttpPlace {
+impl HttpUrl {
     /// Parses `url`, the value of the setting `key`.
     ///
     /// # Errors
     /// A message that names `key`, the problem and the remedy.
-    pub fn parse(key: &str, url: &str) -> Result<HttpPlace, String> {
+    pub fn parse(key: &str, url: &str) -> Result<HttpUrl, String> {
         let url = url.trim();
-        let wrong = |what: &str| format!("{key}: {what}; use https://HOST/PATH");
-        let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("not a valid URL"))?;
+        let invalid = |problem: &str| format!("{key}: {problem}; use https://HOST/PATH");
+        let (scheme, rest) = url.split_once("://").ok_or_else(|| invalid("not a valid URL"))?;
         let is_tls = scheme.eq_ignore_ascii_case("https");
         if !is_tls && !scheme.eq_ignore_ascii_case("http") {
-            return Err(wrong("the URL scheme must be https or http"));
+            return Err(invalid("the URL scheme must be https or http"));
         }
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return Err(wrong("the URL must not contain credentials"));
+            return Err(invalid("the URL must not contain credentials"));
         }
         if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(wrong("the URL contains invalid characters"));
+            return Err(invalid("the URL contains invalid characters"));
         }
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => {
-                (host, port.parse().map_err(|_| wrong("the URL has an invalid port"))?)
+                (host, port.parse().map_err(|_| invalid("the URL has an invalid port"))?)
             }
             _ => (authority, if is_tls { 443 } else { 80 }),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         if host.is_empty() {
-            return Err(wrong("the URL has no host"));
+            return Err(invalid("the URL has no host"));
         }
         let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
-        Ok(HttpPlace { is_tls, host, port, target, url: url.to_owned(), proxy: None })
+        Ok(HttpUrl { is_tls, host, port, target, text: url.to_owned(), proxy: None })
     }
 
     /// Appends `target` to this URL's path.
-    pub fn below(&self, target: &str) -> String {
+    pub fn join_path(&self, target: &str) -> String {
         format!("{}{target}", self.target.trim_end_matches('/'))
     }
 
     /// Resolves a `Location` header against this URL (RFC 3986, section 5). `None` if the result is not an HTTP URL, or
     /// would downgrade from https to http.
-    pub(super) fn resolve(&self, location: &[u8]) -> Option<HttpPlace> {
+    pub(super) fn resolve(&self, location: &[u8]) -> Option<HttpUrl> {
         // Some servers send spaces and UTF-8 unencoded.
         let encode = |byte: &u8| match byte.is_ascii_graphic() {
             true => char::from(*byte).to_string(),
@@ -78,9 +78,9 @@ impl HttpPlace {
             [b'?', ..] => format!("{origin}{path}{reference}"),
             _ => format!("{origin}{}/{reference}", path.rsplit_once('/').map_or("", |(directory, _)| directory)),
         };
-        let mut next = HttpPlace::parse("Location", &url).ok().filter(|next| next.is_tls || !self.is_tls)?;
+        let mut next = HttpUrl::parse("Location", &url).ok().filter(|next| next.is_tls || !self.is_tls)?;
         next.target = without_dot_segments(&next.target);
-        next.url = format!("{}{}", next.origin(), next.target);
+        next.text = format!("{}{}", next.origin(), next.target);
         next.proxy.clone_from(&self.proxy);
         Some(next)
     }
@@ -102,8 +102,8 @@ impl HttpPlace {
     /// The value of the `Host` header.
     pub(crate) fn authority(&self) -> String {
         let host = self.url_host();
-        let is_usual = self.port == if self.is_tls { 443 } else { 80 };
-        if is_usual { host } else { format!("{host}:{}", self.port) }
+        let is_default_port = self.port == if self.is_tls { 443 } else { 80 };
+        if is_default_port { host } else { format!("{host}:{}", self.port) }
     }
 }
 
@@ -140,17 +140,17 @@ pub fn percent_encoded(name: &str) -> String {
 pub(crate) fn percent_decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    while let Some((first, behind)) = rest.split_first() {
-        let hex = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+    while let Some((first, tail)) = rest.split_first() {
+        let hex = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
         let hex = hex.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         match hex.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| *first == b'%') {
             Some(byte) => {
                 bytes.push(byte);
-                rest = &behind[2..];
+                rest = &tail[2..];
             }
             None => {
                 bytes.push(*first);
-                rest = behind;
+                rest = tail;
             }
         }
     }
@@ -162,16 +162,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_may_lie_below_a_path() {
+    fn join_path_keeps_the_base_path() {
         for (url, target) in [("http://a", "/x"), ("http://a/", "/x"), ("http://a/b/", "/b/x")] {
-            assert_eq!(HttpPlace::parse("k", url).unwrap().below("/x"), target);
+            assert_eq!(HttpUrl::parse("k", url).unwrap().join_path("/x"), target);
         }
     }
 
     #[test]
     fn redirects_resolve_against_the_current_url() {
-        let place = HttpPlace::parse("k", "https://a:8443/b/c?q").unwrap();
-        let resolve = |location: &str| place.resolve(location.as_bytes()).map(|place| place.url);
+        let base = HttpUrl::parse("k", "https://a:8443/b/c?q").unwrap();
+        let resolve = |location: &str| base.resolve(location.as_bytes()).map(|base| base.text);
         for (location, expected) in [
             ("/c?d", "https://a:8443/c?d"),
             ("https://e/f", "https://e/f"),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_encoded_for_urls() {
+    fn names_are_percent_encoded() {
         assert_eq!(percent_encoded("a-b_c.d~"), "a-b_c.d~");
         assert_eq!(percent_encoded(":.x:a/b é"), "%3A.x%3Aa%2Fb%20%C3%A9");
     }
