@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft::{FORMAT_FILE, METADATA_DIR, Members, Quorum, QuorumConfig};
+use raft::{FORMAT_FILE, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
 use security::Secret;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
@@ -227,7 +227,7 @@ struct Entered {
 async fn enter(
     source: ConfigSource,
     (config, certificates): (&BrokerConfig, Vec<Arc<Certificates>>),
-    members: Option<Members>,
+    members: Option<MultiNodeConfig>,
     listeners: &[BoundListener],
     health: &Arc<Health>,
 ) -> Result<Entered, BrokerError> {

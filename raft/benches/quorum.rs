@@ -12,83 +12,83 @@ use state::cluster::{Command, NewTopic, RegisterBroker};
 const STARTS: u32 = 20;
 const TOPICS: u32 = 1000;
 const PROPOSALS: u32 = 2000;
-const TOGETHER: u32 = 20_000;
+const CONCURRENT_PROPOSALS: u32 = 20_000;
 
 fn main() {
-    let at = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).map(PathBuf::from);
-    let at = at.unwrap_or_else(std::env::temp_dir).join(format!("ottla-bench-{}", std::process::id()));
+    let base_dir = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).map(PathBuf::from);
+    let base_dir = base_dir.unwrap_or_else(std::env::temp_dir).join(format!("ottla-bench-{}", std::process::id()));
     report("resident before", resident_kib(), "KiB");
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
-    runtime.block_on(measure(&at));
-    if let Err(error) = std::fs::remove_dir_all(&at) {
-        eprintln!("{}: {error}", at.display());
+    runtime.block_on(measure(&base_dir));
+    if let Err(error) = std::fs::remove_dir_all(&base_dir) {
+        eprintln!("{}: {error}", base_dir.display());
     }
 }
 
-async fn measure(at: &Path) {
+async fn measure(base_dir: &Path) {
     let mut fresh = Vec::new();
     for i in 0..STARTS {
-        let (quorum, took) = start(&at.join(i.to_string())).await;
-        fresh.push(took);
+        let (quorum, elapsed) = start(&base_dir.join(i.to_string())).await;
+        fresh.push(elapsed);
         quorum.shutdown().await;
     }
-    spread("start in an empty directory", fresh);
-    let dir = at.join("0");
-    spread("start again", restarts(&dir).await);
+    report_percentiles("start in an empty directory", fresh);
+    let dir = base_dir.join("0");
+    report_percentiles("start again", restarts(&dir).await);
 
     let (quorum, _) = start(&dir).await;
     report("resident, idle", resident_kib(), "KiB");
     let epoch = register(&quorum).await;
     let mut created = Vec::new();
-    let begun = Instant::now();
+    let started = Instant::now();
     for number in 0..TOPICS {
         created.push(timed(&quorum, topic(number)).await);
     }
-    report("1,000 topics one by one", begun.elapsed().as_millis(), "ms");
-    spread("a topic", created);
+    report("1,000 topics one by one", started.elapsed().as_millis(), "ms");
+    report_percentiles("a topic", created);
     let mut proposed = Vec::new();
     for _ in 0..PROPOSALS {
         proposed.push(timed(&quorum, producer_ids(epoch)).await);
     }
-    spread("a proposal", proposed);
-    let begun = Instant::now();
+    report_percentiles("a proposal", proposed);
+    let started = Instant::now();
     let mut running = tokio::task::JoinSet::new();
-    for _ in 0..TOGETHER {
+    for _ in 0..CONCURRENT_PROPOSALS {
         let quorum = quorum.clone();
         running.spawn(async move { quorum.propose(producer_ids(epoch)).await.is_ok() });
     }
     assert!(running.join_all().await.into_iter().all(|ok| ok));
-    report("20,000 proposals at once", begun.elapsed().as_millis(), "ms");
+    report("20,000 proposals at once", started.elapsed().as_millis(), "ms");
     report("resident, 1,000 topics", resident_kib(), "KiB");
     let cpu = cpu_ticks();
     tokio::time::sleep(Duration::from_secs(5)).await;
     report("processor while idle for 5 s", (cpu_ticks() - cpu) * 10, "ms");
     quorum.shutdown().await;
     drop(quorum);
-    spread("start again with 1,000 topics", restarts(&dir).await);
+    report_percentiles("start again with 1,000 topics", restarts(&dir).await);
 }
 
 async fn start(dir: &Path) -> (Quorum, Duration) {
-    let begun = Instant::now();
+    let started = Instant::now();
     let quorum = Quorum::start(QuorumConfig::new(dir, 1)).await.expect("a start");
-    (quorum, begun.elapsed())
+    (quorum, started.elapsed())
 }
 
 async fn restarts(dir: &Path) -> Vec<Duration> {
     let mut all = Vec::new();
     for _ in 0..STARTS {
-        let (quorum, took) = start(dir).await;
-        all.push(took);
+        let (quorum, elapsed) = start(dir).await;
+        all.push(elapsed);
         quorum.shutdown().await;
     }
     all
 }
 
 async fn timed(quorum: &Quorum, command: Command) -> Duration {
-    let begun = Instant::now();
+    let started = Instant::now();
     quorum.propose(command).await.expect("a quorum that works");
-    begun.elapsed()
+    started.elapsed()
 }
 
 async fn register(quorum: &Quorum) -> i64 {
@@ -116,14 +116,14 @@ fn producer_ids(broker_epoch: i64) -> Command {
     Command::AllocateProducerIds { broker_id: 1, broker_epoch, count: 1000 }
 }
 
-fn spread(what: &str, mut all: Vec<Duration>) {
+fn report_percentiles(label: &str, mut all: Vec<Duration>) {
     all.sort();
-    let at = |share: usize| all[(all.len() - 1) * share / 100].as_micros();
-    println!("{what:32} p50 {:>7} p99 {:>7} max {:>7} µs", at(50), at(99), at(100));
+    let percentile = |percent: usize| all[(all.len() - 1) * percent / 100].as_micros();
+    println!("{label:32} p50 {:>7} p99 {:>7} max {:>7} µs", percentile(50), percentile(99), percentile(100));
 }
 
-fn report(what: &str, value: impl std::fmt::Display, unit: &str) {
-    println!("{what:32} {value:>7} {unit}");
+fn report(label: &str, value: impl std::fmt::Display, unit: &str) {
+    println!("{label:32} {value:>7} {unit}");
 }
 
 /// VmRSS.

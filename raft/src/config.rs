@@ -49,7 +49,7 @@ pub struct QuorumConfig {
     /// The number of entries between snapshots, and the number retained in the log before a snapshot.
     pub snapshot_interval_entries: u64,
     /// The multi-node configuration; `None` on a single node.
-    pub members: Option<Members>,
+    pub members: Option<MultiNodeConfig>,
     /// Receives the reason while [`Quorum::start`](crate::Quorum::start) waits for other nodes.
     pub wait_reason: watch::Sender<Option<String>>,
     /// The timeouts after which the active controller fences an unresponsive broker.
@@ -63,7 +63,7 @@ pub struct QuorumConfig {
 
 /// This node's configuration for a multi-node cluster.
 #[derive(Debug)]
-pub struct Members {
+pub struct MultiNodeConfig {
     /// The controller listener's sockets. They are already bound, so that a port conflict is detected before startup.
     pub sockets: Vec<TcpListener>,
     /// The host and port advertised to other nodes.
@@ -102,7 +102,7 @@ pub struct MemberAddress {
 
 impl QuorumConfig {
     /// Returns the default configuration. Failover takes about 30 ms if the leader's process exits, because its
-    /// connections close (`members/farewell.rs`), and about a second if the leader is paused or unreachable.
+    /// connections close (`members/failure_detector.rs`), and about a second if the leader is paused or unreachable.
     pub fn new(dir: impl Into<PathBuf>, node_id: i32) -> QuorumConfig {
         QuorumConfig {
             disk: Arc::new(OsDisk),

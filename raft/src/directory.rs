@@ -19,14 +19,14 @@ use crate::{format_version, listing, runtime};
 pub(crate) type Lock = Box<dyn Send + Sync>;
 
 /// The metadata log and its newest snapshot.
-pub(crate) struct Log {
+pub(crate) struct MetadataLog {
     pub(crate) wal: WalStore,
     pub(crate) machine: StateMachine,
 }
 
-impl Log {
+impl MetadataLog {
     /// Opens the log in `dir`, or creates an empty one.
-    pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<Log, RaftError> {
+    pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<MetadataLog, RaftError> {
         let machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
         if machine.last_applied().is_some() && listing::list(&*config.disk, dir, ".log")?.is_empty() {
             let reason = "a snapshot exists, but the log files are missing".to_owned();
@@ -34,7 +34,7 @@ impl Log {
         }
         let wal = WalStore::open(Arc::clone(&config.disk), dir.to_owned())?;
         check_no_gap(dir.to_owned(), &wal, &machine)?;
-        Ok(Log { wal, machine })
+        Ok(MetadataLog { wal, machine })
     }
 
     /// Whether the log belongs to a quorum. The first entry of every log is the membership.
@@ -44,22 +44,22 @@ impl Log {
 }
 
 /// The state loaded from disk before openraft starts.
-pub(crate) struct Opened {
+pub(crate) struct OpenedDirectory {
     pub(crate) state: NodeState,
     pub(crate) lock: Lock,
     pub(crate) wal: WalStore,
     pub(crate) machine: StateMachine,
 }
 
-impl Opened {
-    pub(crate) fn of(directory: Directory, log: Log) -> Opened {
-        Opened { state: directory.state, lock: directory.lock, wal: log.wal, machine: log.machine }
+impl OpenedDirectory {
+    pub(crate) fn new(directory: Directory, log: MetadataLog) -> OpenedDirectory {
+        OpenedDirectory { state: directory.state, lock: directory.lock, wal: log.wal, machine: log.machine }
     }
 
     /// Opens the directory of a single node, which has no peer to recover from.
-    pub(crate) fn open(config: &QuorumConfig) -> Result<Opened, RaftError> {
+    pub(crate) fn open(config: &QuorumConfig) -> Result<OpenedDirectory, RaftError> {
         let directory = Directory::open(config)?;
-        let log = Log::open(config, &directory.dir)?;
+        let log = MetadataLog::open(config, &directory.dir)?;
         // With an empty log, every partition directory would be set aside as a stray.
         if !log.has_entries()
             && let Some(partition) =
@@ -71,12 +71,12 @@ impl Opened {
             );
             return Err(RaftError::Mismatch { path: directory.dir, reason });
         }
-        Ok(Opened::of(directory, log))
+        Ok(OpenedDirectory::new(directory, log))
     }
 }
 
 /// Runs disk work on a thread that may block.
-pub(crate) async fn with_config<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     config: &Arc<QuorumConfig>,
     work: impl FnOnce(&QuorumConfig) -> Result<T, RaftError> + Send + 'static,
 ) -> Result<T, RaftError> {
@@ -91,7 +91,7 @@ pub(crate) async fn with_config<T: Send + 'static>(
 /// If the directory belongs to another node or cluster, the ids are invalid, or I/O fails.
 pub fn format(config: &QuorumConfig) -> Result<(), RaftError> {
     config.check_node_id()?;
-    own(config)?;
+    read_or_format(config)?;
     // If the file already existed, its writer may have been killed before syncing the directory.
     config.disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
@@ -105,24 +105,24 @@ pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftEr
     let cluster_id =
         config.cluster_id.clone().ok_or_else(|| RaftError::Config("the cluster id is missing".to_owned()))?;
     let (disk, node_id) = (&*config.disk, config.node_id);
-    if MetaProperties::are_there(disk, &config.dir)? {
+    if MetaProperties::exists(disk, &config.dir)? {
         return format(config);
     }
-    claim(disk, &config.dir, &MetaProperties::new(cluster_id, node_id, directory_id))?;
+    write_identity(disk, &config.dir, &MetaProperties::new(cluster_id, node_id, directory_id))?;
     disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
 /// Returns the directory's identity, formatting the directory for this node if necessary. The lock is held while
 /// formatting, so that only one of two concurrent first starts writes the ids.
-fn own(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
+fn read_or_format(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
     let (disk, cluster_id) = (&*config.disk, config.cluster_id.as_deref());
     repair_identity(config)?;
     format_version::check(disk, &config.dir)?;
     files::create_dir(disk, &config.dir).map_err(RaftError::io("create", &config.dir))?;
-    if let Some(known) = MetaProperties::read(disk, &config.dir, config.node_id, cluster_id)? {
-        return Ok(known);
+    if let Some(existing) = MetaProperties::read(disk, &config.dir, config.node_id, cluster_id)? {
+        return Ok(existing);
     }
-    let _writing = lock(disk, &config.dir)?;
+    let _lock = lock(disk, &config.dir)?;
     MetaProperties::open(disk, &config.dir, config.node_id, cluster_id)
 }
 
@@ -140,20 +140,20 @@ fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
         return Ok(());
     }
     tracing::warn!(dir = %dir.display(), "meta.properties is missing or was changed; restoring it from {METADATA_DIR}");
-    let _writing = lock(disk, dir)?;
-    meta.keep(disk, dir)
+    let _lock = lock(disk, dir)?;
+    meta.save(disk, dir)
 }
 
 /// Returns the directory's identity, or `None` if it is unformatted. Never formats the directory.
 ///
 /// # Errors
 /// See [`format`].
-pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, RaftError> {
+pub(crate) fn read_identity(config: &QuorumConfig) -> Result<Option<MetaProperties>, RaftError> {
     config.check_node_id()?;
     repair_identity(config)?;
     format_version::check(&*config.disk, &config.dir)?;
-    if MetaProperties::are_there(&*config.disk, &config.dir)? {
-        return own(config).map(Some);
+    if MetaProperties::exists(&*config.disk, &config.dir)? {
+        return read_or_format(config).map(Some);
     }
     let has_log =
         listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
@@ -166,14 +166,14 @@ pub(crate) fn find(config: &QuorumConfig) -> Result<Option<MetaProperties>, Raft
 }
 
 /// Durably writes `properties` as the directory's identity.
-pub(crate) fn claim(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
+pub(crate) fn write_identity(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     files::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
-    let _writing = lock(disk, dir)?;
+    let _lock = lock(disk, dir)?;
     // The copy is authoritative, so it is written first.
     if let Some(state) = NodeState::read(disk, dir)? {
         NodeState { meta: properties.clone(), ..state }.write(disk, dir)?;
     }
-    properties.keep(disk, dir)
+    properties.save(disk, dir)
 }
 
 /// A locked data directory that belongs to this node.
@@ -188,7 +188,7 @@ impl Directory {
     pub(crate) fn open(config: &QuorumConfig) -> Result<Directory, RaftError> {
         let disk = &*config.disk;
         // Check the identity first, so that a wrongly mounted directory is not modified.
-        let meta = own(config)?;
+        let meta = read_or_format(config)?;
         let dir = config.dir.join(METADATA_DIR);
         // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
         files::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
@@ -206,8 +206,8 @@ impl Directory {
                 state
             }
         };
-        format_version::keep(disk, &config.dir)?;
-        remove_unfinished(disk, &dir)?;
+        format_version::upgrade(disk, &config.dir)?;
+        remove_temp_files(disk, &dir)?;
         // A killed process may have left directory entries that are visible but not yet durable.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
         Ok(Directory { dir, state, lock })
@@ -235,7 +235,7 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
 }
 
 /// Removes temporary files left by a crash.
-fn remove_unfinished(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+fn remove_temp_files(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     for path in listing::list(disk, dir, files::TEMP_SUFFIX)? {
         // A quorum that this process just shut down may have renamed its last snapshot since the listing.
         files::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;

@@ -66,7 +66,7 @@ pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
 ///
 /// # Errors
 /// See [`check`].
-pub(crate) fn keep(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+pub(crate) fn upgrade(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     if check(disk, dir)? == Some(VERSION) {
         return Ok(());
     }
@@ -87,12 +87,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_says_its_version_once_it_was_opened() {
+    fn opening_a_directory_writes_its_format_version() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(check(&OsDisk, dir.path()).unwrap(), None);
         assert_eq!(check(&OsDisk, &dir.path().join("none")).unwrap(), None);
         for _ in 0..2 {
-            keep(&OsDisk, dir.path()).unwrap();
+            upgrade(&OsDisk, dir.path()).unwrap();
             assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(VERSION));
         }
         assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), "version=2\n");
@@ -100,19 +100,19 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_is_not_known_is_refused_and_stays() {
+    fn unknown_version_is_rejected_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
-        for (text, said) in [
+        for (text, expected) in [
             ("version=3\n", "is in format 3, but this release supports formats up to 2."),
             ("version=0\n", "is in format 0"),
             ("", "no valid format version"),
             ("version=two\n", "no valid format version"),
         ] {
             fs::write(&path, text).unwrap();
-            for refused in [check(&OsDisk, dir.path()).map(drop), keep(&OsDisk, dir.path())] {
-                let error = refused.unwrap_err().to_string();
-                assert!(error.contains(said) && error.lines().count() == 1, "{text:?}: {error}");
+            for result in [check(&OsDisk, dir.path()).map(drop), upgrade(&OsDisk, dir.path())] {
+                let error = result.unwrap_err().to_string();
+                assert!(error.contains(expected) && error.lines().count() == 1, "{text:?}: {error}");
             }
             assert_eq!(fs::read_to_string(&path).unwrap(), text);
         }

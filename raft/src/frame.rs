@@ -31,17 +31,17 @@ pub(crate) fn encode(out: &mut Vec<u8>, kind: u8, payload: impl FnOnce(&mut Vec<
 /// Chains the complete records in `records`, starting from the checksum `seed`. Returns the last checksum.
 pub(crate) fn chain(records: &mut [u8], mut seed: u32) -> u32 {
     let mut rest = records;
-    while let Some((header, behind)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
-        let (length, plain) = split_header(*header);
-        seed = link(plain, seed);
+    while let Some((header, after_header)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
+        let (length, unchained) = split_header(*header);
+        seed = chain_checksum(unchained, seed);
         header[4..].copy_from_slice(&seed.to_le_bytes());
-        rest = behind.get_mut(length as usize..).unwrap_or_default();
+        rest = after_header.get_mut(length as usize..).unwrap_or_default();
     }
     seed
 }
 
-fn link(plain: u32, seed: u32) -> u32 {
-    crc32c::crc32c_append(plain, &seed.to_le_bytes())
+fn chain_checksum(unchained: u32, seed: u32) -> u32 {
+    crc32c::crc32c_append(unchained, &seed.to_le_bytes())
 }
 
 /// The checksum of the record at the start of `bytes`.
@@ -73,7 +73,7 @@ pub(crate) enum ReadError {
     /// The file could not be read.
     Io(io::Error),
     /// The bytes are not a valid record.
-    Bad(&'static str),
+    Invalid(&'static str),
 }
 
 /// Reads records sequentially. Memory use is bounded by the largest record.
@@ -95,7 +95,7 @@ impl<R: Read> FrameReader<R> {
     }
 
     /// Treats the following records as chained, starting from the checksum `seed`.
-    pub(crate) fn chained_to(&mut self, seed: u32) {
+    pub(crate) fn set_chain_seed(&mut self, seed: u32) {
         self.seed = Some(seed);
     }
 
@@ -109,17 +109,17 @@ impl<R: Read> FrameReader<R> {
         let (length, expected) = split_header(header);
         let size = length as usize;
         if size == 0 || size > MAX_RECORD_BYTES {
-            return Err(ReadError::Bad("invalid record length"));
+            return Err(ReadError::Invalid("invalid record length"));
         }
         self.body.clear();
         // The buffer grows with the bytes actually read, because the length is not verified yet.
         let read = (&mut self.input).take(u64::from(length)).read_to_end(&mut self.body).map_err(ReadError::Io)?;
         if read < size {
-            return Err(ReadError::Bad("truncated record"));
+            return Err(ReadError::Invalid("truncated record"));
         }
-        let (plain, seed) = (checksum(length, &self.body), self.seed);
-        if seed.map_or(plain, |seed| link(plain, seed)) != expected {
-            return Err(ReadError::Bad("record checksum mismatch"));
+        let (unchained, seed) = (checksum(length, &self.body), self.seed);
+        if seed.map_or(unchained, |seed| chain_checksum(unchained, seed)) != expected {
+            return Err(ReadError::Invalid("record checksum mismatch"));
         }
         self.seed = seed.map(|_| expected);
         let position = self.position;
@@ -130,7 +130,7 @@ impl<R: Read> FrameReader<R> {
 
     fn read_exact_into(&mut self, bytes: &mut [u8]) -> Result<(), ReadError> {
         self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => ReadError::Bad("truncated record header"),
+            io::ErrorKind::UnexpectedEof => ReadError::Invalid("truncated record header"),
             _ => ReadError::Io(error),
         })
     }
@@ -139,15 +139,15 @@ impl<R: Read> FrameReader<R> {
 /// Verifies that `bytes` is exactly one record chained to `seed`, and returns its kind and payload.
 pub(crate) fn decode(bytes: &[u8], seed: u32) -> Result<(u8, &[u8]), ReadError> {
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
-        return Err(ReadError::Bad("truncated record header"));
+        return Err(ReadError::Invalid("truncated record header"));
     };
     let (length, expected) = split_header(*header);
-    if body.len() != length as usize || link(checksum(length, body), seed) != expected {
-        return Err(ReadError::Bad("record checksum mismatch"));
+    if body.len() != length as usize || chain_checksum(checksum(length, body), seed) != expected {
+        return Err(ReadError::Invalid("record checksum mismatch"));
     }
     match body.split_first() {
         Some((kind, payload)) => Ok((*kind, payload)),
-        None => Err(ReadError::Bad("invalid record length")),
+        None => Err(ReadError::Invalid("invalid record length")),
     }
 }
 
@@ -188,7 +188,7 @@ mod tests {
         let mut bytes = two_records();
         assert_eq!(chain(&mut bytes, 7), checksum_of(&bytes[14..]));
         let mut reader = FrameReader::new(&bytes[..]);
-        reader.chained_to(7);
+        reader.set_chain_seed(7);
         let first = reader.next().unwrap().unwrap();
         assert_eq!((first.position, first.kind, first.payload), (0, 1, &b"first"[..]));
         let size = first.size;
@@ -197,13 +197,13 @@ mod tests {
         assert_eq!((second.position, second.kind, second.payload), (size as u64, 2, &b""[..]));
         assert!(reader.next().unwrap().is_none());
         assert_eq!(reader.position(), bytes.len() as u64);
-        let mut elsewhere = FrameReader::new(&bytes[..]);
-        elsewhere.chained_to(8);
-        assert!(elsewhere.next().is_err());
+        let mut wrong_seed = FrameReader::new(&bytes[..]);
+        wrong_seed.set_chain_seed(8);
+        assert!(wrong_seed.next().is_err());
     }
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn every_flipped_bit_is_detected() {
         let good = two_records();
         for bit in 0..good.len() * 8 {
             let mut bytes = good.clone();
@@ -216,12 +216,12 @@ mod tests {
                     Err(error) => break Some(error),
                 }
             };
-            assert!(matches!(ended, Some(ReadError::Bad(_))), "bit {bit}");
+            assert!(matches!(ended, Some(ReadError::Invalid(_))), "bit {bit}");
         }
     }
 
     #[test]
-    fn zeros_and_giant_lengths_are_no_records() {
+    fn zeros_and_oversized_lengths_are_invalid_records() {
         assert!(FrameReader::new(&[0; 64][..]).next().is_err());
         assert!(FrameReader::new(&[0xff; 64][..]).next().is_err());
         assert!(decode(&[0; 8], 0).is_err());

@@ -12,16 +12,17 @@
 
 mod clock;
 mod config;
+mod cpu_limiter;
 mod directory;
 mod error;
-mod first_users;
 mod format_version;
 mod frame;
+mod handles;
+mod initial_users;
 mod listing;
-mod measures;
-mod member;
 mod members;
 mod meta_properties;
+mod metrics;
 mod network;
 mod node_state;
 mod proposals;
@@ -32,20 +33,20 @@ mod set_aside;
 mod snapshot;
 mod state_machine;
 mod status;
-mod turns;
 mod types;
 mod wal;
 
 #[cfg(test)]
 mod power_loss;
 
-pub use config::{METADATA_DIR, MemberAddress, Members, PeerCheck, QuorumConfig};
+pub use config::{METADATA_DIR, MemberAddress, MultiNodeConfig, PeerCheck, QuorumConfig};
+pub use cpu_limiter::run_with_permits;
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
-pub use first_users::{FirstUser, leave_users};
 pub use format_version::FILE_NAME as FORMAT_FILE;
-pub use measures::QuorumTotals;
+pub use initial_users::{InitialUser, write_initial_users};
 pub use members::{MemberDescription, MemberTls, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
+pub use metrics::QuorumMetrics;
 pub use proposals::MAX_COMMAND_BYTES;
 pub use quorum::Quorum;
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
@@ -54,4 +55,3 @@ pub use runtime::simulated;
 pub use state::cluster::RecoveryOutcome;
 pub use status::{QuorumMember, QuorumStatus};
 pub use storage::OsDisk;
-pub use turns::in_turns;

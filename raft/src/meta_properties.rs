@@ -98,13 +98,13 @@ impl MetaProperties {
     }
 
     /// Whether a data directory has the file.
-    pub(crate) fn are_there(disk: &dyn Disk, dir: &Path) -> Result<bool, RaftError> {
+    pub(crate) fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool, RaftError> {
         let path = dir.join(FILE_NAME);
         Ok(files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some())
     }
 
     /// Writes the properties, preserving unknown keys. The caller must hold the directory lock.
-    pub(crate) fn keep(&self, disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+    pub(crate) fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
         check_cluster_id(&self.cluster_id)?;
         let found = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
@@ -192,7 +192,7 @@ impl MetaProperties {
                 "cluster.id is missing: restore the file from a backup, or move the directory aside".to_owned(),
             );
         };
-        let found_cluster = unescaped(found_cluster);
+        let found_cluster = unescape(found_cluster);
         if let Some(configured) = cluster_id
             && configured != found_cluster
         {
@@ -250,7 +250,7 @@ impl MetaProperties {
         }
         let mut text = String::new();
         for (key, value) in all {
-            writeln!(text, "{key}={value}").expect("a string takes everything");
+            writeln!(text, "{key}={value}").expect("writing to a String cannot fail");
         }
         text
     }
@@ -266,15 +266,15 @@ fn parse(text: &str) -> BTreeMap<&str, &str> {
 }
 
 /// Java escapes `=` as `\=` in properties files, and ids in standard base64 end with `=`.
-fn unescaped(value: &str) -> String {
+fn unescape(value: &str) -> String {
     value.replace('\\', "")
 }
 
 /// Validates a cluster id, which may be user-supplied. It appears in responses and files, so it must be printable
 /// ASCII without spaces.
 fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
-    let plain = id.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '#' | '\\'));
-    if id.is_empty() || id.len() > 128 || !plain {
+    let is_printable = id.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '#' | '\\'));
+    if id.is_empty() || id.len() > 128 || !is_printable {
         let reason = format!("cluster id {id:?} is invalid: use 1 to 128 printable ASCII characters without spaces");
         return Err(RaftError::Config(reason));
     }
@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_keeps_its_ids() {
+    fn reopened_directory_keeps_its_ids() {
         let dir = tempfile::tempdir().unwrap();
         let first = MetaProperties::open(&OsDisk, dir.path(), 7, None).unwrap();
         assert_eq!(MetaProperties::open(&OsDisk, dir.path(), 7, None).unwrap(), first);
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn another_node_or_cluster_is_refused_with_a_cure() {
+    fn wrong_node_or_cluster_id_is_rejected_with_a_remedy() {
         let dir = tempfile::tempdir().unwrap();
         MetaProperties::open(&OsDisk, dir.path(), 1, Some("mine")).unwrap();
         let error = MetaProperties::open(&OsDisk, dir.path(), 2, None).unwrap_err().to_string();
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_file_is_read_and_its_extras_are_kept() {
+    fn kafka_file_is_read_and_unknown_keys_are_preserved() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         fs::write(
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_java_escaped_is_the_id() {
+    fn java_escaped_cluster_id_is_unescaped() {
         let dir = tempfile::tempdir().unwrap();
         let text =
             "node.id=1\ndirectory.id=DfWpsRAwWQLThNLeFX60zA\nversion=1\ncluster.id=+9/Ax6o1SkSd+2Hn/2Zq3A\\=\\=\n";
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spoiled_file_is_refused() {
+    fn invalid_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         for text in ["", "version=0\nbroker.id=1\n", "version=1\nnode.id=1\n", "version=1\ncluster.id=x\nnode.id=one\n"]
         {

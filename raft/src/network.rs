@@ -23,13 +23,13 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RPCTypes, RaftNetwork, RaftNetworkFactory, Snapshot};
 
-use self::lane::Lane;
-use crate::members::Majority;
+use self::replicator::Replicator;
+use crate::members::LeaderLease;
 use crate::snapshot::SnapshotFile;
 use crate::types::{Entry, LogId, Member, Raft, RaftId, SnapshotMeta, TypeConfig, Vote};
 
 /// The backoff between attempts to reach a member.
-const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
+const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A Raft request between members.
 #[derive(Debug)]
@@ -46,29 +46,29 @@ pub(crate) enum PeerReply {
     Vote(Result<VoteResponse<RaftId>, RaftError<RaftId>>),
     Snapshot(Result<SnapshotResponse<RaftId>, Fatal<RaftId>>),
     /// The request was rejected without being processed.
-    Refused(String),
+    Rejected(String),
 }
 
 /// A pending reply.
-pub(crate) type Exchange = Pin<Box<dyn Future<Output = io::Result<PeerReply>> + Send>>;
+pub(crate) type PendingReply = Pin<Box<dyn Future<Output = io::Result<PeerReply>> + Send>>;
 
 /// Carries requests to other members. A reply whose kind does not match the request is a transport error.
 pub(crate) trait Transport: Send + Sync + 'static {
-    fn exchange(&self, target: RaftId, member: Member, request: PeerRequest) -> Exchange;
+    fn exchange(&self, target: RaftId, member: Member, request: PeerRequest) -> PendingReply;
 }
 
 /// The transport of a single-node quorum.
 pub(crate) struct NoPeers;
 
 impl Transport for NoPeers {
-    fn exchange(&self, target: RaftId, _: Member, _: PeerRequest) -> Exchange {
+    fn exchange(&self, target: RaftId, _: Member, _: PeerRequest) -> PendingReply {
         let message = format!("cannot reach member {target}: this node runs a single-node metadata quorum");
         Box::pin(std::future::ready(Err(io::Error::new(io::ErrorKind::Unsupported, message))))
     }
 }
 
 /// Returns an error message if `entries` do not directly follow `previous`.
-fn gap(previous: Option<&LogId>, entries: &[Entry]) -> Option<String> {
+fn gap_error(previous: Option<&LogId>, entries: &[Entry]) -> Option<String> {
     let first = entries.first()?.log_id.index;
     let expected = previous.map_or(0, |previous| previous.index + 1);
     (first != expected).then(|| format!("a batch starts at entry {first}, expected entry {expected}"))
@@ -77,8 +77,8 @@ fn gap(previous: Option<&LogId>, entries: &[Entry]) -> Option<String> {
 /// Passes a peer's request to openraft.
 pub(crate) async fn serve(raft: &Raft, request: PeerRequest) -> PeerReply {
     match request {
-        PeerRequest::AppendEntries(request) => match gap(request.prev_log_id.as_ref(), &request.entries) {
-            Some(gap) => PeerReply::Refused(gap),
+        PeerRequest::AppendEntries(request) => match gap_error(request.prev_log_id.as_ref(), &request.entries) {
+            Some(reason) => PeerReply::Rejected(reason),
             None => PeerReply::AppendEntries(raft.append_entries(request).await),
         },
         PeerRequest::Vote(request) => PeerReply::Vote(raft.vote(request).await),
@@ -92,13 +92,13 @@ pub(crate) async fn serve(raft: &Raft, request: PeerRequest) -> PeerReply {
 /// Creates a [`Peer`] for each member that openraft contacts.
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
-    majority: Arc<Majority>,
+    leader_lease: Arc<LeaderLease>,
 }
 
 impl Network {
-    /// `majority` records which members accept this node as the leader.
-    pub(crate) fn new(transport: Arc<dyn Transport>, majority: Arc<Majority>) -> Network {
-        Network { transport, majority }
+    /// `leader_lease` records which members accept this node as the leader.
+    pub(crate) fn new(transport: Arc<dyn Transport>, leader_lease: Arc<LeaderLease>) -> Network {
+        Network { transport, leader_lease }
     }
 }
 
@@ -106,14 +106,14 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: RaftId, member: &Member) -> Peer {
-        let way = Way { transport: Arc::clone(&self.transport), target, member: member.clone() };
-        Peer { lane: Lane::new(way.clone(), Arc::clone(&self.majority)), way }
+        let link = PeerLink { transport: Arc::clone(&self.transport), target, member: member.clone() };
+        Peer { replicator: Replicator::new(link.clone(), Arc::clone(&self.leader_lease)), link }
     }
 }
 
 /// The transport, bound to one member.
 #[derive(Clone)]
-struct Way {
+struct PeerLink {
     transport: Arc<dyn Transport>,
     target: RaftId,
     member: Member,
@@ -121,14 +121,14 @@ struct Way {
 
 /// openraft's client for one member.
 pub(crate) struct Peer {
-    way: Way,
-    lane: Lane,
+    link: PeerLink,
+    replicator: Replicator,
 }
 
 type PeerError<E> = RPCError<RaftId, Member, E>;
 
-impl Way {
-    fn send(&self, request: PeerRequest) -> Exchange {
+impl PeerLink {
+    fn send(&self, request: PeerRequest) -> PendingReply {
         self.transport.exchange(self.target, self.member.clone(), request)
     }
 
@@ -140,14 +140,14 @@ impl Way {
     ) -> Result<PeerReply, PeerError<E>> {
         let timeout = option.hard_ttl();
         match tokio::time::timeout(timeout, self.send(request)).await {
-            Ok(Ok(PeerReply::Refused(reason))) => Err(unreachable(io::Error::other(reason))),
+            Ok(Ok(PeerReply::Rejected(reason))) => Err(unreachable(io::Error::other(reason))),
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(error)) => Err(unreachable(error)),
             Err(_) => Err(RPCError::Timeout(Timeout { action: rpc, id: self.target, target: self.target, timeout })),
         }
     }
 
-    fn remote<E: std::error::Error>(&self, error: E) -> PeerError<E> {
+    fn remote_error<E: std::error::Error>(&self, error: E) -> PeerError<E> {
         RPCError::RemoteError(RemoteError::new(self.target, error))
     }
 }
@@ -169,7 +169,7 @@ fn as_deposing(leader: Vote, follower: Vote) -> Vote {
     if is_own_later_vote { deposing_vote(follower.leader_id.term) } else { follower }
 }
 
-fn mixed_up() -> NetworkError {
+fn unexpected_response() -> NetworkError {
     NetworkError::new(&io::Error::other("unexpected response type"))
 }
 
@@ -179,11 +179,15 @@ impl RaftNetwork<TypeConfig> for Peer {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<RaftId>, PeerError<RaftError<RaftId>>> {
-        if let Some(gap) = gap(rpc.prev_log_id.as_ref(), &rpc.entries) {
-            tracing::warn!(target = self.way.target, gap, "skipped sending a non-contiguous batch of metadata entries");
-            return Err(unreachable(io::Error::other(gap)));
+        if let Some(reason) = gap_error(rpc.prev_log_id.as_ref(), &rpc.entries) {
+            tracing::warn!(
+                target = self.link.target,
+                gap = reason,
+                "skipped sending a non-contiguous batch of metadata entries"
+            );
+            return Err(unreachable(io::Error::other(reason)));
         }
-        self.lane.append(rpc, option.hard_ttl()).await
+        self.replicator.append(rpc, option.hard_ttl()).await
     }
 
     async fn install_snapshot(
@@ -200,15 +204,15 @@ impl RaftNetwork<TypeConfig> for Peer {
         rpc: VoteRequest<RaftId>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftId>, PeerError<RaftError<RaftId>>> {
-        match self.way.exchange(PeerRequest::Vote(rpc), RPCTypes::Vote, &option).await? {
-            PeerReply::Vote(result) => result.map_err(|error| self.way.remote(error)),
-            _ => Err(mixed_up().into()),
+        match self.link.exchange(PeerRequest::Vote(rpc), RPCTypes::Vote, &option).await? {
+            PeerReply::Vote(result) => result.map_err(|error| self.link.remote_error(error)),
+            _ => Err(unexpected_response().into()),
         }
     }
 
     fn backoff(&self) -> Backoff {
         // A short, constant backoff, so that a restarted member hears from the leader before it starts an election.
-        Backoff::new(std::iter::repeat(UNREACHABLE_PAUSE))
+        Backoff::new(std::iter::repeat(UNREACHABLE_BACKOFF))
     }
 
     async fn full_snapshot(
@@ -222,27 +226,27 @@ impl RaftNetwork<TypeConfig> for Peer {
         let request = PeerRequest::Snapshot { vote, meta: snapshot.meta, file: *snapshot.snapshot };
         let reply = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            reply = self.way.exchange::<Fatal<RaftId>>(request, RPCTypes::InstallSnapshot, &option) => reply,
+            reply = self.link.exchange::<Fatal<RaftId>>(request, RPCTypes::InstallSnapshot, &option) => reply,
         };
         match reply {
             Ok(PeerReply::Snapshot(Ok(response))) => {
                 if response.vote == vote {
-                    self.lane.note_match(vote, last_log_id);
+                    self.replicator.record_match(vote, last_log_id);
                 }
                 Ok(SnapshotResponse::new(as_deposing(vote, response.vote)))
             }
-            Ok(PeerReply::Snapshot(Err(fatal))) => Err(RemoteError::new(self.way.target, fatal).into()),
-            Ok(_) => Err(mixed_up().into()),
+            Ok(PeerReply::Snapshot(Err(fatal))) => Err(RemoteError::new(self.link.target, fatal).into()),
+            Ok(_) => Err(unexpected_response().into()),
             Err(RPCError::Timeout(timeout)) => Err(timeout.into()),
             Err(RPCError::Unreachable(unreachable)) => Err(unreachable.into()),
             Err(RPCError::Network(network)) => Err(network.into()),
-            Err(RPCError::RemoteError(remote)) => Err(remote.into()),
-            Err(RPCError::PayloadTooLarge(_)) => Err(mixed_up().into()),
+            Err(RPCError::RemoteError(remote_error)) => Err(remote_error.into()),
+            Err(RPCError::PayloadTooLarge(_)) => Err(unexpected_response().into()),
         }
     }
 }
 
-mod lane;
+mod replicator;
 
 #[cfg(test)]
 mod tests;

@@ -28,7 +28,7 @@ pub(crate) struct NodeState {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct NodeStateFile {
     format: u32,
     meta_properties: String,
     is_stale: bool,
@@ -51,7 +51,7 @@ impl NodeState {
         let path = path(data_dir);
         let Some(bytes) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
         let stored =
-            frame::decode_json::<Stored>(&bytes, KIND).filter(|stored| stored.format == format_version::VERSION);
+            frame::decode_json::<NodeStateFile>(&bytes, KIND).filter(|stored| stored.format == format_version::VERSION);
         let Some(stored) = stored else { return Ok(None) };
         let Some(meta) = MetaProperties::from_text(&stored.meta_properties) else { return Ok(None) };
         if disk.open(&path, false).map_err(RaftError::io("open", &path))?.identity() != stored.file_identity {
@@ -64,7 +64,7 @@ impl NodeState {
     pub(crate) fn write(&self, disk: &dyn Disk, data_dir: &Path) -> Result<(), RaftError> {
         let path = path(data_dir);
         let written = files::replace_file(disk, &path, |out| {
-            let stored = Stored {
+            let stored = NodeStateFile {
                 format: format_version::VERSION,
                 meta_properties: self.meta.to_text(),
                 is_stale: self.is_stale,

@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::error::ProposeError;
-use crate::measures::Measures;
+use crate::metrics::LatencyMetrics;
 use crate::types::{Proposal, Raft, node_id};
 
 /// The maximum command size in bytes of JSON, enough for 10,000 partitions with dozens of replicas.
@@ -30,65 +30,65 @@ const PENDING_BYTES_MAX: usize = 4 * MAX_COMMAND_BYTES;
 
 /// The outcome of a command and the index of its log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Done {
+pub(crate) struct ProposalOutcome {
     pub(crate) applied: CommandResult,
     pub(crate) index: u64,
 }
 
-struct Waiting {
+struct QueuedCommand {
     command: Command,
     bytes: usize,
-    room: OwnedSemaphorePermit,
-    answer: oneshot::Sender<Result<Done, ProposeError>>,
+    permit: OwnedSemaphorePermit,
+    reply: oneshot::Sender<Result<ProposalOutcome, ProposeError>>,
 }
 
 /// The queue of commands.
 #[derive(Clone)]
 pub(crate) struct Proposals {
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<QueuedCommand>,
     /// The memory budget, with one permit per byte.
-    room: Arc<Semaphore>,
+    budget: Arc<Semaphore>,
 }
 
 impl Proposals {
     /// Spawns the proposer task, which ends when the last `Proposals` is dropped.
-    pub(crate) fn spawn(raft: Raft, timeout: Duration, measures: Arc<Measures>) -> Proposals {
+    pub(crate) fn spawn(raft: Raft, timeout: Duration, metrics: Arc<LatencyMetrics>) -> Proposals {
         let (proposals, queue) = Proposals::queue();
-        tokio::spawn(run(raft, timeout, queue, measures));
+        tokio::spawn(run(raft, timeout, queue, metrics));
         proposals
     }
 
-    fn queue() -> (Proposals, mpsc::Receiver<Waiting>) {
+    fn queue() -> (Proposals, mpsc::Receiver<QueuedCommand>) {
         let (queue, waiting) = mpsc::channel(QUEUED_COMMANDS_MAX);
-        (Proposals { queue, room: Arc::new(Semaphore::new(PENDING_BYTES_MAX)) }, waiting)
+        (Proposals { queue, budget: Arc::new(Semaphore::new(PENDING_BYTES_MAX)) }, waiting)
     }
 
     /// Appends the command to the log and waits for its outcome. Fails unless this node is the leader.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Done, ProposeError> {
-        let (bytes, room) = self.admit(&command)?;
-        let (answer, outcome) = oneshot::channel();
-        self.queue.send(Waiting { command, bytes, room, answer }).await.map_err(|_| ProposeError::Stopped)?;
+    pub(crate) async fn propose(&self, command: Command) -> Result<ProposalOutcome, ProposeError> {
+        let (bytes, permit) = self.reserve(&command)?;
+        let (reply, outcome) = oneshot::channel();
+        self.queue.send(QueuedCommand { command, bytes, permit, reply }).await.map_err(|_| ProposeError::Stopped)?;
         outcome.await.unwrap_or(Err(ProposeError::Stopped))
     }
 }
 
 impl Proposals {
     /// Returns the command's size and a permit that reserves that much of the memory budget.
-    pub(crate) fn admit(&self, command: &Command) -> Result<(usize, OwnedSemaphorePermit), ProposeError> {
+    pub(crate) fn reserve(&self, command: &Command) -> Result<(usize, OwnedSemaphorePermit), ProposeError> {
         let bytes = size_bytes(command);
         if bytes > MAX_COMMAND_BYTES {
             return Err(ProposeError::TooLarge { size_bytes: bytes });
         }
-        let room =
-            u32::try_from(bytes).ok().and_then(|bytes| Arc::clone(&self.room).try_acquire_many_owned(bytes).ok());
-        room.map(|room| (bytes, room)).ok_or(ProposeError::Busy)
+        let permit =
+            u32::try_from(bytes).ok().and_then(|bytes| Arc::clone(&self.budget).try_acquire_many_owned(bytes).ok());
+        permit.map(|permit| (bytes, permit)).ok_or(ProposeError::Busy)
     }
 }
 
 /// The encoded size of a command.
 fn size_bytes(command: &Command) -> usize {
-    struct Count(usize);
-    impl io::Write for Count {
+    struct ByteCounter(usize);
+    impl io::Write for ByteCounter {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0 += bytes.len();
             Ok(bytes.len())
@@ -97,15 +97,15 @@ fn size_bytes(command: &Command) -> usize {
             Ok(())
         }
     }
-    let mut count = Count(0);
+    let mut count = ByteCounter(0);
     // Commands contain only strings, numbers and string-keyed maps, so serialization cannot fail.
     serde_json::to_writer(&mut count, command).map_or(usize::MAX, |()| count.0)
 }
 
-async fn run(raft: Raft, timeout: Duration, mut queue: mpsc::Receiver<Waiting>, measures: Arc<Measures>) {
-    let mut left_over = None;
+async fn run(raft: Raft, timeout: Duration, mut queue: mpsc::Receiver<QueuedCommand>, metrics: Arc<LatencyMetrics>) {
+    let mut leftover = None;
     loop {
-        let Some(first) = (match left_over.take() {
+        let Some(first) = (match leftover.take() {
             Some(waiting) => Some(waiting),
             None => queue.recv().await,
         }) else {
@@ -118,53 +118,53 @@ async fn run(raft: Raft, timeout: Duration, mut queue: mpsc::Receiver<Waiting>, 
         {
             bytes += next.bytes;
             if bytes > MAX_COMMAND_BYTES {
-                left_over = Some(next);
+                leftover = Some(next);
                 break;
             }
             batch.push(next);
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         if propose_batch(&raft, timeout, batch).await {
-            measures.committed(begun.elapsed());
+            metrics.record_commit(started.elapsed());
         }
     }
 }
 
 /// Proposes a batch and notifies the proposers. Returns whether it was committed before the timeout.
-async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<Waiting>) -> bool {
-    let (mut commands, mut answers, mut rooms) = (Vec::new(), Vec::new(), Vec::new());
-    for Waiting { command, room, answer, .. } in batch {
+async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<QueuedCommand>) -> bool {
+    let (mut commands, mut replies, mut permits) = (Vec::new(), Vec::new(), Vec::new());
+    for QueuedCommand { command, permit, reply, .. } in batch {
         commands.push(command);
-        answers.push(answer);
-        rooms.push(room);
+        replies.push(reply);
+        permits.push(permit);
     }
     let raft = raft.clone();
     let write = tokio::spawn(async move {
         let written = raft.client_write(Proposal(Arc::from(commands))).await;
         // Release the budget here, not on timeout: the commands stay in memory until the write completes.
-        drop(rooms);
+        drop(permits);
         written
     });
     let result = match tokio::time::timeout(timeout, write).await {
         Ok(Ok(Ok(response))) => Ok((response.log_id.index, response.data.0)),
-        Ok(Ok(Err(error))) => Err(refusal(error)),
+        Ok(Ok(Err(error))) => Err(to_propose_error(error)),
         Ok(Err(_)) => Err(ProposeError::Stopped),
         Err(_) => Err(ProposeError::OutcomeUnknown),
     };
     let is_committed = result.is_ok();
     match result {
         Ok((index, outcomes)) => {
-            for (answer, applied) in answers.into_iter().zip(outcomes) {
+            for (reply, applied) in replies.into_iter().zip(outcomes) {
                 // The proposer may have been cancelled.
-                drop(answer.send(Ok(Done { applied, index })));
+                drop(reply.send(Ok(ProposalOutcome { applied, index })));
             }
         }
-        Err(error) => answers.into_iter().for_each(|answer| drop(answer.send(Err(error.clone())))),
+        Err(error) => replies.into_iter().for_each(|reply| drop(reply.send(Err(error.clone())))),
     }
     is_committed
 }
 
-pub(crate) fn refusal<M: openraft::Node>(error: RaftError<u64, ClientWriteError<u64, M>>) -> ProposeError {
+pub(crate) fn to_propose_error<M: openraft::Node>(error: RaftError<u64, ClientWriteError<u64, M>>) -> ProposeError {
     match error {
         RaftError::Fatal(_) => ProposeError::Stopped,
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
@@ -192,10 +192,10 @@ mod tests {
         Command::AlterConfigs(vec![ConfigAlteration { resource: ConfigResource::DefaultBroker, change }])
     }
 
-    type Proposed<'a> = Pin<Box<dyn Future<Output = Result<Done, ProposeError>> + 'a>>;
+    type Proposed<'a> = Pin<Box<dyn Future<Output = Result<ProposalOutcome, ProposeError>> + 'a>>;
 
     /// Polls the proposal once.
-    fn outcome(proposed: &mut Proposed<'_>) -> Option<Result<Done, ProposeError>> {
+    fn outcome(proposed: &mut Proposed<'_>) -> Option<Result<ProposalOutcome, ProposeError>> {
         match proposed.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             std::task::Poll::Ready(outcome) => Some(outcome),
             std::task::Poll::Pending => None,
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn commands_that_wait_are_bounded_in_bytes() {
+    async fn pending_commands_are_bounded_in_bytes() {
         let (proposals, mut queue) = Proposals::queue();
         let propose = |bytes| -> Proposed<'_> { Box::pin(proposals.propose(command(bytes))) };
         let mut waiting: Vec<_> = (0..4).map(|_| propose(MAX_COMMAND_BYTES)).collect();

@@ -13,14 +13,14 @@ use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::config::{Members, QuorumConfig};
-use crate::directory::{self, Lock, Opened, with_config};
+use crate::config::{MultiNodeConfig, QuorumConfig};
+use crate::directory::{self, Lock, OpenedDirectory, run_blocking};
 use crate::error::{ProposeError, RaftError};
-use crate::first_users;
-use crate::measures::{Measures, QuorumTotals};
-use crate::member::Core;
+use crate::handles::RaftHandles;
+use crate::initial_users;
 use crate::members::{Admitted, Node};
 use crate::meta_properties::MetaProperties;
+use crate::metrics::{LatencyMetrics, QuorumMetrics};
 use crate::network::{Network, NoPeers, Transport};
 use crate::node_state::NodeState;
 use crate::proposals::Proposals;
@@ -37,15 +37,15 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Quorum(Arc<Inner>);
 
 struct Inner {
-    core: Core,
+    core: RaftHandles,
     /// The multi-node state; `None` on a single node.
     node: Option<Arc<Node>>,
     /// Stops the listener and the background tasks when signalled or dropped.
     stop: watch::Sender<bool>,
     config: Arc<QuorumConfig>,
     /// The log's end index at startup.
-    opened_end: u64,
-    measures: Arc<Measures>,
+    end_index_at_start: u64,
+    metrics: Arc<LatencyMetrics>,
     meta: MetaProperties,
     was_stale: bool,
     was_restored: bool,
@@ -62,40 +62,40 @@ impl Quorum {
     pub async fn start(mut config: QuorumConfig) -> Result<Quorum, RaftError> {
         config.check_node_id()?;
         match config.members.take() {
-            None => Quorum::start_alone(config).await,
-            Some(members) => Quorum::start_among(config, members).await,
+            None => Quorum::start_single_node(config).await,
+            Some(multi_node) => Quorum::start_multi_node(config, multi_node).await,
         }
     }
 
-    async fn start_alone(config: QuorumConfig) -> Result<Quorum, RaftError> {
+    async fn start_single_node(config: QuorumConfig) -> Result<Quorum, RaftError> {
         let config = Arc::new(config);
         let quorum = Quorum::open_shared(&config, Arc::new(NoPeers)).await?;
-        let standing_since = quorum.initialize().await?;
-        match tokio::time::timeout(START_TIMEOUT, quorum.take_office(standing_since)).await {
+        let election_start = quorum.initialize().await?;
+        match tokio::time::timeout(START_TIMEOUT, quorum.become_controller(election_start)).await {
             Ok(result) => result?,
             Err(_) => {
                 let reason = format!("no leader was elected within {} s", START_TIMEOUT.as_secs());
                 return Err(RaftError::NotStarted(reason));
             }
         }
-        quorum.take_in_first_users(&config, true).await?;
+        quorum.commit_initial_users(&config, true).await?;
         if quorum.0.was_stale || quorum.0.was_restored {
             quorum.write_state(false).await?;
         }
         Ok(quorum)
     }
 
-    async fn start_among(config: QuorumConfig, members: Members) -> Result<Quorum, RaftError> {
+    async fn start_multi_node(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<Quorum, RaftError> {
         let config = Arc::new(config);
         let (stop, stopped) = watch::channel(false);
-        let found = with_config(&config, directory::find).await?;
-        let node = Node::listen(&config, members, found.as_ref(), &stopped).await?;
-        let Admitted { opened, founds, is_original } = node.start_up(&config, found.is_some()).await?;
+        let identity = run_blocking(&config, directory::read_identity).await?;
+        let node = Node::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
+        let Admitted { opened, initial_voters, is_original } = node.start_up(&config, identity.is_some()).await?;
         let quorum = Quorum::run(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;
         let core = &quorum.0.core;
-        node.take_part(core.clone(), &stopped);
+        node.start_tasks(core.clone(), &stopped);
         let started = async {
-            if let Some(voters) = founds {
+            if let Some(voters) = initial_voters {
                 core.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
             node.catch_up(core).await?;
@@ -103,7 +103,7 @@ impl Quorum {
             quorum.write_state(quorum.0.was_restored).await?;
             node.mark_intact();
             // A node that joins an existing cluster must not add initial users.
-            quorum.take_in_first_users(&config, is_original).await
+            quorum.commit_initial_users(&config, is_original).await
         };
         if let Err(error) = started.await {
             quorum.shutdown().await;
@@ -113,20 +113,20 @@ impl Quorum {
     }
 
     /// Whether the data directory is a restored copy, whose partitions may lack acknowledged records. The flag
-    /// persists across restarts until [`Quorum::restore_reported`].
+    /// persists across restarts until [`Quorum::clear_restored_flag`].
     pub fn was_restored(&self) -> bool {
-        self.0.was_restored && !self.is_alone()
+        self.0.was_restored && !self.is_single_node()
     }
 
     /// Durably clears the restored flag, once the controller knows that this node's partitions may lack records.
-    pub async fn restore_reported(&self) -> Result<(), RaftError> {
+    pub async fn clear_restored_flag(&self) -> Result<(), RaftError> {
         if self.was_restored() { self.write_state(false).await } else { Ok(()) }
     }
 
     /// Records that the metadata log is up to date.
     async fn write_state(&self, is_restored: bool) -> Result<(), RaftError> {
         let state = NodeState { meta: self.0.meta.clone(), is_stale: false, is_restored };
-        with_config(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
+        run_blocking(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
     }
 
     /// Returns the metadata image as of the last applied command. Lock-free; hold the image for one request at most.
@@ -146,7 +146,7 @@ impl Quorum {
     /// future does not cancel the command.
     pub async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
         match &self.0.node {
-            None => self.0.core.proposals.propose(command).await.map(|done| done.applied),
+            None => self.0.core.proposals.propose(command).await.map(|outcome| outcome.applied),
             Some(node) => node.propose(command).await,
         }
     }
@@ -160,17 +160,17 @@ impl Quorum {
         if let Some(node) = &self.0.node {
             return node.heartbeat(heartbeat).await;
         }
-        let run = heartbeat.incarnation;
+        let incarnation = heartbeat.incarnation;
         let image = self.image();
-        let broker = image.broker(run.broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
-        if broker.epoch != run.broker_epoch {
+        let broker = image.broker(incarnation.broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
+        if broker.epoch != incarnation.broker_epoch {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
         Ok(BrokerHeartbeatResponse { is_caught_up: true, is_fenced: broker.fenced, should_shut_down: true })
     }
 
     /// Whether this is a single-node quorum, which needs no heartbeats and has no failover.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_single_node(&self) -> bool {
         self.0.node.is_none()
     }
 
@@ -198,33 +198,33 @@ impl Quorum {
     pub fn is_controller(&self) -> bool {
         match &self.0.node {
             None => self.leader_id() == Some(self.0.meta.node_id),
-            Some(node) => node.is_in_office(&self.0.core),
+            Some(node) => node.is_active_controller(&self.0.core),
         }
     }
 
     /// The time since each broker's last heartbeat. Empty unless this node is the active controller. Omits brokers
     /// that were already down when it was elected.
-    pub fn silences(&self) -> BTreeMap<i32, Duration> {
-        self.0.node.as_ref().map(|node| node.office.silences()).unwrap_or_default()
+    pub fn heartbeat_ages(&self) -> BTreeMap<i32, Duration> {
+        self.0.node.as_ref().map(|node| node.controller.idle_times()).unwrap_or_default()
     }
 
     /// Returns this node's view of the quorum.
     pub fn status(&self) -> QuorumStatus {
-        QuorumStatus::of(&self.0.core.raft.metrics().borrow())
+        QuorumStatus::from_metrics(&self.0.core.raft.metrics().borrow())
     }
 
     /// The quorum as its leader sees it, on any node. `None` if no active controller responds.
     pub async fn describe(&self) -> Option<crate::QuorumDescription> {
         match &self.0.node {
-            None => Some(crate::QuorumDescription::of(&self.0.core, &BTreeMap::new())),
+            None => Some(crate::QuorumDescription::from_leader(&self.0.core, &BTreeMap::new())),
             Some(node) => node.describe(&self.0.core).await,
         }
     }
 
     /// Returns this node's metrics since startup.
-    pub fn totals(&self) -> QuorumTotals {
-        let appended = self.0.core.wal.end().saturating_sub(self.0.opened_end);
-        self.0.measures.totals(appended, self.0.core.published.applied_at_ms())
+    pub fn metrics(&self) -> QuorumMetrics {
+        let appended = self.0.core.wal.end().saturating_sub(self.0.end_index_at_start);
+        self.0.metrics.totals(appended, self.0.core.published.applied_at_ms())
     }
 
     /// Waits until the quorum fails, for example on a write error, and returns the reason. Never resolves after a
@@ -246,7 +246,7 @@ impl Quorum {
                 None => core_failed.await,
                 Some(node) => tokio::select! {
                     reason = core_failed => reason,
-                    reason = node.failed() => reason,
+                    reason = node.wait_for_failure() => reason,
                 },
             };
             if inner.stopping.load(Ordering::Acquire) {
@@ -259,7 +259,7 @@ impl Quorum {
     /// Stops the quorum and flushes everything to disk. Pending proposals fail with [`ProposeError::Stopped`].
     /// Idempotent.
     pub async fn shutdown(&self) {
-        self.complete_change().await;
+        self.await_voter_change().await;
         self.0.stopping.store(true, Ordering::Release);
         // Closing the listener lets the peers detect the shutdown and elect a new leader if necessary.
         self.0.stop.send_replace(true);
@@ -281,7 +281,7 @@ impl Quorum {
 
     /// Waits for a voter change to finish. A joint configuration also needs a majority of the old voters, so stopping
     /// in the middle could block elections until this node returns.
-    async fn complete_change(&self) {
+    async fn await_voter_change(&self) {
         let mut metrics = self.0.core.raft.metrics();
         let complete = metrics.wait_for(|metrics| metrics.membership_config.membership().get_joint_config().len() < 2);
         let _ = tokio::time::timeout(CHANGE_TIMEOUT, complete).await;
@@ -293,51 +293,52 @@ impl Quorum {
     }
 
     async fn open_shared(config: &Arc<QuorumConfig>, transport: Arc<dyn Transport>) -> Result<Quorum, RaftError> {
-        let opened = with_config(config, Opened::open).await?;
+        let opened = run_blocking(config, OpenedDirectory::open).await?;
         let network = Network::new(transport, Arc::default());
         Quorum::run(config, opened, network, None, watch::Sender::new(false)).await
     }
 
-    /// Commits the initial users that the directory was formatted with if `is_ours`, then deletes their file.
-    async fn take_in_first_users(&self, config: &Arc<QuorumConfig>, is_ours: bool) -> Result<(), RaftError> {
-        let users = with_config(config, first_users::read).await?;
+    /// Commits the initial users that the directory was formatted with if `should_commit`, then deletes their file.
+    async fn commit_initial_users(&self, config: &Arc<QuorumConfig>, should_commit: bool) -> Result<(), RaftError> {
+        let users = run_blocking(config, initial_users::read).await?;
         if users.is_empty() {
             return Ok(());
         }
-        let unknown = first_users::unknown(users, &self.image());
-        if is_ours && !unknown.is_empty() {
-            let done = self.propose(Command::AlterScramCredentials(unknown)).await;
-            for item in done.map_err(|error| RaftError::NotStarted(error.to_string()))?.into_items() {
-                item.map_err(|refusal| RaftError::NotStarted(refusal.message))?;
+        let missing = initial_users::missing_from_image(users, &self.image());
+        if should_commit && !missing.is_empty() {
+            let outcome = self.propose(Command::AlterScramCredentials(missing)).await;
+            for item in outcome.map_err(|error| RaftError::NotStarted(error.to_string()))?.into_items() {
+                item.map_err(|rejection| RaftError::NotStarted(rejection.message))?;
             }
         }
-        with_config(config, first_users::forget).await
+        run_blocking(config, initial_users::remove_file).await
     }
 
     async fn run(
         config: &Arc<QuorumConfig>,
-        opened: Opened,
+        opened: OpenedDirectory,
         network: Network,
         node: Option<Arc<Node>>,
         stop: watch::Sender<bool>,
     ) -> Result<Quorum, RaftError> {
-        let Opened { state: NodeState { meta, is_stale, is_restored }, lock, wal, machine } = opened;
+        let OpenedDirectory { state: NodeState { meta, is_stale, is_restored }, lock, wal, machine } = opened;
         let id = meta.raft_id();
         // A node of a cluster runs its own election timer: see `members/election.rs`.
         let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.openraft()? };
-        let (published, opened_end, measures) = (machine.published(), wal.end(), Arc::new(Measures::default()));
+        let (published, end_index_at_start, metrics) =
+            (machine.published(), wal.end(), Arc::new(LatencyMetrics::default()));
         let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
         let propose_timeout = Duration::from_millis(config.propose_timeout_ms);
-        let proposals = Proposals::spawn(raft.clone(), propose_timeout, Arc::clone(&measures));
+        let proposals = Proposals::spawn(raft.clone(), propose_timeout, Arc::clone(&metrics));
         Ok(Quorum(Arc::new(Inner {
-            core: Core { id, raft, wal, proposals, published },
+            core: RaftHandles { id, raft, wal, proposals, published },
             node,
             stop,
             config: Arc::clone(config),
-            opened_end,
-            measures,
+            end_index_at_start,
+            metrics,
             meta,
             was_stale: is_stale,
             was_restored: is_restored,
@@ -358,19 +359,19 @@ impl Quorum {
         let initialized =
             self.0.core.raft.is_initialized().await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
         if initialized {
-            self.check_alone()?;
-            return self.return_to_office().await;
+            self.check_single_node()?;
+            return self.resume_leadership().await;
         }
         let meta = &self.0.meta;
         let member = Member { node_id: meta.node_id, directory_id: meta.member_id().to_string(), address: None };
         let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.core.id, member)]);
-        let begun = Instant::now();
+        let started = Instant::now();
         self.0.core.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
-        Ok(Some(begun))
+        Ok(Some(started))
     }
 
     /// Rejects the directory of a multi-node cluster, which would wait for the other voters forever.
-    fn check_alone(&self) -> Result<(), RaftError> {
+    fn check_single_node(&self) -> Result<(), RaftError> {
         let status = self.status();
         let others = status.voters.iter().map(|voter| voter.node_id).filter(|id| *id != self.0.meta.node_id);
         let others: Vec<String> = others.map(|id| id.to_string()).collect();
@@ -386,21 +387,21 @@ impl Quorum {
     }
 
     /// Starts an election, unless the node was the leader when it stopped; openraft then resumes leadership.
-    async fn return_to_office(&self) -> Result<Option<Instant>, RaftError> {
+    async fn resume_leadership(&self) -> Result<Option<Instant>, RaftError> {
         let not_started = |fatal: openraft::error::Fatal<RaftId>| RaftError::NotStarted(fatal.to_string());
         let state = self.0.core.raft.with_raft_state(|state| state.server_state).await.map_err(not_started)?;
         if state == ServerState::Leader {
             return Ok(None);
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         // This node is the only voter, so there is no need to wait for the election timeout.
         self.0.core.raft.trigger().elect().await.map_err(not_started)?;
-        Ok(Some(begun))
+        Ok(Some(started))
     }
 
     /// Waits until this node is the leader and its first commands are applied, which implies that all earlier entries
     /// are too.
-    async fn take_office(&self, standing_since: Option<Instant>) -> Result<(), RaftError> {
+    async fn become_controller(&self, election_start: Option<Instant>) -> Result<(), RaftError> {
         let mut metrics = self.0.core.raft.metrics();
         let running = metrics
             .wait_for(|metrics| metrics.state == ServerState::Leader || metrics.running_state.is_err())
@@ -409,8 +410,8 @@ impl Quorum {
             .running_state
             .clone();
         running.map_err(|fatal| RaftError::NotStarted(fatal.to_string()))?;
-        if let Some(begun) = standing_since {
-            self.0.measures.elected(begun.elapsed());
+        if let Some(started) = election_start {
+            self.0.metrics.record_election(started.elapsed());
         }
 
         let not_started = |error: ProposeError| RaftError::NotStarted(error.to_string());
@@ -431,7 +432,7 @@ impl Quorum {
         upgraded.map_err(not_started)?;
         elected.map_err(not_started)?;
         for item in created.map_err(not_started)?.into_items() {
-            item.map_err(|refusal| RaftError::NotStarted(refusal.message))?;
+            item.map_err(|rejection| RaftError::NotStarted(rejection.message))?;
         }
         Ok(())
     }

@@ -70,7 +70,7 @@ pub struct RecoveredPartition {
 /// # Errors
 /// If the directory is in use, is not a data directory, or has no readable metadata.
 pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
-    let metadata = Metadata::read(disk, data_dir)?;
+    let metadata = SalvagedMetadata::read(disk, data_dir)?;
     Ok(metadata.plan(salvage::plan(disk, data_dir)?))
 }
 
@@ -79,13 +79,13 @@ pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, R
 /// # Errors
 /// See [`plan_recovery`]. Also fails on I/O errors.
 pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
-    let metadata = Metadata::read(disk, data_dir)?;
+    let metadata = SalvagedMetadata::read(disk, data_dir)?;
     let plan = metadata.plan(salvage::apply(disk, data_dir)?);
     Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
 }
 
 /// Everything that is readable in `ottla-metadata`.
-struct Metadata {
+struct SalvagedMetadata {
     meta: MetaProperties,
     image: Image,
     membership: Membership,
@@ -95,12 +95,12 @@ struct Metadata {
     _lock: Lock,
 }
 
-impl Metadata {
-    fn read(disk: &dyn Disk, data_dir: &Path) -> Result<Metadata, RaftError> {
+impl SalvagedMetadata {
+    fn read(disk: &dyn Disk, data_dir: &Path) -> Result<SalvagedMetadata, RaftError> {
         let dir = data_dir.join(METADATA_DIR);
-        let refusal = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
+        let mismatch = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
         if disk.list(&dir).is_err() {
-            return Err(refusal(&format!("{METADATA_DIR} not found: specify the directory that log.dirs points to")));
+            return Err(mismatch(&format!("{METADATA_DIR} not found: specify the directory that log.dirs points to")));
         }
         let lock = directory::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;
@@ -109,7 +109,7 @@ impl Metadata {
         let copy =
             copy.map(|state| state.meta).filter(|copy| file.as_ref().is_none_or(|file| file.node_id == copy.node_id));
         let meta =
-            copy.or(file).ok_or_else(|| refusal("meta.properties is missing or damaged: restore it from a backup"))?;
+            copy.or(file).ok_or_else(|| mismatch("meta.properties is missing or damaged: restore it from a backup"))?;
 
         let snapshots = list(disk, &dir, ".snapshot")?;
         let newest = snapshots.iter().rev().find_map(|path| snapshot::read(disk, path).ok());
@@ -131,9 +131,9 @@ impl Metadata {
         let committed = Checkpoint::read(disk, &dir)?.and_then(|checkpoint| checkpoint.committed).max(log.committed);
         unreadable_entries += next_index(committed).saturating_sub(next_index(last));
         let last = last
-            .ok_or_else(|| refusal("the directory has no readable metadata: recover from another node's directory"))?;
+            .ok_or_else(|| mismatch("the directory has no readable metadata: recover from another node's directory"))?;
         let term = log.term.max(last.leader_id.term);
-        Ok(Metadata { meta, image, membership, last, term, unreadable_entries, _lock: lock })
+        Ok(SalvagedMetadata { meta, image, membership, last, term, unreadable_entries, _lock: lock })
     }
 
     fn voters(&self) -> BTreeSet<i32> {
@@ -182,8 +182,8 @@ impl Metadata {
         // Write the recovery id first, so that the new history never appears under the old one.
         self.meta.recovery = Recovery { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
-        format_version::keep(disk, data_dir)?;
-        directory::claim(disk, data_dir, &self.meta)?;
+        format_version::upgrade(disk, data_dir)?;
+        directory::write_identity(disk, data_dir, &self.meta)?;
 
         self.image.recover(self.meta.node_id, &voters);
         let address = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
@@ -200,8 +200,8 @@ impl Metadata {
             snapshot_id: snapshot::snapshot_id(Some(&last)),
         };
         // Written before the old log moves, so that one of the two is always in place.
-        let snapshot =
-            snapshot::write_only(disk, &dir, &meta, &self.image).map_err(RaftError::io("write a snapshot to", &dir))?;
+        let snapshot = snapshot::write_without_cleanup(disk, &dir, &meta, &self.image)
+            .map_err(RaftError::io("write a snapshot to", &dir))?;
         let old = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
         let positions = dir.join(crate::members::PEER_POSITIONS_FILE);

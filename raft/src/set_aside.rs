@@ -9,7 +9,7 @@ use crate::listing::list;
 
 const PREFIX: &str = "set-aside-";
 /// The number of set-aside logs to keep, so that repeated restores do not fill the disk.
-const KEPT: usize = 3;
+const RETAINED_LOGS: usize = 3;
 /// The files of a log and its snapshots. The checkpoint is last: until it has moved, a partly moved log is recognised as damaged.
 const LOG_SUFFIXES: [&str; 4] = [".log", ".snapshot", ".corrupt", ".checkpoint"];
 
@@ -33,7 +33,7 @@ fn create_target(disk: &dyn Disk, dir: &Path) -> Result<PathBuf, RaftError> {
     let mut numbers: Vec<u64> = names.iter().filter_map(|(name, _)| name.strip_prefix(PREFIX)?.parse().ok()).collect();
     numbers.sort_unstable();
     let path = |number: u64| dir.join(format!("{PREFIX}{number}"));
-    for number in numbers.iter().rev().skip(KEPT - 1) {
+    for number in numbers.iter().rev().skip(RETAINED_LOGS - 1) {
         disk.remove_dir(&path(*number)).map_err(RaftError::io("remove", &path(*number)))?;
     }
     let target = path(numbers.last().map_or(1, |last| last + 1));

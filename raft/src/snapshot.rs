@@ -20,7 +20,7 @@ use crate::listing::list;
 use crate::types::SnapshotMeta;
 
 /// The number of snapshots to keep. The older one is a fallback in case the newest is unreadable.
-const SNAPSHOTS_KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 const SUFFIX: &str = ".snapshot";
 const FORMAT_VERSION: u16 = 1;
 
@@ -54,7 +54,7 @@ pub(crate) struct SnapshotFile {
 }
 
 /// A snapshot loaded from disk.
-pub(crate) struct Loaded {
+pub(crate) struct LoadedSnapshot {
     pub(crate) path: PathBuf,
     pub(crate) meta: SnapshotMeta,
     pub(crate) image: Image,
@@ -70,7 +70,7 @@ pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
 }
 
 /// Returns a unique temporary path for receiving a peer's snapshot.
-pub(crate) fn receiving(dir: &Path) -> SnapshotFile {
+pub(crate) fn temp_file_for_receiving(dir: &Path) -> SnapshotFile {
     static RECEIVED: AtomicU64 = AtomicU64::new(0);
     let number = RECEIVED.fetch_add(1, Ordering::Relaxed);
     SnapshotFile { path: dir.join(format!("received-{number}{}", files::TEMP_SUFFIX)) }
@@ -78,16 +78,21 @@ pub(crate) fn receiving(dir: &Path) -> SnapshotFile {
 
 /// Writes a snapshot, durably, and removes those that are no longer needed. Blocks.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Image) -> io::Result<PathBuf> {
-    let path = write_only(disk, dir, meta, image)?;
+    let path = write_without_cleanup(disk, dir, meta, image)?;
     remove_old(disk, dir);
     Ok(path)
 }
 
 /// Writes a snapshot, durably. Blocks.
-pub(crate) fn write_only(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Image) -> io::Result<PathBuf> {
+pub(crate) fn write_without_cleanup(
+    disk: &dyn Disk,
+    dir: &Path,
+    meta: &SnapshotMeta,
+    image: &Image,
+) -> io::Result<PathBuf> {
     let path = dir.join(format!("snapshot-{}{SUFFIX}", snapshot_id(meta.last_log_id.as_ref())));
     files::replace_file(disk, &path, |file| {
-        let mut out = Checksummed { out: file, crc: 0, buffer: Vec::new() };
+        let mut out = ChecksumWriter { out: file, crc: 0, buffer: Vec::new() };
         out.put(HEADER, &Header { version: FORMAT_VERSION, meta: meta.clone() })?;
         let mut records = 0;
         for record in image.records() {
@@ -100,13 +105,13 @@ pub(crate) fn write_only(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image
     Ok(path)
 }
 
-struct Checksummed<'a, W> {
+struct ChecksumWriter<'a, W> {
     out: &'a mut W,
     crc: u32,
     buffer: Vec<u8>,
 }
 
-impl<W: Write> Checksummed<'_, W> {
+impl<W: Write> ChecksumWriter<'_, W> {
     fn put(&mut self, kind: u8, value: &impl Serialize) -> io::Result<()> {
         let json = serde_json::to_vec(value)?;
         if json.len() >= frame::MAX_RECORD_BYTES {
@@ -121,7 +126,7 @@ impl<W: Write> Checksummed<'_, W> {
 
 fn remove_old(disk: &dyn Disk, dir: &Path) {
     let Ok(mut found) = list(disk, dir, SUFFIX) else { return };
-    found.truncate(found.len().saturating_sub(SNAPSHOTS_KEPT));
+    found.truncate(found.len().saturating_sub(RETAINED_SNAPSHOTS));
     for path in found {
         if let Err(error) = disk.remove_file(&path) {
             tracing::warn!(%error, path = %path.display(), "failed to delete an old metadata snapshot");
@@ -133,7 +138,7 @@ fn remove_old(disk: &dyn Disk, dir: &Path) {
 ///
 /// A corrupt snapshot is logged and renamed, not deleted. A snapshot from a newer release is left in place and is an
 /// error, because its entries may have been purged from the log.
-pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<Loaded>, RaftError> {
+pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<LoadedSnapshot>, RaftError> {
     for path in list(disk, dir, SUFFIX)?.into_iter().rev() {
         match read(disk, &path) {
             Ok(loaded) => return Ok(Some(loaded)),
@@ -149,7 +154,7 @@ pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<Loaded>,
 }
 
 /// Reads a snapshot. Blocks.
-pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
+pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<LoadedSnapshot, RaftError> {
     let file = disk.open(path, false).map_err(RaftError::io("open", path))?;
     let mut frames = FrameReader::new(FileReader::new(file));
     let mut meta = None;
@@ -161,7 +166,7 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
         let frame = match frames.next() {
             Ok(Some(frame)) => frame,
             Ok(None) => return Err(corrupt("the snapshot footer is missing".to_owned())),
-            Err(ReadError::Bad(reason)) => return Err(corrupt(reason.to_owned())),
+            Err(ReadError::Invalid(reason)) => return Err(corrupt(reason.to_owned())),
             Err(ReadError::Io(source)) => return Err(RaftError::io("read", path)(source)),
         };
         let json = |error: serde_json::Error| corrupt(error.to_string());
@@ -183,7 +188,7 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<Loaded, RaftError> {
                 if (footer.records, footer.crc32c) != (records, crc) {
                     return Err(corrupt("the snapshot footer does not match the contents".to_owned()));
                 }
-                return Ok(Loaded { path: path.to_owned(), meta: meta.clone(), image });
+                return Ok(LoadedSnapshot { path: path.to_owned(), meta: meta.clone(), image });
             }
             _ => return Err(corrupt("unexpected record type".to_owned())),
         }
@@ -206,25 +211,25 @@ mod tests {
     use super::*;
 
     /// Writes a snapshot file that contains only `header`.
-    fn written(disk: &SimDisk, path: &Path, header: &str) {
+    fn write_header_only(disk: &SimDisk, path: &Path, header: &str) {
         let mut bytes = Vec::new();
         frame::encode(&mut bytes, HEADER, |out| out.extend_from_slice(header.as_bytes()));
         files::write_file(disk, path, &bytes).unwrap();
     }
 
     #[test]
-    fn what_a_newer_release_wrote_stays_and_says_so() {
+    fn snapshot_from_a_newer_release_is_an_error_and_is_left_in_place() {
         let (disk, dir) = (SimDisk::default(), Path::new("/data"));
         disk.create_dir(dir).unwrap();
         write(&disk, dir, &SnapshotMeta::default(), &Image::default()).unwrap();
         let newer = dir.join(format!("snapshot-7{SUFFIX}"));
         for header in [r#"{"version":2,"meta":{"of":"another shape"}}"#, r#"{"version":70000,"more":[]}"#] {
-            written(&disk, &newer, header);
+            write_header_only(&disk, &newer, header);
             let error = read_newest(&disk, dir).err().expect("it is not passed over").to_string();
             assert!(error.contains("written by a newer release") && error.contains("use that release"), "{error}");
             assert!(files::read_file(&disk, &newer).unwrap().is_some(), "it is not where it was");
         }
-        written(&disk, &newer, r#"{"version":1,"meta":{"of":"no shape"}}"#);
+        write_header_only(&disk, &newer, r#"{"version":1,"meta":{"of":"no shape"}}"#);
         assert!(read_newest(&disk, dir).unwrap().is_some(), "one that is corrupt is passed over");
         assert!(files::read_file(&disk, &newer.with_extension("corrupt")).unwrap().is_some());
     }

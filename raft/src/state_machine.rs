@@ -16,21 +16,21 @@ use crate::error::RaftError;
 use crate::runtime;
 use crate::snapshot::{self, SnapshotFile};
 use crate::types::{
-    Entry, Failure, LogId, Member, Membership, Outcomes, RaftId, SnapshotMeta, TypeConfig, snapshot_failed,
+    Entry, LogId, Member, Membership, Outcomes, RaftId, RaftStorageError, SnapshotMeta, TypeConfig, snapshot_failed,
 };
 
 /// The current image, shared with readers.
-pub(crate) struct Published {
+pub(crate) struct PublishedImage {
     image: ArcSwap<Image>,
     changed: watch::Sender<Arc<Image>>,
     /// The time when entries were last applied, in milliseconds since 1970; 0 if none have been.
     applied_at_ms: AtomicI64,
 }
 
-impl Published {
-    fn new(image: Image) -> Published {
+impl PublishedImage {
+    fn new(image: Image) -> PublishedImage {
         let image = Arc::new(image);
-        Published {
+        PublishedImage {
             image: ArcSwap::new(Arc::clone(&image)),
             changed: watch::Sender::new(image),
             applied_at_ms: AtomicI64::new(0),
@@ -64,12 +64,12 @@ pub(crate) struct StateMachine {
     last_applied: Option<LogId>,
     membership: Membership,
     /// The newest snapshot on disk. Its file may be older than `last_applied`.
-    newest: Newest,
+    newest: NewestSnapshot,
     is_snapshot_verified: bool,
-    published: Arc<Published>,
+    published: Arc<PublishedImage>,
 }
 
-type Newest = Arc<std::sync::Mutex<Option<(SnapshotMeta, PathBuf)>>>;
+type NewestSnapshot = Arc<std::sync::Mutex<Option<(SnapshotMeta, PathBuf)>>>;
 
 impl StateMachine {
     /// Loads the newest snapshot of `dir`, if there is one. Blocks while it reads.
@@ -80,9 +80,9 @@ impl StateMachine {
             image: Image::default(),
             last_applied: None,
             membership: Membership::default(),
-            newest: Newest::default(),
+            newest: NewestSnapshot::default(),
             is_snapshot_verified: false,
-            published: Arc::new(Published::new(Image::default())),
+            published: Arc::new(PublishedImage::new(Image::default())),
         };
         if let Some(loaded) = snapshot::read_newest(&*machine.disk, &machine.dir)? {
             machine.image = loaded.image;
@@ -97,7 +97,7 @@ impl StateMachine {
     }
 
     /// Returns the handle through which readers access the image.
-    pub(crate) fn published(&self) -> Arc<Published> {
+    pub(crate) fn published(&self) -> Arc<PublishedImage> {
         Arc::clone(&self.published)
     }
 
@@ -125,18 +125,18 @@ fn index(last: Option<LogId>) -> u64 {
     last.map_or(0, |last| last.index)
 }
 
-fn set_newest(newest: &Newest, meta: SnapshotMeta, path: PathBuf) {
+fn set_newest(newest: &NewestSnapshot, meta: SnapshotMeta, path: PathBuf) {
     *newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some((meta, path));
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), Failure> {
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), RaftStorageError> {
         Ok((self.last_applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcomes>, Failure>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcomes>, RaftStorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -164,15 +164,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, Failure> {
-        Ok(Box::new(snapshot::receiving(&self.dir)))
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, RaftStorageError> {
+        Ok(Box::new(snapshot::temp_file_for_receiving(&self.dir)))
     }
 
     async fn install_snapshot(
         &mut self,
         meta: &openraft::SnapshotMeta<RaftId, Member>,
         snapshot: Box<SnapshotFile>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), RaftStorageError> {
         let (disk, dir, meta) = (Arc::clone(&self.disk), Arc::clone(&self.dir), meta.clone());
         let installed = runtime::blocking(move || {
             let loaded = snapshot::read(&*disk, &snapshot.path)?;
@@ -190,7 +190,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, Failure> {
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, RaftStorageError> {
         let newest = self.newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
         let Some((meta, path)) = newest else { return Ok(None) };
         // openraft calls this once at startup, when the file has just been verified, and later to send the snapshot to
@@ -214,18 +214,18 @@ pub(crate) struct SnapshotBuilder {
     dir: Arc<Path>,
     image: Image,
     meta: SnapshotMeta,
-    newest: Newest,
+    newest: NewestSnapshot,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, Failure> {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, RaftStorageError> {
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
         let (image, meta) = (self.image.clone(), self.meta.clone());
         let written =
             runtime::blocking(move || snapshot::write(&*disk, &dir, &meta, &image)).await.map_err(snapshot_failed)?;
         let path = written.map_err(|error| {
             let signature = Some(self.meta.signature());
-            Failure::from(StorageIOError::write_snapshot(signature, AnyError::new(&error)))
+            RaftStorageError::from(StorageIOError::write_snapshot(signature, AnyError::new(&error)))
         })?;
         set_newest(&self.newest, self.meta.clone(), path.clone());
         Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(SnapshotFile { path }) })

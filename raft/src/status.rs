@@ -41,15 +41,15 @@ pub struct QuorumMember {
 }
 
 impl QuorumStatus {
-    pub(crate) fn of(metrics: &RaftMetrics<RaftId, Member>) -> QuorumStatus {
+    pub(crate) fn from_metrics(metrics: &RaftMetrics<RaftId, Member>) -> QuorumStatus {
         let membership = metrics.membership_config.membership();
         let member = |(id, member): (&RaftId, &Member)| {
-            let of_replica = || metrics.replication.as_ref()?.get(id)?.map(|log_id| log_id.index);
+            let replicated_index = || metrics.replication.as_ref()?.get(id)?.map(|log_id| log_id.index);
             QuorumMember {
                 node_id: member.node_id,
                 // The string was formatted from a UUID; if it does not parse, report the zero id.
                 directory_id: member.directory_id.parse().unwrap_or(Uuid::ZERO),
-                last_log_index: if *id == metrics.id { metrics.last_log_index } else { of_replica() },
+                last_log_index: if *id == metrics.id { metrics.last_log_index } else { replicated_index() },
             }
         };
         // During a voter change, only members of both configurations count as voters.
@@ -57,7 +57,7 @@ impl QuorumStatus {
         let is_voter = |id: &RaftId| !configs.is_empty() && configs.iter().all(|voters| voters.contains(id));
         let (voters, observers): (Vec<_>, Vec<_>) = membership.nodes().partition(|(id, _)| is_voter(id));
         // Sort by node id, because Raft ids sort by generation first.
-        let in_order = |members: Vec<_>| {
+        let sorted = |members: Vec<_>| {
             let mut members: Vec<QuorumMember> = members.into_iter().map(member).collect();
             members.sort_by_key(|member| member.node_id);
             members
@@ -70,8 +70,8 @@ impl QuorumStatus {
             last_applied_index: metrics.last_applied.map(|id| id.index),
             snapshot_index: metrics.snapshot.map(|id| id.index),
             purged_index: metrics.purged.map(|id| id.index),
-            voters: in_order(voters),
-            observers: in_order(observers),
+            voters: sorted(voters),
+            observers: sorted(observers),
         }
     }
 }

@@ -39,9 +39,9 @@ pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) 
 }
 
 /// Whether two entries cannot be in the same log, in which terms never decrease.
-pub(crate) fn diverge(one: LogId, other: LogId) -> bool {
-    (one.index <= other.index && one.leader_id > other.leader_id)
-        || (other.index <= one.index && other.leader_id > one.leader_id)
+pub(crate) fn diverge(first: LogId, other: LogId) -> bool {
+    (first.index <= other.index && first.leader_id > other.leader_id)
+        || (other.index <= first.index && other.leader_id > first.leader_id)
 }
 
 openraft::declare_raft_types!(
@@ -62,7 +62,7 @@ pub(crate) type Vote = openraft::Vote<RaftId>;
 pub(crate) type LeaderId = openraft::LeaderId<RaftId>;
 pub(crate) type Membership = openraft::StoredMembership<RaftId, Member>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<RaftId, Member>;
-pub(crate) type Failure = StorageError<RaftId>;
+pub(crate) type RaftStorageError = StorageError<RaftId>;
 pub(crate) type Raft = openraft::Raft<TypeConfig>;
 
 /// A member's entry in the Raft membership.
@@ -145,14 +145,14 @@ impl fmt::Debug for Proposal {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outcomes(pub(crate) Vec<CommandResult>);
 
-pub(crate) fn write_failed(error: impl std::error::Error + 'static) -> Failure {
+pub(crate) fn write_failed(error: impl std::error::Error + 'static) -> RaftStorageError {
     StorageIOError::write_logs(AnyError::new(&error)).into()
 }
 
-pub(crate) fn read_failed(error: impl std::error::Error + 'static) -> Failure {
+pub(crate) fn read_failed(error: impl std::error::Error + 'static) -> RaftStorageError {
     StorageIOError::read_logs(AnyError::new(&error)).into()
 }
 
-pub(crate) fn snapshot_failed(error: impl std::error::Error + 'static) -> Failure {
+pub(crate) fn snapshot_failed(error: impl std::error::Error + 'static) -> RaftStorageError {
     StorageIOError::write_snapshot(None, AnyError::new(&error)).into()
 }

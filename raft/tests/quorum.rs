@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use protocol::{ErrorCode, Uuid};
-use raft::{FirstUser, MAX_COMMAND_BYTES, METADATA_DIR, ProposeError, Quorum, QuorumConfig, QuorumMember, RaftError};
+use raft::{InitialUser, MAX_COMMAND_BYTES, METADATA_DIR, ProposeError, Quorum, QuorumConfig, QuorumMember, RaftError};
 use security::{Mechanism, ScramCredential, Secret};
 use state::cluster::{
     Command, ConfigAlteration, ConfigChange, ConfigResource, Image, NewTopic, RegisterBroker, ScramAlteration,
@@ -92,7 +92,7 @@ fn files_with(dir: &Path, extension: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_directory_becomes_a_cluster_that_leads_itself() {
+async fn new_directory_becomes_a_single_node_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(&dir.path().join("deep/data")).await;
     assert_eq!(quorum.leader_id(), Some(1));
@@ -108,7 +108,7 @@ async fn a_new_directory_becomes_a_cluster_that_leads_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_acknowledged_is_there_after_stops_of_both_kinds() {
+async fn acknowledged_commands_survive_clean_shutdown_and_kill() {
     let mut dir = tempfile::tempdir().unwrap();
     let (mut cluster_id, mut blocks, mut epochs) = (None, BTreeSet::new(), BTreeSet::new());
     let mut expected = Vec::new();
@@ -140,7 +140,7 @@ async fn everything_acknowledged_is_there_after_stops_of_both_kinds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_and_the_log_behind_it_are_the_same_image() {
+async fn snapshot_plus_remaining_log_restore_the_same_image() {
     let dir = tempfile::tempdir().unwrap();
     let config = |dir: &Path| QuorumConfig { snapshot_interval_entries: 50, ..QuorumConfig::new(dir, 1) };
     let quorum = Quorum::start(config(dir.path())).await.unwrap();
@@ -159,13 +159,13 @@ async fn a_snapshot_and_the_log_behind_it_are_the_same_image() {
     let killed = copy(dir.path());
     quorum.shutdown().await;
     // A snapshot in progress at shutdown finishes on its own thread, which then deletes the oldest one.
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     while files_with(dir.path(), "snapshot") > 2 {
-        assert!(begun.elapsed().as_secs() < 30, "snapshots that nobody needs stay");
+        assert!(started.elapsed().as_secs() < 30, "snapshots that nobody needs stay");
         tokio::task::yield_now().await;
     }
-    for at in [dir.path(), killed.path()] {
-        let quorum = Quorum::start(config(at)).await.unwrap();
+    for data_dir in [dir.path(), killed.path()] {
+        let quorum = Quorum::start(config(data_dir)).await.unwrap();
         assert!(quorum.status().snapshot_index.is_some());
         assert_eq!(contents(&quorum.image()), expected);
         create_topic(&quorum, 1_000_000).await;
@@ -174,7 +174,7 @@ async fn a_snapshot_and_the_log_behind_it_are_the_same_image() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proposals_made_at_once_are_decided_one_after_the_other() {
+async fn concurrent_proposals_are_batched_and_applied_serially() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
     let epoch = register(&quorum, 0).await;
@@ -194,7 +194,7 @@ async fn proposals_made_at_once_are_decided_one_after_the_other() {
     let results = running.join_all().await;
     assert_eq!(results.iter().filter(|(created, _)| created.is_ok()).count(), 1);
     let errors = results.iter().filter_map(|(created, _)| created.as_ref().err());
-    assert!(errors.clone().all(|refusal| refusal.error == ErrorCode::TOPIC_ALREADY_EXISTS));
+    assert!(errors.clone().all(|rejection| rejection.error == ErrorCode::TOPIC_ALREADY_EXISTS));
     let firsts: BTreeSet<i64> = results.iter().map(|(_, first)| *first).collect();
     assert_eq!(firsts, (0..200).map(|i| i * 10).collect());
     let entries = quorum.status().last_log_index.unwrap() - before;
@@ -219,7 +219,7 @@ async fn watchers_see_the_last_image() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_started_says_why() {
+async fn start_fails_on_a_locked_directory_or_mismatched_ids() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
     let second = Quorum::start(QuorumConfig::new(dir.path(), 1)).await;
@@ -237,7 +237,7 @@ async fn what_cannot_be_started_says_why() {
 
 /// Without the lock, two concurrent writers could each use their own ids while only one set stays on disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ids_are_written_by_whoever_has_the_directory() {
+async fn ids_are_written_only_under_the_directory_lock() {
     let dir = tempfile::tempdir().unwrap();
     let (config, ids) = (|| QuorumConfig::new(dir.path(), 1), dir.path().join("meta.properties"));
     let lock = OsDisk.lock(&dir.path().join(".lock")).unwrap();
@@ -260,7 +260,7 @@ async fn ids_are_written_by_whoever_has_the_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_spoiled_snapshot_is_replaced_by_the_one_before_it() {
+async fn corrupt_snapshot_falls_back_to_the_previous_one() {
     let dir = tempfile::tempdir().unwrap();
     let config = || QuorumConfig { snapshot_interval_entries: 20, ..QuorumConfig::new(dir.path(), 1) };
     let quorum = Quorum::start(config()).await.unwrap();
@@ -292,11 +292,11 @@ async fn a_spoiled_snapshot_is_replaced_by_the_one_before_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_command_that_is_too_large_is_refused_and_harms_nobody() {
+async fn oversized_command_is_rejected_and_the_quorum_continues() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
-    let refused = quorum.propose(set_default_retention("9".repeat(MAX_COMMAND_BYTES))).await;
-    assert!(matches!(refused, Err(ProposeError::TooLarge { .. })), "{refused:?}");
+    let rejected = quorum.propose(set_default_retention("9".repeat(MAX_COMMAND_BYTES))).await;
+    assert!(matches!(rejected, Err(ProposeError::TooLarge { .. })), "{rejected:?}");
     let largest = set_default_retention("9".repeat(MAX_COMMAND_BYTES - 200));
     assert_eq!(quorum.propose(largest).await.unwrap().into_items(), [Ok(())]);
     let expected = contents(&quorum.image());
@@ -307,7 +307,7 @@ async fn a_command_that_is_too_large_is_refused_and_harms_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_fails_ends_the_quorum_and_loses_nothing() {
+async fn disk_failure_stops_the_quorum_without_data_loss() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
     register(&quorum, 0).await;
@@ -317,14 +317,14 @@ async fn a_disk_that_fails_ends_the_quorum_and_loses_nothing() {
     fs::create_dir(dir.path().join(METADATA_DIR).join("wal-00000000000000000001.log")).unwrap();
     let mut failed = std::pin::pin!(quorum.failed());
     let large = || set_default_retention("9".repeat(3 << 20));
-    let mut refused = None;
+    let mut rejected = None;
     for _ in 0..3 {
         if let Err(error) = quorum.propose(large()).await {
-            refused = Some(error);
+            rejected = Some(error);
             break;
         }
     }
-    assert_eq!(refused, Some(ProposeError::Stopped));
+    assert_eq!(rejected, Some(ProposeError::Stopped));
     let reason = failed.as_mut().await;
     assert!(!reason.is_empty());
     drop(reason);
@@ -336,25 +336,28 @@ async fn a_disk_that_fails_ends_the_quorum_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn who_was_named_when_the_directory_was_formatted_is_known_from_the_first_start_and_only_then() {
+async fn initial_users_are_committed_only_at_the_first_start() {
     let dir = tempfile::tempdir().unwrap();
     let config = || QuorumConfig::new(dir.path(), 1);
     raft::format(&config()).unwrap();
     let user = |name: &str, iterations| {
         let mechanism = Mechanism::ScramSha256;
         let credential = ScramCredential::from_password(mechanism, &Secret::new("secret"), vec![7; 16], iterations);
-        FirstUser { name: name.into(), mechanism, credential }
+        InitialUser { name: name.into(), mechanism, credential }
     };
-    assert!(raft::leave_users(&config(), vec![user("alice", 1)]).is_err(), "too few iterations for any cluster");
-    raft::leave_users(&config(), vec![user("alice", 4096), user("bob", 8192)]).unwrap();
-    let is_closed = |name| fs::metadata(dir.path().join(name)).unwrap().permissions().mode() & 0o007 == 0;
-    assert!(is_closed("ottla-first-users"), "others on the machine could guess the passwords");
+    assert!(
+        raft::write_initial_users(&config(), vec![user("alice", 1)]).is_err(),
+        "too few iterations for any cluster"
+    );
+    raft::write_initial_users(&config(), vec![user("alice", 4096), user("bob", 8192)]).unwrap();
+    let is_private = |name| fs::metadata(dir.path().join(name)).unwrap().permissions().mode() & 0o007 == 0;
+    assert!(is_private("ottla-first-users"), "others on the machine could guess the passwords");
     let quorum = start(dir.path()).await;
-    assert!(is_closed(METADATA_DIR));
+    assert!(is_private(METADATA_DIR));
     let iterations = |quorum: &Quorum, user| quorum.image().scram_credential(user, 1).map(|stored| stored.iterations);
     assert_eq!((iterations(&quorum, "alice"), iterations(&quorum, "bob")), (Some(4096), Some(8192)));
-    let gone = ScramAlteration { user: "alice".into(), changes: BTreeMap::from([(1, None)]) };
-    quorum.propose(Command::AlterScramCredentials(vec![gone])).await.unwrap();
+    let deletion = ScramAlteration { user: "alice".into(), changes: BTreeMap::from([(1, None)]) };
+    quorum.propose(Command::AlterScramCredentials(vec![deletion])).await.unwrap();
     quorum.shutdown().await;
     let quorum = start(dir.path()).await;
     assert_eq!((iterations(&quorum, "alice"), iterations(&quorum, "bob")), (None, Some(8192)));

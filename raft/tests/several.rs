@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::{ErrorCode, Uuid};
-use raft::{MemberAddress, MemberTls, Members, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
+use raft::{MemberAddress, MemberTls, MultiNodeConfig, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
 use security::{CertificateAuthority, ClientTls, Secret, ServerTls, TlsSettings};
 use state::cluster::{
     BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
@@ -23,7 +23,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, Stream};
 
 /// Far longer than any operation; only a failing test waits this long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The directories and ports of all nodes, running or not.
 struct Cluster {
@@ -34,7 +34,7 @@ struct Cluster {
     nodes: BTreeMap<i32, Quorum>,
     snapshot_interval_entries: u64,
     /// The CA of each node's certificate. Nodes without an entry use plaintext.
-    authorities: BTreeMap<i32, Arc<CertificateAuthority>>,
+    cas: BTreeMap<i32, Arc<CertificateAuthority>>,
 }
 
 impl Cluster {
@@ -49,7 +49,7 @@ impl Cluster {
             list,
             nodes: BTreeMap::new(),
             snapshot_interval_entries: 10_000,
-            authorities: BTreeMap::new(),
+            cas: BTreeMap::new(),
         }
     }
 
@@ -59,13 +59,13 @@ impl Cluster {
 
     fn config(&self, id: i32) -> QuorumConfig {
         let address = |id: &i32| MemberAddress { node_id: None, host: "localhost".to_owned(), port: self.ports[id] };
-        let members = Members {
+        let members = MultiNodeConfig {
             sockets: vec![bind(self.ports[&id])],
             advertised: ("localhost".to_owned(), self.ports[&id]),
             nodes: self.list.iter().map(address).collect(),
             secret: Some(Secret::new("between us")),
             peer_check: PeerCheck::None,
-            tls: self.authorities.get(&id).map(|authority| tls(authority)),
+            tls: self.cas.get(&id).map(|ca| tls(ca)),
         };
         assert!(!format!("{members:?}").contains("between us"));
         QuorumConfig {
@@ -84,7 +84,7 @@ impl Cluster {
     async fn start(&mut self, ids: impl IntoIterator<Item = i32>) {
         let starting: Vec<_> = ids.into_iter().map(|id| (id, tokio::spawn(Quorum::start(self.config(id))))).collect();
         for (id, started) in starting {
-            let quorum = in_time(started, "the start of a node").await.unwrap().unwrap();
+            let quorum = with_timeout(started, "the start of a node").await.unwrap().unwrap();
             self.nodes.insert(id, quorum);
         }
     }
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     /// Waits until all running nodes have the same image, and returns it.
-    async fn agree(&self) -> Image {
+    async fn await_same_image(&self) -> Image {
         let newest = self.nodes.values().map(Quorum::applied_index).max().unwrap();
         for quorum in self.nodes.values() {
             eventually(quorum, |image| image.applied_index() >= newest).await;
@@ -120,35 +120,35 @@ impl Cluster {
     /// Waits until every node reports exactly these voters.
     async fn await_voters(&self, ids: &[i32]) {
         let settled = async {
-            let sees_them = |quorum: &Quorum| {
+            let has_voters = |quorum: &Quorum| {
                 let status = quorum.status();
                 let voters: Vec<i32> = status.voters.iter().map(|voter| voter.node_id).collect();
                 voters == ids && status.observers.is_empty()
             };
-            while !self.nodes.values().all(sees_them) {
+            while !self.nodes.values().all(has_voters) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        in_time(settled, "the change of the voters").await;
+        with_timeout(settled, "the change of the voters").await;
     }
 }
 
-/// Mutual TLS settings with a certificate issued by `authority`.
-fn store(authority: &CertificateAuthority) -> impl Fn(&str) -> Option<String> {
-    let issued = authority.issue("node", &["localhost".to_owned()], 1).unwrap();
-    let authority_pem = authority.certificate_pem().to_owned();
+/// Mutual TLS settings with a certificate issued by `ca`.
+fn tls_properties(ca: &CertificateAuthority) -> impl Fn(&str) -> Option<String> {
+    let issued = ca.issue("node", &["localhost".to_owned()], 1).unwrap();
+    let ca_pem = ca.certificate_pem().to_owned();
     move |key: &str| match key {
         "ssl.keystore.type" | "ssl.truststore.type" => Some("PEM".to_owned()),
         "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
         "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
-        "ssl.truststore.certificates" => Some(authority_pem.clone()),
+        "ssl.truststore.certificates" => Some(ca_pem.clone()),
         "ssl.client.auth" => Some("required".to_owned()),
         _ => None,
     }
 }
 
-fn tls(authority: &CertificateAuthority) -> MemberTls {
-    let get = store(authority);
+fn tls(ca: &CertificateAuthority) -> MemberTls {
+    let get = tls_properties(ca);
     let server = ServerTls::load(&TlsSettings::for_server(&get).unwrap()).unwrap().config();
     let client = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
     MemberTls { server: Box::new(move || Arc::clone(&server)), client: Box::new(move || Arc::clone(&client)) }
@@ -156,10 +156,10 @@ fn tls(authority: &CertificateAuthority) -> MemberTls {
 
 /// Binds with retries, because the listener of a node that just stopped or failed to start closes in the background.
 fn bind(port: u16) -> TcpListener {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         match TcpListener::bind(("127.0.0.1", port)) {
-            Err(error) if error.kind() == ErrorKind::AddrInUse && begun.elapsed() < PATIENCE => {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && started.elapsed() < TIMEOUT => {
                 std::thread::sleep(Duration::from_millis(5));
             }
             bound => return bound.unwrap(),
@@ -167,14 +167,14 @@ fn bind(port: u16) -> TcpListener {
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = T>, what: &str) -> T {
-    tokio::time::timeout(PATIENCE, work).await.unwrap_or_else(|_| panic!("{what} does not end"))
+async fn with_timeout<T>(work: impl Future<Output = T>, description: &str) -> T {
+    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("{description} does not end"))
 }
 
 async fn eventually(quorum: &Quorum, holds: impl Fn(&Image) -> bool) {
     let mut images = quorum.watch_image();
     let holds = images.wait_for(|image| holds(image));
-    drop(in_time(holds, "the wait for an image").await.unwrap());
+    drop(with_timeout(holds, "the wait for an image").await.unwrap());
 }
 
 fn contents(image: &Image) -> Vec<state::cluster::Record> {
@@ -196,7 +196,7 @@ fn count(image: &Image) -> usize {
 }
 
 async fn propose(quorum: &Quorum, key: &str) {
-    let applied = in_time(quorum.propose(set(key, "1".to_owned())), "a proposal").await;
+    let applied = with_timeout(quorum.propose(set(key, "1".to_owned())), "a proposal").await;
     assert_eq!(applied, Ok(CommandResult::Items(vec![Ok(())])));
     assert!(has(&quorum.image(), key), "who was answered does not see it");
 }
@@ -212,20 +212,17 @@ async fn register(quorum: &Quorum, broker_id: i32) -> BrokerIncarnation {
         replaces_epoch: quorum.image().broker(broker_id).map_or(-1, |broker| broker.epoch),
         lost_records: false,
     });
-    let registered = in_time(quorum.propose(command), "a registration").await.unwrap();
+    let registered = with_timeout(quorum.propose(command), "a registration").await.unwrap();
     BrokerIncarnation { broker_id, broker_epoch: registered.into_broker_epoch().unwrap() }
 }
 
 /// Sends broker heartbeats until the task is aborted.
-fn live(quorum: &Quorum, run: BrokerIncarnation) -> tokio::task::JoinHandle<()> {
+fn spawn_heartbeats(quorum: &Quorum, incarnation: BrokerIncarnation) -> tokio::task::JoinHandle<()> {
     let quorum = quorum.clone();
     tokio::spawn(async move {
         loop {
-            let heartbeat = Heartbeat {
-                incarnation: run,
-                applied_index: quorum.applied_index(),
-                target_state: TargetState::Active,
-            };
+            let heartbeat =
+                Heartbeat { incarnation, applied_index: quorum.applied_index(), target_state: TargetState::Active };
             let _ = quorum.heartbeat(heartbeat).await;
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -233,7 +230,7 @@ fn live(quorum: &Quorum, run: BrokerIncarnation) -> tokio::task::JoinHandle<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_found_a_cluster_outlive_their_leader_and_take_it_back() {
+async fn three_nodes_bootstrap_survive_leader_loss_and_the_old_leader_rejoins() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
     cluster.await_voters(&[1, 2, 3]).await;
@@ -241,65 +238,65 @@ async fn three_nodes_found_a_cluster_outlive_their_leader_and_take_it_back() {
     for id in 1..=3 {
         propose(&cluster.nodes[&id], &format!("from-{id}")).await;
     }
-    let image = cluster.agree().await;
+    let image = cluster.await_same_image().await;
     assert_eq!(count(&image), 4);
     assert_eq!(image.controller_id(), Some(cluster.leader()));
     let cluster_ids: Vec<&str> = cluster.nodes.values().map(Quorum::cluster_id).collect();
     assert!(cluster_ids.iter().all(|id| Some(*id) == image.cluster_id()));
 
-    let (first, begun) = (cluster.leader(), Instant::now());
+    let (first, started) = (cluster.leader(), Instant::now());
     cluster.stop(first).await;
-    let left = *cluster.nodes.keys().next().unwrap();
-    propose(&cluster.nodes[&left], "without-it").await;
-    println!("another node led {} ms after the stop began", begun.elapsed().as_millis());
+    let survivor = *cluster.nodes.keys().next().unwrap();
+    propose(&cluster.nodes[&survivor], "without-it").await;
+    println!("another node led {} ms after the stop began", started.elapsed().as_millis());
     assert_ne!(cluster.leader(), first);
 
     cluster.start([first]).await;
     propose(&cluster.nodes[&first], "with-it").await;
-    let image = cluster.agree().await;
+    let image = cluster.await_same_image().await;
     assert_eq!((count(&image), image.controller_id()), (6, Some(cluster.leader())));
     cluster.stop_all().await;
 
     // Restart all nodes at once, as after a power cut.
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&2], "again").await;
-    assert_eq!(count(&cluster.agree().await), 7);
+    assert_eq!(count(&cluster.await_same_image().await), 7);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_certificates_speak_with_those_of_the_same_authority_only() {
-    let (ours, others) = (
+async fn mutual_tls_admits_only_certificates_from_the_same_ca() {
+    let (cluster_ca, other_ca) = (
         Arc::new(CertificateAuthority::create("ours", 1).unwrap()),
         CertificateAuthority::create("others", 1).unwrap(),
     );
     let mut cluster = Cluster::new(1..=3);
-    cluster.authorities = (1..=3).map(|id| (id, Arc::clone(&ours))).collect();
+    cluster.cas = (1..=3).map(|id| (id, Arc::clone(&cluster_ca))).collect();
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&2], "in secret").await;
-    assert!(has(&cluster.agree().await, "in secret"));
+    assert!(has(&cluster.await_same_image().await, "in secret"));
 
     let server = ("127.0.0.1", cluster.ports[&1]);
-    let refused = tokio::task::spawn_blocking(move || {
+    let rejected = tokio::task::spawn_blocking(move || {
         let name = ServerName::try_from("localhost").unwrap();
-        let own = store(&others);
+        let own = tls_properties(&other_ca);
         let trusts_all = |key: &str| match key {
             "enable.ssl.certificate.verification" => Some("false".to_owned()),
             key => own(key),
         };
         let tls = ClientTls::load(&TlsSettings::for_client(&trusts_all).unwrap()).unwrap();
-        let mut stranger = ClientConnection::new(tls.config(), name).unwrap();
+        let mut untrusted = ClientConnection::new(tls.config(), name).unwrap();
         let mut socket = TcpStream::connect(server).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut stream = Stream::new(&mut stranger, &mut socket);
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let mut stream = Stream::new(&mut untrusted, &mut socket);
         stream.write_all(b"hello").and_then(|()| stream.read_exact(&mut [0])).unwrap_err()
     });
-    assert_eq!(refused.await.unwrap().kind(), ErrorKind::InvalidData);
+    assert_eq!(rejected.await.unwrap().kind(), ErrorKind::InvalidData);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_lost_its_disk_takes_its_own_place() {
+async fn node_that_lost_its_disk_replaces_its_old_voter() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&1], "kept").await;
@@ -313,7 +310,7 @@ async fn a_node_that_lost_its_disk_takes_its_own_place() {
     assert_ne!(cluster.nodes[&lost].directory_id(), directory_id);
     assert_eq!(cluster.nodes[&lost].cluster_id(), cluster_id);
     cluster.await_voters(&[1, 2, 3]).await;
-    assert!(has(&cluster.agree().await, "kept"));
+    assert!(has(&cluster.await_same_image().await, "kept"));
 
     // The node is a voter again: it forms a majority with one other node.
     cluster.stop(2).await;
@@ -324,73 +321,73 @@ async fn a_node_that_lost_its_disk_takes_its_own_place() {
     cluster.stop(lost).await;
     std::fs::rename(cluster.path(lost), cluster.dir.path().join("new")).unwrap();
     std::fs::rename(&old, cluster.path(lost)).unwrap();
-    let error = in_time(Quorum::start(cluster.config(lost)), "a start").await.err().unwrap();
+    let error = with_timeout(Quorum::start(cluster.config(lost)), "a start").await.err().unwrap();
     assert!(error.to_string().contains("which replaced this one"), "{error}");
     std::fs::rename(cluster.path(lost), &old).unwrap();
     std::fs::rename(cluster.dir.path().join("new"), cluster.path(lost)).unwrap();
     cluster.start([lost]).await;
-    assert!(has(&cluster.agree().await, "by-two"));
+    assert!(has(&cluster.await_same_image().await, "by-two"));
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_grows_to_three_with_what_it_has() {
+async fn single_node_grows_to_three_and_keeps_its_metadata() {
     let mut cluster = Cluster::new(1..=3);
     cluster.snapshot_interval_entries = 20;
     let config = QuorumConfig { snapshot_interval_entries: 20, ..QuorumConfig::new(cluster.path(1), 1) };
-    let alone = Quorum::start(config).await.unwrap();
-    propose(&alone, "old").await;
+    let single = Quorum::start(config).await.unwrap();
+    propose(&single, "old").await;
     // Purge the log, so that joining nodes need a snapshot.
     let mut proposed = 0;
-    while alone.status().purged_index.is_none() {
-        propose(&alone, "often").await;
+    while single.status().purged_index.is_none() {
+        propose(&single, "often").await;
         proposed += 1;
-        assert!(proposed < 5_000, "the log is never cut: {:?}", alone.status());
+        assert!(proposed < 5_000, "the log is never cut: {:?}", single.status());
     }
-    let cluster_id = alone.cluster_id().to_owned();
-    assert!(alone.is_alone());
-    alone.shutdown().await;
+    let cluster_id = single.cluster_id().to_owned();
+    assert!(single.is_single_node());
+    single.shutdown().await;
 
     // The first node serves immediately, and continues while the others join.
     cluster.start([1]).await;
-    assert!(!cluster.nodes[&1].is_alone());
+    assert!(!cluster.nodes[&1].is_single_node());
     propose(&cluster.nodes[&1], "before-they-came").await;
     cluster.start([2]).await;
     propose(&cluster.nodes[&2], "by-the-second").await;
     assert_eq!(cluster.nodes[&2].status().voters.len(), 1, "two voters are worse than one");
     cluster.start([3]).await;
     cluster.await_voters(&[1, 2, 3]).await;
-    let image = cluster.agree().await;
+    let image = cluster.await_same_image().await;
     assert_eq!((count(&image), image.cluster_id()), (4, Some(cluster_id.as_str())));
 
     cluster.stop(1).await;
     propose(&cluster.nodes[&3], "without-the-first").await;
     cluster.stop_all().await;
-    let alone = Quorum::start(QuorumConfig::new(cluster.path(1), 1)).await.err().unwrap();
-    assert!(alone.to_string().contains("voters 2, 3"), "{alone}");
+    let single = Quorum::start(QuorumConfig::new(cluster.path(1), 1)).await.err().unwrap();
+    assert!(single.to_string().contains("voters 2, 3"), "{single}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_not_in_the_list_follows() {
+async fn unlisted_node_joins_as_an_observer() {
     let mut cluster = Cluster::new(1..=2);
     cluster.list = vec![1];
     cluster.start(1..=2).await;
     propose(&cluster.nodes[&2], "from-a-follower").await;
     let status = cluster.nodes[&1].status();
     assert_eq!((status.voters.len(), status.observers.len()), (1, 1));
-    cluster.agree().await;
+    cluster.await_same_image().await;
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_cluster_is_refused_with_a_cure() {
+async fn node_of_another_cluster_is_rejected_with_a_remedy() {
     let mut cluster = Cluster::new(1..=3);
     cluster.list = vec![1];
     cluster.start([1]).await;
     let config = QuorumConfig { cluster_id: Some("another".to_owned()), ..cluster.config(2) };
-    let configured = in_time(Quorum::start(config), "a start").await.err().unwrap();
+    let configured = with_timeout(Quorum::start(config), "a start").await.err().unwrap();
     raft::format(&QuorumConfig { cluster_id: Some("another".to_owned()), ..cluster.config(3) }).unwrap();
-    let formatted = in_time(Quorum::start(cluster.config(3)), "a start").await.err().unwrap();
+    let formatted = with_timeout(Quorum::start(cluster.config(3)), "a start").await.err().unwrap();
     for error in [configured, formatted] {
         assert!(matches!(error, RaftError::Config(_)), "{error:?}");
         assert!(error.to_string().contains("cluster another"), "{error}");
@@ -400,14 +397,14 @@ async fn another_cluster_is_refused_with_a_cure() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn garbage_on_the_port_disturbs_nobody() {
+async fn garbage_on_the_controller_port_does_not_disturb_the_quorum() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
     let mut rng = fastrand::Rng::with_seed(9);
     let port = cluster.ports[&1];
-    let spoil = move || {
-        let begun = Instant::now();
-        let silent: Vec<_> = (0..100).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
+    let send_garbage = move || {
+        let started = Instant::now();
+        let idle: Vec<_> = (0..100).map(|_| TcpStream::connect(("127.0.0.1", port)).unwrap()).collect();
         for i in 0..60 {
             let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
             let mut bytes: Vec<u8> = (0..rng.usize(0..3_000)).map(|_| rng.u8(..)).collect();
@@ -421,61 +418,61 @@ async fn garbage_on_the_port_disturbs_nobody() {
             // The server may close the connection before everything is sent, which is fine.
             let _ = stream.write_all(&bytes);
             let _ = stream.shutdown(std::net::Shutdown::Write);
-            let mut answer = Vec::new();
-            let _ = stream.read_to_end(&mut answer);
-            assert_eq!(answer, b"", "somebody who did not say who it is was answered");
+            let mut response = Vec::new();
+            let _ = stream.read_to_end(&mut response);
+            assert_eq!(response, b"", "somebody who did not say who it is was answered");
         }
         // Five seconds is the handshake timeout of the idle connections.
-        assert!(begun.elapsed() < Duration::from_secs(5), "whoever calls waits for those who say nothing");
-        drop(silent);
+        assert!(started.elapsed() < Duration::from_secs(5), "whoever calls waits for those who say nothing");
+        drop(idle);
     };
-    tokio::task::spawn_blocking(spoil).await.unwrap();
+    tokio::task::spawn_blocking(send_garbage).await.unwrap();
     propose(&cluster.nodes[&1], "undisturbed").await;
-    cluster.agree().await;
+    cluster.await_same_image().await;
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_controller_fences_the_silent_and_takes_back_who_lives() {
+async fn controller_fences_brokers_without_heartbeats_and_unfences_them_on_return() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
-    let mut living = BTreeMap::new();
-    let mut runs = BTreeMap::new();
+    let mut heartbeat_tasks = BTreeMap::new();
+    let mut incarnations = BTreeMap::new();
     for id in 1..=3 {
-        let run = register(&cluster.nodes[&id], id).await;
-        living.insert(id, live(&cluster.nodes[&id], run));
-        runs.insert(id, run);
+        let incarnation = register(&cluster.nodes[&id], id).await;
+        heartbeat_tasks.insert(id, spawn_heartbeats(&cluster.nodes[&id], incarnation));
+        incarnations.insert(id, incarnation);
     }
     let leader = cluster.leader();
     let watcher = &cluster.nodes[&leader];
     eventually(watcher, |image| (1..=3).all(|id| image.is_alive(id))).await;
 
     // The node stays up, but its broker stops sending heartbeats.
-    let silent = if leader == 1 { 2 } else { 1 };
-    living[&silent].abort();
-    eventually(watcher, |image| !image.is_alive(silent)).await;
-    living.insert(silent, live(&cluster.nodes[&silent], runs[&silent]));
-    eventually(watcher, |image| image.is_alive(silent)).await;
+    let idle = if leader == 1 { 2 } else { 1 };
+    heartbeat_tasks[&idle].abort();
+    eventually(watcher, |image| !image.is_alive(idle)).await;
+    heartbeat_tasks.insert(idle, spawn_heartbeats(&cluster.nodes[&idle], incarnations[&idle]));
+    eventually(watcher, |image| image.is_alive(idle)).await;
 
-    let stale = BrokerIncarnation { broker_id: silent, broker_epoch: runs[&silent].broker_epoch + 100 };
+    let stale = BrokerIncarnation { broker_id: idle, broker_epoch: incarnations[&idle].broker_epoch + 100 };
     let heartbeat = Heartbeat { incarnation: stale, applied_index: 0, target_state: TargetState::Active };
-    let answer = cluster.nodes[&silent].heartbeat(heartbeat).await;
-    assert_eq!(answer, Err(ErrorCode::STALE_BROKER_EPOCH));
+    let response = cluster.nodes[&idle].heartbeat(heartbeat).await;
+    assert_eq!(response, Err(ErrorCode::STALE_BROKER_EPOCH));
 
     // The controller stops together with its broker, and the next controller detects that.
-    living[&leader].abort();
-    let begun = Instant::now();
+    heartbeat_tasks[&leader].abort();
+    let started = Instant::now();
     cluster.stop(leader).await;
-    eventually(&cluster.nodes[&silent], |image| !image.is_alive(leader)).await;
-    println!("its broker was fenced {} ms after the stop began", begun.elapsed().as_millis());
-    let image = cluster.nodes[&silent].image();
+    eventually(&cluster.nodes[&idle], |image| !image.is_alive(leader)).await;
+    println!("its broker was fenced {} ms after the stop began", started.elapsed().as_millis());
+    let image = cluster.nodes[&idle].image();
     assert!((1..=3).filter(|id| *id != leader).all(|id| image.is_alive(id)), "the living were fenced, too");
-    living.values().for_each(tokio::task::JoinHandle::abort);
+    heartbeat_tasks.values().for_each(tokio::task::JoinHandle::abort);
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_command_gets_there_from_any_node() {
+async fn large_command_commits_from_any_node() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
     // In an unoptimized build, this takes longer than openraft's timeout for a message.
@@ -490,14 +487,14 @@ async fn a_large_command_gets_there_from_any_node() {
                 }
             }
         };
-        assert_eq!(in_time(proposed, "a large proposal").await, Ok(CommandResult::Items(vec![Ok(())])));
+        assert_eq!(with_timeout(proposed, "a large proposal").await, Ok(CommandResult::Items(vec![Ok(())])));
     }
-    cluster.agree().await;
+    cluster.await_same_image().await;
     cluster.stop_all().await;
 }
 
 #[test]
-fn a_directory_is_not_touched_before_it_is_known_whose_it_is() {
+fn directory_is_not_created_before_the_cluster_id_is_known() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut cluster = Cluster::new(1..=2);
@@ -514,8 +511,8 @@ fn a_directory_is_not_touched_before_it_is_known_whose_it_is() {
 fn forge_snapshot(path: &Path, from: &str, to: &str) {
     let (bytes, mut forged, mut crc) = (std::fs::read(path).unwrap(), Vec::new(), 0);
     let mut rest = &bytes[..];
-    while let Some((header, behind)) = rest.split_first_chunk::<8>() {
-        let (body, next) = behind.split_at(u32::from_le_bytes(header[..4].try_into().unwrap()) as usize);
+    while let Some((header, after_header)) = rest.split_first_chunk::<8>() {
+        let (body, next) = after_header.split_at(u32::from_le_bytes(header[..4].try_into().unwrap()) as usize);
         let mut json = String::from_utf8_lossy(&body[1..]).replace(from, to);
         if next.is_empty() {
             json = format!("{}:{crc}}}", json.rsplit_once(':').unwrap().0);
@@ -546,7 +543,7 @@ async fn with_snapshots() -> Cluster {
             propose(&cluster.nodes[&1], "often").await;
         }
     };
-    in_time(purged, "the wait for snapshots").await;
+    with_timeout(purged, "the wait for snapshots").await;
     cluster
 }
 
@@ -556,10 +553,10 @@ async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metada
     cluster.stop(3).await;
     propose(&cluster.nodes[&1], "without-it").await;
     snapshots(&cluster.path(3)).iter().for_each(|path| forge_snapshot(path, "early", "other"));
-    let reason = match in_time(Quorum::start(cluster.config(3)), "a start").await {
+    let reason = match with_timeout(Quorum::start(cluster.config(3)), "a start").await {
         Err(error) => error.to_string(),
         Ok(quorum) => {
-            let reason = in_time(quorum.failed(), "the comparison of images").await;
+            let reason = with_timeout(quorum.failed(), "the comparison of images").await;
             quorum.shutdown().await;
             reason
         }
@@ -567,7 +564,7 @@ async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metada
     assert!(reason.contains("differs from the cluster's"), "{reason}");
     std::fs::remove_dir_all(cluster.path(3).join(raft::METADATA_DIR)).unwrap();
     cluster.start([3]).await;
-    assert!(has(&cluster.agree().await, "early"));
+    assert!(has(&cluster.await_same_image().await, "early"));
     cluster.stop_all().await;
 }
 
@@ -580,6 +577,6 @@ async fn a_snapshot_that_is_damaged_on_the_leader_is_rewritten_before_it_is_sent
     std::fs::remove_dir_all(cluster.path(replaced)).unwrap();
     snapshots(&cluster.path(leader)).iter().for_each(|path| std::fs::write(path, "damaged").unwrap());
     cluster.start([replaced]).await;
-    assert!(has(&cluster.agree().await, "early"));
+    assert!(has(&cluster.await_same_image().await, "early"));
     cluster.stop_all().await;
 }

@@ -136,7 +136,7 @@ impl Cluster {
     /// its replicas.
     fn possible_replicas(&self, image: &Image, wanted: i16, key: Option<&str>) -> i16 {
         let alive = image.brokers().filter(|broker| !broker.fenced).count();
-        let brokers = if self.quorum.is_alone() { alive } else { image.brokers().count() };
+        let brokers = if self.quorum.is_single_node() { alive } else { image.brokers().count() };
         // If the node list does not name the brokers, the default is only an upper bound.
         let key = key.filter(|key| self.source.expected_brokers().is_some() || self.source.get(key).is_some());
         let possible = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);

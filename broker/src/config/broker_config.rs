@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::{Members, QuorumConfig};
+use raft::{MultiNodeConfig, QuorumConfig};
 use security::Secret;
 use state::group::GroupConfig;
 use state::liveness::LivenessConfig;
@@ -327,7 +327,7 @@ impl BrokerConfig {
     }
 
     /// Returns the metadata quorum's configuration. `members` is `None` on a single node.
-    pub(crate) fn quorum(&self, members: Option<Members>) -> QuorumConfig {
+    pub(crate) fn quorum(&self, members: Option<MultiNodeConfig>) -> QuorumConfig {
         let min_insync_replicas = match self.topic_values.get("min.insync.replicas") {
             Some(Value::Integer(number)) => i32::try_from(*number).ok().filter(|_| members.is_some()),
             _ => None,

@@ -91,7 +91,7 @@ fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     let replica = |member: &MemberDescription| {
         // Followers do not fetch; the leader pushes entries to them. Both timestamps are therefore the time of last
         // contact, since a reachable member catches up almost immediately.
-        let silence_ms = member.silence.and_then(|silence| i64::try_from(silence.as_millis()).ok());
+        let silence_ms = member.idle_time.and_then(|silence| i64::try_from(silence.as_millis()).ok());
         let timestamp = silence_ms.map_or(UNKNOWN, |silence_ms| now_ms - silence_ms);
         ReplicaState {
             replica_id: member.node_id,
@@ -128,7 +128,7 @@ mod tests {
         let member = |node_id, last_log_index, silence_ms: Option<u64>| MemberDescription {
             node_id,
             last_log_index,
-            silence: silence_ms.map(Duration::from_millis),
+            idle_time: silence_ms.map(Duration::from_millis),
             ..Default::default()
         };
         let description = QuorumDescription {

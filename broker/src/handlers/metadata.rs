@@ -148,7 +148,7 @@ async fn create(context: &Context, wanted: &[MetadataRequestTopic]) -> BTreeMap<
     }
     let cluster = context.broker.cluster();
     let creating = cluster.auto_create(&names);
-    let mut refused = match cluster.quorum().is_alone() {
+    let mut refused = match cluster.quorum().is_single_node() {
         // A single node applies its own changes, so creation must not be cancelled.
         true => creating.await,
         false => timeout(CREATION_PATIENCE, creating).await.unwrap_or_default(),

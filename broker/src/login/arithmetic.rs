@@ -8,7 +8,7 @@ use std::future::Future;
 use std::sync::LazyLock;
 use std::thread::available_parallelism;
 
-use raft::in_turns;
+use raft::run_with_permits;
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
@@ -23,7 +23,7 @@ static TURNS: LazyLock<Semaphore> =
 pub(crate) async fn calculate<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, JoinError> {
-    in_turns(&TURNS, work).await
+    run_with_permits(&TURNS, work).await
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Rece
             _ = stop.changed() => return,
         }
         let image = Arc::clone(&images.borrow_and_update());
-        let events = observer.compare(image, Instant::now(), &cluster.quorum().silences());
+        let events = observer.compare(image, Instant::now(), &cluster.quorum().heartbeat_ages());
         ISR_SHRINKS.add(events.shrinks);
         ISR_EXPANDS.add(events.expands);
         if cluster.quorum().is_controller() {

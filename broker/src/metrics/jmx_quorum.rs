@@ -12,7 +12,7 @@ static GROWTH: Growth<3> = Growth::new();
 
 pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
-    let (status, totals) = (quorum.status(), quorum.totals());
+    let (status, totals) = (quorum.status(), quorum.metrics());
     let is_leader = quorum.is_controller();
     // A partitioned node may still believe that it is the leader.
     let leader_id = status.leader_id.filter(|id| is_leader || *id != status.node_id);
@@ -78,7 +78,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 /// Writes this node's progress in applying the metadata log.
 fn write_applied(view: &View<'_>, is_leader: bool, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
-    let (status, totals) = (quorum.status(), quorum.totals());
+    let (status, totals) = (quorum.status(), quorum.metrics());
     // Committed entries are applied almost immediately, except on a node partitioned from the controller.
     let lag_ms = if is_leader { 0 } else { view.broker.partitions().out_of_service_ms() };
     let errors = METADATA_ERRORS.get() + view.broker.telemetry().not_in_force.get();

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use raft::{MemberTls, Members};
+use raft::{MemberTls, MultiNodeConfig};
 
 use super::BrokerError;
 use crate::cluster::PeerKeys;
@@ -32,7 +32,7 @@ pub(super) fn bind_controllers(
     config: &BrokerConfig,
     membership: &Membership,
     certificates: &[Arc<Certificates>],
-) -> Result<Members, BrokerError> {
+) -> Result<MultiNodeConfig, BrokerError> {
     let (mut sockets, mut reached) = (Vec::new(), None);
     for mut listener in membership.listeners() {
         if listener.port != 0 && config.listeners.iter().any(|other| other.port == listener.port) {
@@ -61,7 +61,7 @@ pub(super) fn bind_controllers(
         own.or(reached).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
     let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
-    Ok(Members { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
+    Ok(MultiNodeConfig { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
 }
 
 /// The TLS configuration between controllers, if their listener uses TLS.

@@ -87,7 +87,7 @@ pub(super) async fn register(
                 }
                 if is_counted_on {
                     log_dir.record_incarnations(&[incarnation_id])?;
-                    quorum.restore_reported().await?;
+                    quorum.clear_restored_flag().await?;
                 }
                 return Ok(epoch);
             }

@@ -8,32 +8,32 @@
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::callers::Origin;
-use super::greeting::Hello;
-use super::message::Unwelcome;
+use super::handshake::Hello;
+use super::message::HandshakeRejected;
 use super::node::Node;
+use super::pending_handshakes::Origin;
 use crate::types::{Address, Member};
 
 /// Limits the checks in progress, so that a flood of handshakes is not passed on to the other nodes.
 pub(super) struct AddressChecks {
     from_nodes: Semaphore,
-    from_elsewhere: Semaphore,
+    from_unknown: Semaphore,
 }
 
 impl Default for AddressChecks {
     fn default() -> AddressChecks {
-        AddressChecks { from_nodes: Semaphore::new(8), from_elsewhere: Semaphore::new(4) }
+        AddressChecks { from_nodes: Semaphore::new(8), from_unknown: Semaphore::new(4) }
     }
 }
 
 /// Rejects a caller unless it is a configured node or already a member.
-pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result<(), Unwelcome> {
-    if node.me.is_calling_with(caller.nonce.as_bytes()) {
+pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result<(), HandshakeRejected> {
+    if node.me.has_outbound_nonce(caller.nonce.as_bytes()) {
         return Ok(());
     }
-    node.me.rollout.loaded().await;
+    node.me.rollout.wait_until_loaded().await;
     let checks = &node.address_checks;
-    let _permit = if origin.is_stranger() { &checks.from_elsewhere } else { &checks.from_nodes }.acquire().await;
+    let _permit = if origin.is_unknown() { &checks.from_unknown } else { &checks.from_nodes }.acquire().await;
     for address in candidates(node, caller) {
         let confirmed = timeout(node.connections.request_timeout / 2, node.connections.confirm(&address, caller));
         if confirmed.await == Ok(true) {
@@ -42,7 +42,7 @@ pub(super) async fn check(node: &Node, caller: &Hello, origin: Origin) -> Result
     }
     // Prefer the more specific error if the caller has a copy of a running node's directory.
     node.connections.check_not_duplicate(caller).await?;
-    Err(Unwelcome::Stranger(format!(
+    Err(HandshakeRejected::Unauthenticated(format!(
         "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing \
          members are admitted, and the connecting node does not respond at any of their addresses. To add a node, \
          set ottla.cluster.secret to the same value on every node",
@@ -55,7 +55,7 @@ fn candidates(node: &Node, caller: &Hello) -> Vec<Address> {
     let connections = &node.connections;
     let membership = node.core().map_or_else(|| node.stored_membership(), |core| core.membership());
     let is_known = connections.is_listed(&caller.address)
-        || connections.heard(&caller.directory_id).as_ref() == Some(&caller.address)
+        || connections.advertised(&caller.directory_id).as_ref() == Some(&caller.address)
         || membership.nodes().any(|(_, member)| is_at_address_of(member, caller));
     if is_known {
         return vec![caller.address.clone()];

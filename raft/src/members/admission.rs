@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use super::message::{Condition, Known, Status};
-use super::raft_requests::lost_entries;
+use super::message::{LogHealth, NodeInfo, NodeStatus};
+use super::raft_requests::lost_entries_message;
 use crate::meta_properties::is_same_directory;
 use crate::types::{LogId, Member, RaftId, diverge, generation, is_quorum, node_id};
 use crate::wal::WalPosition;
@@ -16,19 +16,19 @@ const RECOVER: &str =
 
 /// A node and the state that it reports.
 #[derive(Clone, Debug)]
-pub(super) struct Report {
+pub(super) struct NodeReport {
     pub(super) member: Member,
-    pub(super) known: Known,
+    pub(super) info: NodeInfo,
 }
 
 /// The inputs of the admission decision.
 pub(super) struct Evidence<'a> {
-    pub(super) own: &'a Report,
-    pub(super) peers: &'a [Report],
+    pub(super) own: &'a NodeReport,
+    pub(super) peers: &'a [NodeReport],
     /// Whether every node of the configured list responded.
     pub(super) is_list_complete: bool,
     /// Whether absent nodes, which may be starting too, have had time to respond.
-    pub(super) is_grace_over: bool,
+    pub(super) grace_expired: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,9 +53,9 @@ pub(super) enum Decision {
     Stop(String),
 }
 
-impl Report {
-    fn status(&self) -> Option<&Status> {
-        self.known.status.as_ref()
+impl NodeReport {
+    fn status(&self) -> Option<&NodeStatus> {
+        self.info.status.as_ref()
     }
 
     fn last_log_id(&self) -> Option<LogId> {
@@ -66,21 +66,21 @@ impl Report {
         self.status()?.committed
     }
 
-    fn condition(&self) -> Condition {
-        self.status().map_or(Condition::Intact, |status| status.condition)
+    fn condition(&self) -> LogHealth {
+        self.status().map_or(LogHealth::Intact, |status| status.health)
     }
 
     fn is_active_controller(&self) -> bool {
         match self.status() {
             Some(status) => status.is_active_controller,
             // An older release reports only its leader.
-            None => self.known.leader.is_some_and(|leader| node_id(leader) == self.member.node_id),
+            None => self.info.leader.is_some_and(|leader| node_id(leader) == self.member.node_id),
         }
     }
 
     /// The generations of a node in this report's membership.
-    fn generations_of(&self, node_id: i32) -> impl Iterator<Item = (&RaftId, &Member)> {
-        self.known.members.iter().filter(move |(_, member)| member.node_id == node_id)
+    fn generations(&self, node_id: i32) -> impl Iterator<Item = (&RaftId, &Member)> {
+        self.info.members.iter().filter(move |(_, member)| member.node_id == node_id)
     }
 
     fn is_sole_voter(&self) -> bool {
@@ -90,12 +90,17 @@ impl Report {
 }
 
 /// Returns the evidence, if any peer has some, that this node's directory was rolled back to an older state.
-pub(super) fn contradiction(own: &Report, own_id: RaftId, durable: WalPosition, peers: &[Report]) -> Option<String> {
+pub(super) fn rollback_evidence(
+    own: &NodeReport,
+    own_id: RaftId,
+    durable: WalPosition,
+    peers: &[NodeReport],
+) -> Option<String> {
     peers.iter().find_map(|peer| {
-        let witnessed = peer.status().and_then(|status| status.witnessed.get(&own.member.directory_id));
+        let witnessed = peer.status().and_then(|status| status.peer_positions.get(&own.member.directory_id));
         let proof = if witnessed.is_some_and(|witnessed| *witnessed > durable) {
             "has seen a later state of this node's metadata log"
-        } else if peer.generations_of(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
+        } else if peer.generations(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
             "has seen a later generation of this node"
         } else if own.is_sole_voter() && peer.last_log_id() > own.last_log_id() {
             "has a longer metadata log than its only voter"
@@ -118,21 +123,21 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
     // Only observers can detect a rollback of a sole voter.
     let is_complete = evidence.is_list_complete
         && match longest.is_sole_voter() {
-            true => longest.known.members.keys().all(|id| report_of(*id).is_some()),
+            true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
             false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
         };
-    if own.condition() == Condition::Intact {
+    if own.condition() == LogHealth::Intact {
         return match is_quorum(voters, |id| report_of(id).is_some()) {
-            true if is_complete || evidence.is_grace_over => Decision::Resume { has_controller: false },
+            true if is_complete || evidence.grace_expired => Decision::Resume { has_controller: false },
             true => Decision::AwaitAbsent,
             false => Decision::Wait(format!("a majority of the voters must be running; {RECOVER}")),
         };
     }
     let is_intact = |id: RaftId| {
-        let is_that_member = |report: &Report| {
-            longest.known.members.get(&id).is_some_and(|member| member.directory_id == report.member.directory_id)
+        let is_that_member = |report: &NodeReport| {
+            longest.info.members.get(&id).is_some_and(|member| member.directory_id == report.member.directory_id)
         };
-        report_of(id).is_some_and(|report| report.condition() == Condition::Intact && is_that_member(report))
+        report_of(id).is_some_and(|report| report.condition() == LogHealth::Intact && is_that_member(report))
     };
     if is_quorum(voters, is_intact) {
         return Decision::Wait(
@@ -145,21 +150,21 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
              or the others have elected a controller; {RECOVER}"
         ));
     }
-    if !is_complete && !evidence.is_grace_over {
+    if !is_complete && !evidence.grace_expired {
         return Decision::AwaitAbsent;
     }
     rebuild(evidence, longest).unwrap_or_else(|reason| Decision::Wait(format!("{reason}; {RECOVER}")))
 }
 
-fn decide_with_controller(own: &Report, controller: &Report) -> Decision {
+fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Decision {
     let (node_id, controller_id) = (own.member.node_id, controller.member.node_id);
     if let (Some(committed), Some(status)) = (own.committed(), controller.status()) {
         let is_too_short = status.last_log_id.is_none_or(|last| last.index < committed.index);
         if is_too_short || status.last_log_id.iter().chain(&status.committed).any(|id| diverge(committed, *id)) {
-            return Decision::Stop(lost_entries(controller_id, committed));
+            return Decision::Stop(lost_entries_message(controller_id, committed));
         }
     }
-    let generations = || controller.generations_of(node_id).map(|(_, member)| member.directory_id.as_str());
+    let generations = || controller.generations(node_id).map(|(_, member)| member.directory_id.as_str());
     let own_id = own.member.directory_id.as_str();
     if own.committed().is_some() && generations().next().is_none() {
         return Decision::Stop(format!(
@@ -175,7 +180,7 @@ fn decide_with_controller(own: &Report, controller: &Report) -> Decision {
              one: use that directory, or an empty one"
         ));
     }
-    match is_member && own.condition() == Condition::Intact {
+    match is_member && own.condition() == LogHealth::Intact {
         true => Decision::Resume { has_controller: true },
         false => Decision::Rejoin(controller.member.clone()),
     }
@@ -183,14 +188,14 @@ fn decide_with_controller(own: &Report, controller: &Report) -> Decision {
 
 /// Decides once every voter has reported. The longest log is accepted, unless a node shows that more was committed or
 /// a voter's last log position is unknown.
-fn rebuild(evidence: &Evidence<'_>, longest: &Report) -> Result<Decision, String> {
+fn rebuild(evidence: &Evidence<'_>, longest: &NodeReport) -> Result<Decision, String> {
     let all = || evidence.peers.iter().chain([evidence.own]);
     let voters: BTreeSet<RaftId> =
         longest.status().into_iter().flat_map(|status| status.voters.iter().flatten()).copied().collect();
-    let is_voter = |report: &&Report| voters.iter().any(|id| node_id(*id) == report.member.node_id);
-    let is_unbounded = |report: &&Report| {
-        let is_member = longest.known.members.values().any(|member| member.directory_id == report.member.directory_id);
-        report.status().is_none() || report.condition() == Condition::Lost || !(report.known.has_log || is_member)
+    let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
+    let is_unbounded = |report: &&NodeReport| {
+        let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);
+        report.status().is_none() || report.condition() == LogHealth::Lost || !(report.info.has_log || is_member)
     };
     if let Some(report) = all().filter(is_voter).find(is_unbounded) {
         return Err(format!(
@@ -198,14 +203,14 @@ fn rebuild(evidence: &Evidence<'_>, longest: &Report) -> Result<Decision, String
             report.member.node_id
         ));
     }
-    let Some(longest_log) = all().filter(is_voter).filter_map(Report::last_log_id).max() else {
+    let Some(longest_log) = all().filter(is_voter).filter_map(NodeReport::last_log_id).max() else {
         return Err("no voter has a readable metadata log".to_owned());
     };
     let is_beyond = |committed: LogId| committed.index > longest_log.index || diverge(committed, longest_log);
     if let Some(report) = all().find(|report| report.committed().is_some_and(is_beyond)) {
         return Err(format!("node {} had committed metadata that no voter can read", report.member.node_id));
     }
-    let own = longest.generations_of(evidence.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
+    let own = longest.generations(evidence.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
     let (id, member) = own.ok_or("this node is not a voter, and the voters have not elected a controller")?;
     let term = all().filter_map(|report| Some(report.status()?.term)).max().unwrap_or(0) + 1;
     Ok(Decision::Rebuild { id: *id, member: member.clone(), term, longest_log })

@@ -15,12 +15,12 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::connections::Target;
+use super::connection_pool::Target;
 use super::lock;
 use super::message::{Reply, Request};
 use super::node::Node;
 use crate::config::QuorumConfig;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::runtime::jitter;
 use crate::types::{LogId, Membership, RaftId, Vote, is_quorum};
 
@@ -37,12 +37,12 @@ pub(super) struct Elections {
     /// A candidate waits this long for votes.
     election_timeout: Duration,
     backoff_max: Duration,
-    state: Mutex<State>,
-    /// Signalled when `State::campaign_at` moves to an earlier time.
+    state: Mutex<ElectionState>,
+    /// Signalled when `ElectionState::campaign_at` moves to an earlier time.
     rescheduled: Notify,
 }
 
-struct State {
+struct ElectionState {
     campaign_at: Instant,
     lease_until: Instant,
     /// This node's request while it collects votes.
@@ -60,7 +60,12 @@ impl Elections {
             fetch_timeout: Duration::from_millis(config.election_timeout_max_ms + config.election_timeout_min_ms),
             election_timeout: Duration::from_millis(config.vote_timeout_ms),
             backoff_max: Duration::from_millis(config.election_backoff_max_ms),
-            state: Mutex::new(State { campaign_at: now, lease_until: now, candidacy: None, required_log: None }),
+            state: Mutex::new(ElectionState {
+                campaign_at: now,
+                lease_until: now,
+                candidacy: None,
+                required_log: None,
+            }),
             rescheduled: Notify::new(),
         }
     }
@@ -70,18 +75,18 @@ impl Elections {
     }
 
     /// Renews the leader's lease after accepting one of its messages.
-    pub(super) fn heard_leader(&self) {
+    pub(super) fn renew_leader_lease(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now + self.lease, now + self.fetch_timeout);
     }
 
     /// Postpones this node's campaign after granting a vote, to give that candidate time to win.
-    pub(super) fn granted_vote(&self, flush_allowance: Duration) {
+    pub(super) fn on_vote_granted(&self, flush_allowance: Duration) {
         lock(&self.state).campaign_at = Instant::now() + self.election_timeout + flush_allowance * 2;
     }
 
     /// Returns the reason, if any, to reject a vote request before it reaches openraft.
-    pub(super) fn objection(&self, request: &VoteRequest<RaftId>) -> Option<&'static str> {
+    pub(super) fn vote_rejection_reason(&self, request: &VoteRequest<RaftId>) -> Option<&'static str> {
         let state = lock(&self.state);
         // Of two simultaneous candidates with equal logs, the one with the higher id wins.
         let is_outranked =
@@ -95,7 +100,7 @@ impl Elections {
         }
     }
 
-    fn may_lead(&self, core: &Core) -> bool {
+    fn may_lead(&self, core: &RaftHandles) -> bool {
         core.wal.last_log_id() >= lock(&self.state).required_log
     }
 
@@ -104,7 +109,7 @@ impl Elections {
     }
 
     /// Records that an openraft election was triggered without a campaign. A campaign follows if that election fails.
-    pub(super) fn started_directly(&self) {
+    pub(super) fn on_direct_election(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now, now);
         self.rescheduled.notify_one();
@@ -113,14 +118,14 @@ impl Elections {
 
 /// Starts an election after the leader's process has exited. Every voter does so immediately, which is the only way to
 /// end openraft's leader lease early. The voter with the highest id wins if its log is as long as the others'.
-pub(super) async fn leader_is_gone(node: &Node, core: &Core) {
+pub(super) async fn on_leader_exit(node: &Node, core: &RaftHandles) {
     if node.elections.may_lead(core) && core.raft.trigger().elect().await.is_ok() {
-        node.elections.started_directly();
+        node.elections.on_direct_election();
     }
 }
 
 /// Campaigns whenever this node is a voter without a leader. Returns when openraft has stopped.
-pub(super) async fn run(node: &Arc<Node>, core: &Core) {
+pub(super) async fn run(node: &Arc<Node>, core: &RaftHandles) {
     let (elections, mut metrics, mut failures) = (&node.elections, core.raft.metrics(), 0);
     loop {
         let eligible = metrics.wait_for(|metrics| {
@@ -146,7 +151,7 @@ pub(super) async fn run(node: &Arc<Node>, core: &Core) {
             sleep(FIRST_BACKOFF / 10 + jitter(backoff + node.flush_allowance())).await;
         }
         // A campaign would undo an election that is about to succeed.
-        drop(node.connections.open_votes.write().await);
+        drop(node.connections.votes_in_flight.write().await);
         let Ok(state) = core.raft.with_raft_state(|state| state.server_state).await else { return };
         if state == ServerState::Leader || Instant::now() < elections.campaign_at() {
             continue;
@@ -158,7 +163,7 @@ pub(super) async fn run(node: &Arc<Node>, core: &Core) {
 }
 
 /// Returns whether this node was elected.
-async fn campaign(node: &Node, core: &Core, membership: &Membership, wait: Duration) -> bool {
+async fn campaign(node: &Node, core: &RaftHandles, membership: &Membership, wait: Duration) -> bool {
     let vote = Vote::new(core.wal.vote().leader_id.term + 1, core.id);
     let request = VoteRequest::new(vote, core.wal.last_log_id());
     lock(&node.elections.state).candidacy = Some(request.clone());
@@ -177,7 +182,7 @@ async fn campaign(node: &Node, core: &Core, membership: &Membership, wait: Durat
 /// Returns whether a majority has durably voted for `request`.
 async fn collect_votes(
     node: &Node,
-    core: &Core,
+    core: &RaftHandles,
     membership: &Membership,
     request: &VoteRequest<RaftId>,
     wait: Duration,
@@ -192,12 +197,12 @@ async fn collect_votes(
     }
     let (mut granted, mut deadline) = (BTreeSet::from([core.id]), Instant::now() + wait);
     while !is_quorum(membership.membership().get_joint_config(), |id| granted.contains(&id)) {
-        let Ok(Some(Ok((id, answer)))) = timeout_at(deadline, calls.join_next()).await else { return false };
-        match answer.map(|answer| answer.reply) {
-            Ok(Reply::Vote(response)) if response.vote_granted => granted.extend([id]),
-            Ok(Reply::Vote(response)) if is_outdated(request, &response) => {
+        let Ok(Some(Ok((id, response)))) = timeout_at(deadline, calls.join_next()).await else { return false };
+        match response.map(|response| response.reply) {
+            Ok(Reply::Vote(vote)) if vote.vote_granted => granted.extend([id]),
+            Ok(Reply::Vote(vote)) if is_outdated(request, &vote) => {
                 // Adopt the term with its lowest possible vote, which cannot depose a leader of that term.
-                let adopted = VoteRequest::new(Vote::new(response.vote.leader_id.term, 0), request.last_log_id);
+                let adopted = VoteRequest::new(Vote::new(vote.vote.leader_id.term, 0), request.last_log_id);
                 let _ = core.raft.vote(adopted).await;
                 return false;
             }

@@ -11,14 +11,14 @@ use openraft::ServerState;
 use state::cluster::MetadataVersion;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::connections::Target;
+use super::connection_pool::Target;
 use super::message::{Reply, Request};
 use super::node::Node;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::types::Vote;
 
 /// Sends keepalives whenever this node leads. Returns when openraft has stopped.
-pub(super) async fn run(node: &Node, core: &Core) {
+pub(super) async fn run(node: &Node, core: &RaftHandles) {
     let (interval, mut metrics) = (node.lease / 3, core.raft.metrics());
     while metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.is_ok() {
         sleep(interval / 2).await;
@@ -26,9 +26,9 @@ pub(super) async fn run(node: &Node, core: &Core) {
     }
 }
 
-async fn send(node: &Node, core: &Core, interval: Duration) {
-    let (vote, membership, silences) = (core.wal.vote(), core.membership(), node.majority.silences());
-    let is_overdue = |id: &_| *id != core.id && silences.get(id).is_none_or(|silence| *silence > interval);
+async fn send(node: &Node, core: &RaftHandles, interval: Duration) {
+    let (vote, membership, idle_times) = (core.wal.vote(), core.membership(), node.leader_lease.idle_times());
+    let is_overdue = |id: &_| *id != core.id && idle_times.get(id).is_none_or(|idle| *idle > interval);
     let overdue =
         membership.voter_ids().filter(is_overdue).filter_map(|id| Some((id, membership.membership().get_node(&id)?)));
     let overdue: Vec<_> =
@@ -36,7 +36,7 @@ async fn send(node: &Node, core: &Core, interval: Duration) {
     if overdue.is_empty()
         || !vote.committed
         || vote.leader_id.node_id != core.id
-        || !is_working(node, core, interval).await
+        || !is_responsive(node, core, interval).await
     {
         return;
     }
@@ -45,31 +45,31 @@ async fn send(node: &Node, core: &Core, interval: Duration) {
         |member: &_| node.connections.call(Target::Member(Clone::clone(member)), Request::Keepalive(vote), interval);
     let calls: Vec<_> = overdue.into_iter().map(|(id, member)| (id, call(member))).collect();
     for (id, call) in calls {
-        if let Ok(Ok(answer)) = timeout_at(sent_at + interval, call).await
-            && matches!(answer.reply, Reply::Agreed)
+        if let Ok(Ok(response)) = timeout_at(sent_at + interval, call).await
+            && matches!(response.reply, Reply::Ack)
         {
-            node.majority.accepted(vote.leader_id, id, sent_at);
+            node.leader_lease.record_ack(vote.leader_id, id, sent_at);
         }
     }
 }
 
 /// Whether openraft responds, or waits for a flush that is not overdue.
-async fn is_working(node: &Node, core: &Core, limit: Duration) -> bool {
+async fn is_responsive(node: &Node, core: &RaftHandles, limit: Duration) -> bool {
     match core.wal.flush_state().flushing_since {
         Some(_) => !is_stalled(node, core),
         None => timeout(limit / 2, core.raft.with_raft_state(|_| ())).await.is_ok(),
     }
 }
 
-fn is_stalled(node: &Node, core: &Core) -> bool {
+fn is_stalled(node: &Node, core: &RaftHandles) -> bool {
     core.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
 }
 
 /// Renews the lease of `leader` if this node has voted for it, and for no later candidate.
-pub(super) fn answer(node: &Node, core: &Core, leader: Vote) -> Reply {
+pub(super) fn handle(node: &Node, core: &RaftHandles, leader: Vote) -> Reply {
     if core.wal.vote().leader_id != leader.leader_id || is_stalled(node, core) || node.has_failed() {
-        return Reply::Refused(format!("node {} does not follow that leader", node.me.node_id));
+        return Reply::Rejected(format!("node {} does not follow that leader", node.me.node_id));
     }
-    node.elections.heard_leader();
-    Reply::Agreed
+    node.elections.renew_leader_lease();
+    Reply::Ack
 }

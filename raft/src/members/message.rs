@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use state::cluster::Command;
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 
-use super::witness::Positions;
+use super::peer_positions::Positions;
 use crate::error::ProposeError;
-use crate::proposals::Done;
+use crate::proposals::ProposalOutcome;
 use crate::types::{Address, LogId, Member, Membership, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::{WalPosition, WalStore};
 
@@ -37,22 +37,25 @@ pub(super) enum Request {
         meta: SnapshotMeta,
     },
     /// Requests the node's view of the cluster.
-    Inquire,
+    #[serde(rename = "Inquire")]
+    NodeInfo,
     /// Asks the node to persist the id of a cluster that is being bootstrapped.
-    Agree {
+    #[serde(rename = "Agree")]
+    PrepareBootstrap {
         cluster_id: String,
     },
     /// Asks the leader to add a member.
     Join(Member),
     /// Requests the leader's commit index.
-    Committed,
+    #[serde(rename = "Committed")]
+    CommitIndex,
     Propose(Command),
     Heartbeat(Heartbeat),
-    /// Renews the leader's lease. From protocol 2 on; the reply is `Agreed`.
+    /// Renews the leader's lease. From protocol 2 on; the reply is `Ack`.
     Keepalive(Vote),
     /// Requests the replication progress of all members from the leader.
     Describe,
-    /// Requests the hash of the node's image at this log index. Only sent to nodes that report a [`Status`].
+    /// Requests the hash of the node's image at this log index. Only sent to nodes that report a [`NodeStatus`].
     ImageHash {
         index: u64,
     },
@@ -63,26 +66,31 @@ pub(super) enum Reply {
     AppendEntries(AppendEntriesResponse<RaftId>),
     Vote(VoteResponse<RaftId>),
     Snapshot(SnapshotResponse<RaftId>),
-    Known(Box<Known>),
-    Agreed,
+    #[serde(rename = "Known")]
+    NodeInfo(Box<NodeInfo>),
+    #[serde(rename = "Agreed")]
+    Ack,
     /// The Raft id assigned to the joining node.
     Joined(RaftId),
-    Committed(u64),
+    #[serde(rename = "Committed")]
+    CommitIndex(u64),
     Described(super::QuorumDescription),
-    Proposed(Result<Done, ProposeError>),
+    Proposed(Result<ProposalOutcome, ProposeError>),
     /// The heartbeat response, or a Kafka error code.
-    Standing(Result<BrokerHeartbeatResponse, i16>),
+    #[serde(rename = "Standing")]
+    Heartbeat(Result<BrokerHeartbeatResponse, i16>),
     /// `None` if the node is at another entry.
     ImageHash(Option<u32>),
     /// The request must go to the leader, which is included if known.
     NotLeader(Option<Member>),
     /// The request was rejected without being processed.
-    Refused(String),
+    #[serde(rename = "Refused")]
+    Rejected(String),
 }
 
 /// A node's view of the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Known {
+pub(super) struct NodeInfo {
     /// Whether the node has a log. If not, it belongs to no cluster yet or has only just joined.
     pub(super) has_log: bool,
     /// The current cluster id; the one in the handshake may be outdated.
@@ -93,13 +101,14 @@ pub(super) struct Known {
     pub(super) leader: Option<RaftId>,
     /// Missing from protocol 1.
     #[serde(default)]
-    pub(super) status: Option<Status>,
+    pub(super) status: Option<NodeStatus>,
 }
 
 /// What a node reports about its log and its peers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Status {
-    pub(super) condition: Condition,
+pub(super) struct NodeStatus {
+    #[serde(rename = "condition")]
+    pub(super) health: LogHealth,
     /// Whether the node is the leader and a majority has recently confirmed that.
     pub(super) is_active_controller: bool,
     pub(super) term: u64,
@@ -108,14 +117,15 @@ pub(super) struct Status {
     /// 0 until the node has started openraft.
     pub(super) applied_index: u64,
     pub(super) voters: Vec<BTreeSet<RaftId>>,
-    pub(super) witnessed: Positions,
+    #[serde(rename = "witnessed")]
+    pub(super) peer_positions: Positions,
     /// The addresses that members have announced, by member id.
     pub(super) addresses: BTreeMap<String, Address>,
 }
 
 /// How far a node's metadata log can be trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Condition {
+pub(super) enum LogHealth {
     #[default]
     Intact,
     /// The log is a copy, rolled back or damaged.
@@ -127,7 +137,7 @@ pub(super) enum Condition {
 /// A summary of this node's metadata log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogSummary {
-    pub(super) condition: Condition,
+    pub(super) health: LogHealth,
     pub(super) durable: WalPosition,
     pub(super) term: u64,
     pub(super) last_log_id: Option<LogId>,
@@ -137,7 +147,7 @@ pub(super) struct LogSummary {
 
 impl LogSummary {
     /// Summarizes an intact log, leaving the membership empty.
-    pub(super) fn of(wal: &WalStore) -> LogSummary {
+    pub(super) fn from_wal(wal: &WalStore) -> LogSummary {
         LogSummary {
             durable: wal.flush_state().durable,
             term: wal.vote().leader_id.term,
@@ -149,7 +159,7 @@ impl LogSummary {
 
     /// Whether the node has belonged to a cluster. If so, it must never help to bootstrap another.
     pub(super) fn was_member(&self) -> bool {
-        self.last_log_id.is_some() || self.condition != Condition::Intact
+        self.last_log_id.is_some() || self.health != LogHealth::Intact
     }
 }
 
@@ -161,19 +171,21 @@ pub(super) enum CallError {
     Unreachable(io::Error),
     /// The request may have been sent, but no reply arrived.
     #[error("{0}")]
-    Unanswered(io::Error),
+    NoResponse(io::Error),
     /// One side rejected the handshake.
     #[error("{0}")]
-    Unwelcome(Unwelcome),
+    HandshakeRejected(HandshakeRejected),
 }
 
 /// The reason for rejecting a handshake. Both nodes log the same text, so it is worded in the third person.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub(super) enum Unwelcome {
+pub(super) enum HandshakeRejected {
     #[error("{0}")]
-    AnotherCluster(String),
+    #[serde(rename = "AnotherCluster")]
+    ClusterMismatch(String),
     #[error("{0}")]
-    Stranger(String),
+    #[serde(rename = "Stranger")]
+    Unauthenticated(String),
     /// The calling node is a copy of a node that is running.
     #[error("{0}")]
     Duplicate(String),
@@ -184,7 +196,7 @@ pub(super) enum Unwelcome {
 
 impl CallError {
     /// Whether the connection was refused, meaning that no process listens at the address.
-    pub(super) fn is_refused(&self) -> bool {
+    pub(super) fn is_connection_refused(&self) -> bool {
         matches!(self, CallError::Unreachable(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
@@ -198,8 +210,8 @@ impl CallError {
 impl From<CallError> for io::Error {
     fn from(error: CallError) -> io::Error {
         match error {
-            CallError::Unreachable(error) | CallError::Unanswered(error) => error,
-            CallError::Unwelcome(reason) => io::Error::new(io::ErrorKind::PermissionDenied, reason),
+            CallError::Unreachable(error) | CallError::NoResponse(error) => error,
+            CallError::HandshakeRejected(reason) => io::Error::new(io::ErrorKind::PermissionDenied, reason),
         }
     }
 }

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use openraft::raft::AppendEntriesResponse;
 
+use super::framed_stream::{FILE_CHUNK, FramedStream};
 use super::message::Reply;
 use super::node::Node;
-use super::wire::{PIECE, Wire};
 use crate::config::METADATA_DIR;
 use crate::frame::MAX_RECORD_BYTES;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::network::{PeerReply, PeerRequest, serve};
 use crate::runtime::blocking;
 use crate::snapshot::{self, SnapshotFile};
@@ -23,30 +23,34 @@ use crate::types::{LogId, SnapshotMeta, Vote, diverge, node_id};
 /// Bounds the requests that accumulate from leader retries while the disk hangs.
 pub(super) const IN_PROGRESS_MAX: usize = 32;
 
-pub(super) async fn answer(node: &Node, core: &Core, request: PeerRequest) -> Reply {
+pub(super) async fn handle(node: &Node, core: &RaftHandles, request: PeerRequest) -> Reply {
     let Ok(_slot) = node.raft_requests.try_acquire() else {
-        return Reply::Refused(format!("node {} is waiting for its disk", node.me.node_id));
+        return Reply::Rejected(format!("node {} is waiting for its disk", node.me.node_id));
     };
-    if let Some(reason) = objection(node, core, &request) {
-        return Reply::Refused(reason);
+    if let Some(reason) = rejection_reason(node, core, &request) {
+        return Reply::Rejected(reason);
     }
     let reply = serve(&core.raft, request).await;
     match &reply {
-        PeerReply::Vote(Ok(response)) if response.vote_granted => node.elections.granted_vote(node.flush_allowance()),
+        PeerReply::Vote(Ok(response)) if response.vote_granted => {
+            node.elections.on_vote_granted(node.flush_allowance())
+        }
         PeerReply::AppendEntries(Ok(AppendEntriesResponse::HigherVote(_))) => {}
-        PeerReply::AppendEntries(Ok(_)) => node.elections.heard_leader(),
+        PeerReply::AppendEntries(Ok(_)) => node.elections.renew_leader_lease(),
         _ => {}
     }
     reply.into()
 }
 
-fn objection(node: &Node, core: &Core, request: &PeerRequest) -> Option<String> {
+fn rejection_reason(node: &Node, core: &RaftHandles, request: &PeerRequest) -> Option<String> {
     if node.has_failed() {
         return Some(format!("node {} is stopping", node.me.node_id));
     }
     match request {
-        PeerRequest::Vote(_) if node.is_in_office(core) => Some("the voter is the active controller".to_owned()),
-        PeerRequest::Vote(request) => node.elections.objection(request).map(str::to_owned),
+        PeerRequest::Vote(_) if node.is_active_controller(core) => {
+            Some("the voter is the active controller".to_owned())
+        }
+        PeerRequest::Vote(request) => node.elections.vote_rejection_reason(request).map(str::to_owned),
         PeerRequest::AppendEntries(request) => {
             let entries = request.entries.iter().map(|entry| entry.log_id);
             check_history(node, core, request.vote, request.prev_log_id.into_iter().chain(entries))
@@ -56,17 +60,22 @@ fn objection(node: &Node, core: &Core, request: &PeerRequest) -> Option<String> 
 }
 
 /// Stops the node if the current leader has an entry that cannot be in one log with this node's committed entry.
-fn check_history(node: &Node, core: &Core, leader: Vote, mut log_ids: impl Iterator<Item = LogId>) -> Option<String> {
+fn check_history(
+    node: &Node,
+    core: &RaftHandles,
+    leader: Vote,
+    mut log_ids: impl Iterator<Item = LogId>,
+) -> Option<String> {
     // A deposed leader may have uncommitted entries that diverge. openraft rejects its requests.
     let committed = core.wal.committed().filter(|_| leader >= core.wal.vote())?;
     log_ids.find(|log_id| diverge(committed, *log_id))?;
-    let reason = lost_entries(node_id(leader.leader_id.node_id), committed);
+    let reason = lost_entries_message(node_id(leader.leader_id.node_id), committed);
     node.fail(reason.clone());
     Some(reason)
 }
 
 /// The error message for a node that has committed entries which the active controller lacks.
-pub(super) fn lost_entries(controller_id: i32, committed: LogId) -> String {
+pub(super) fn lost_entries_message(controller_id: i32, committed: LogId) -> String {
     format!(
         "the cluster has lost committed metadata: this node has committed entry {}, and the active controller, node \
          {controller_id}, does not have it. Other nodes were probably restored from older copies while this node was down. \
@@ -79,16 +88,16 @@ pub(super) fn lost_entries(controller_id: i32, committed: LogId) -> String {
 /// Receives the file that follows a snapshot request, and installs it.
 pub(super) async fn receive_snapshot(
     node: &Node,
-    core: &Core,
+    core: &RaftHandles,
     vote: Vote,
     meta: SnapshotMeta,
-    wire: &mut Wire,
+    wire: &mut FramedStream,
 ) -> io::Result<Reply> {
-    let SnapshotFile { path } = snapshot::receiving(&node.dir.join(METADATA_DIR));
+    let SnapshotFile { path } = snapshot::temp_file_for_receiving(&node.dir.join(METADATA_DIR));
     let reply = match receive_file(node, &path, wire).await {
         Ok(()) => {
             let file = SnapshotFile { path: path.clone() };
-            Ok(answer(node, core, PeerRequest::Snapshot { vote, meta, file }).await)
+            Ok(handle(node, core, PeerRequest::Snapshot { vote, meta, file }).await)
         }
         Err(error) => Err(error),
     };
@@ -99,13 +108,13 @@ pub(super) async fn receive_snapshot(
     reply
 }
 
-async fn receive_file(node: &Node, path: &Path, wire: &mut Wire) -> io::Result<()> {
+async fn receive_file(node: &Node, path: &Path, wire: &mut FramedStream) -> io::Result<()> {
     let (disk, created) = (Arc::clone(&node.disk), path.to_owned());
     let file = blocking(move || disk.open(&created, true)).await??;
     let mut position = 0;
     loop {
         let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        if message.kind() != PIECE {
+        if message.kind() != FILE_CHUNK {
             return Err(io::ErrorKind::InvalidData.into());
         }
         let length = message.payload().len() as u64;

@@ -60,7 +60,7 @@ impl SecretRollout {
     }
 
     /// Waits until the data directory has been read, which includes the membership.
-    pub(super) async fn loaded(&self) {
+    pub(super) async fn wait_until_loaded(&self) {
         // The sender is a field of `self`, so the channel cannot close.
         let _ = self.pending.subscribe().wait_for(Option::is_some).await;
     }
@@ -74,7 +74,7 @@ impl SecretRollout {
     }
 
     /// Records that a member has proven the secret, which is required of it from then on.
-    pub(super) fn complete(&self, node_id: i32) {
+    pub(super) fn mark_proven(&self, node_id: i32) {
         self.pending.send_if_modified(|pending| pending.as_mut().is_some_and(|pending| pending.remove(&node_id)));
     }
 
@@ -109,7 +109,7 @@ mod tests {
         let mut rollout = SecretRollout::new();
         assert!(!rollout.is_pending(2) && stored().is_none());
         rollout.load([2, 3].into());
-        rollout.complete(2);
+        rollout.mark_proven(2);
         assert!(!rollout.is_pending(2) && rollout.is_pending(3) && !rollout.is_pending(4));
         rollout.save(&disk, dir.path()).await;
         assert_eq!(stored(), Some([3].into()));

@@ -1,6 +1,6 @@
 //! Opens the data directory of a cluster node and gets it admitted to the quorum.
 //!
-//! A node that has never had a log bootstraps or joins a cluster (`founding.rs`). Any other node polls its peers until
+//! A node that has never had a log bootstraps or joins a cluster (`bootstrap.rs`). Any other node polls its peers until
 //! `admission.rs` reaches a decision. Its log is not changed before that.
 
 use std::collections::BTreeMap;
@@ -12,15 +12,15 @@ use openraft::storage::RaftLogStorage;
 use storage::LogDir;
 use tokio::time::{Instant, sleep};
 
-use super::admission::{self, Decision, Evidence, Report};
-use super::founding::Settled;
-use super::inquiry::Waiting;
-use super::message::{Condition, LogSummary};
+use super::admission::{self, Decision, Evidence, NodeReport};
+use super::bootstrap::BootstrapDecision;
+use super::message::{LogHealth, LogSummary};
 use super::node::Node;
+use super::peer_poll::WaitReporter;
+use super::peer_positions::PeerPositions;
 use super::secret_rollout::{NodeIds, SecretRollout};
-use super::witness::Witness;
 use crate::config::QuorumConfig;
-use crate::directory::{self, Directory, Log, Opened, with_config};
+use crate::directory::{self, Directory, MetadataLog, OpenedDirectory, run_blocking};
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
 use crate::node_state::NodeState;
@@ -37,18 +37,18 @@ const GRACE: Duration = Duration::from_secs(3);
 
 /// A node that may start openraft.
 pub(crate) struct Admitted {
-    pub(crate) opened: Opened,
+    pub(crate) opened: OpenedDirectory,
     /// The initial voters, if this node bootstraps the cluster.
-    pub(crate) founds: Option<BTreeMap<RaftId, Member>>,
+    pub(crate) initial_voters: Option<BTreeMap<RaftId, Member>>,
     /// Whether the node bootstraps the cluster or continues with its own log.
     pub(crate) is_original: bool,
 }
 
 /// The state of a data directory at startup.
-struct Stored {
+struct StoredState {
     directory: Directory,
     /// `None` if the log is damaged.
-    log: Option<Log>,
+    log: Option<MetadataLog>,
     summary: LogSummary,
 }
 
@@ -68,33 +68,34 @@ impl Node {
             None => NodeIds::new(),
         };
         self.me.rollout.load(pending);
-        let settled = if was_member { Settled::HadLog } else { self.settle().await? };
-        match (settled, stored) {
-            (Settled::HadLog, Some(mut stored)) => {
+        let decision = if was_member { BootstrapDecision::HadLog } else { self.decide_bootstrap().await? };
+        match (decision, stored) {
+            (BootstrapDecision::HadLog, Some(mut stored)) => {
                 if !was_member {
-                    stored.summary.condition = Condition::Lost;
+                    stored.summary.health = LogHealth::Lost;
                 }
                 self.readmit(config, stored).await
             }
-            (settled, stored) => {
-                // Reopen the directory, because `settle` has changed the identity on disk.
+            (decision, stored) => {
+                // Reopen the directory, because `decide_bootstrap` has changed the identity on disk.
                 drop(stored);
-                let opened = with_config(config, Opened::open).await?;
-                let founds = if let Settled::Founds(voters) = settled { Some(voters) } else { None };
-                Ok(Admitted { opened, is_original: founds.is_some(), founds })
+                let opened = run_blocking(config, OpenedDirectory::open).await?;
+                let initial_voters =
+                    if let BootstrapDecision::Bootstrap(voters) = decision { Some(voters) } else { None };
+                Ok(Admitted { opened, is_original: initial_voters.is_some(), initial_voters })
             }
         }
     }
 
-    async fn open_stored(&self, config: &Arc<QuorumConfig>) -> Result<Stored, RaftError> {
-        let (mut stored, positions) = with_config(config, |config| {
-            let stored = Stored::open(config)?;
-            let positions = Witness::read_file(&*config.disk, &stored.directory.dir)?;
+    async fn open_stored(&self, config: &Arc<QuorumConfig>) -> Result<StoredState, RaftError> {
+        let (mut stored, positions) = run_blocking(config, |config| {
+            let stored = StoredState::open(config)?;
+            let positions = PeerPositions::read_file(&*config.disk, &stored.directory.dir)?;
             Ok((stored, positions))
         })
         .await?;
-        self.connections.witness.load(positions);
-        if let Some(Log { wal, machine }) = &mut stored.log {
+        self.connections.peer_positions.load(positions);
+        if let Some(MetadataLog { wal, machine }) = &mut stored.log {
             let membership = StorageHelper::new(wal, machine).get_membership().await.map_err(RaftError::not_started)?;
             let membership = membership.effective();
             stored.summary.membership =
@@ -104,9 +105,13 @@ impl Node {
     }
 
     /// The members that may still lack the cluster secret: all of them at this node's first start with one.
-    async fn members_without_secret(&self, config: &Arc<QuorumConfig>, stored: &Stored) -> Result<NodeIds, RaftError> {
+    async fn members_without_secret(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: &StoredState,
+    ) -> Result<NodeIds, RaftError> {
         let (dir, has_secret) = (stored.directory.dir.clone(), self.me.secret.is_some());
-        let saved = with_config(config, move |config| {
+        let saved = run_blocking(config, move |config| {
             let saved = SecretRollout::read_file(&*config.disk, &dir)?;
             if saved.is_some() && !has_secret {
                 SecretRollout::remove_file(&*config.disk, &dir)?;
@@ -120,39 +125,39 @@ impl Node {
     }
 
     /// Polls the peers until this node is admitted or must stop.
-    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: Stored) -> Result<Admitted, RaftError> {
-        let (mut waiting, mut grace_start) = (Waiting::new(self), None);
+    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: StoredState) -> Result<Admitted, RaftError> {
+        let (mut progress, mut grace_start) = (WaitReporter::new(self), None);
         let next_member_id = stored.directory.state.meta.next_member_id()?;
         loop {
             self.set_summary(stored.summary.clone());
-            let round = self.inquire_members().await;
+            let round = self.poll_peers_and_observers().await;
             round.check_not_rejected()?;
-            let peers: Vec<Report> = round
-                .answered
+            let peers: Vec<NodeReport> = round
+                .responses
                 .iter()
-                .map(|(peer, known)| Report { member: peer.member(), known: known.clone() })
+                .map(|(peer, info)| NodeReport { member: peer.member(), info: info.clone() })
                 .collect();
-            let own = Report { member: self.me.member(), known: self.known().unwrap_or_default() };
-            if self.check_contradiction(&mut stored, &own, &peers).await? {
+            let own = NodeReport { member: self.me.member(), info: self.node_info().unwrap_or_default() };
+            if self.check_rollback(&mut stored, &own, &peers).await? {
                 continue;
             }
-            let is_grace_over = grace_start.is_some_and(|start: Instant| start.elapsed() >= GRACE);
+            let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= GRACE);
             let evidence =
-                Evidence { own: &own, peers: &peers, is_list_complete: round.is_list_complete, is_grace_over };
+                Evidence { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
             match admission::decide(&evidence) {
                 Decision::Resume { has_controller } => {
                     // Raft guarantees this only if no voter has been rolled back unnoticed.
-                    self.elections.require_log(peers.iter().filter_map(Report::committed).max());
+                    self.elections.require_log(peers.iter().filter_map(NodeReport::committed).max());
                     return self.resume(stored, has_controller);
                 }
                 Decision::Rejoin(controller) => {
                     self.me.set_member_id(next_member_id);
-                    match self.ask_to_join(&controller).await {
+                    match self.request_join(&controller).await {
                         Ok(id) => {
                             self.me.set_recovery(Some(round.recovery()));
                             return self.rejoin(config, stored, id).await;
                         }
-                        Err(reason) => waiting.reason = Some(reason),
+                        Err(reason) => progress.reason = Some(reason),
                     }
                     self.me.set_member_id(stored.directory.state.meta.member_id());
                 }
@@ -162,75 +167,90 @@ impl Node {
                     return self.rebuild(config, stored, Vote::new(term, id)).await;
                 }
                 Decision::AwaitAbsent => grace_start = grace_start.or(Some(Instant::now())),
-                Decision::Wait(reason) => (waiting.reason, grace_start) = (Some(reason), None),
+                Decision::Wait(reason) => (progress.reason, grace_start) = (Some(reason), None),
                 Decision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
             }
-            waiting.report(&round);
+            progress.report(&round);
             sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Durably marks the directory as restored if a peer shows that it was rolled back. Returns whether the mark is
     /// new.
-    async fn check_contradiction(
+    async fn check_rollback(
         &self,
-        stored: &mut Stored,
-        own: &Report,
-        peers: &[Report],
+        stored: &mut StoredState,
+        own: &NodeReport,
+        peers: &[NodeReport],
     ) -> Result<bool, RaftError> {
         let state = &mut stored.directory.state;
-        let proof = admission::contradiction(own, state.meta.raft_id(), stored.summary.durable, peers);
+        let proof = admission::rollback_evidence(own, state.meta.raft_id(), stored.summary.durable, peers);
         let Some(proof) = proof.filter(|_| !(state.is_stale && state.is_restored)) else { return Ok(false) };
         tracing::warn!("the data directory is an older copy: {proof}. This node does not vote until it has caught up");
         *state = NodeState::restored(state.meta.clone());
-        if stored.summary.condition == Condition::Intact {
-            stored.summary.condition = Condition::Stale;
+        if stored.summary.health == LogHealth::Intact {
+            stored.summary.health = LogHealth::Stale;
         }
         let (state, disk, dir) = (state.clone(), Arc::clone(&self.disk), self.dir.clone());
         blocking(move || state.write(&*disk, &dir)).await.map_err(RaftError::not_started)??;
         Ok(true)
     }
 
-    fn resume(&self, stored: Stored, has_controller: bool) -> Result<Admitted, RaftError> {
-        let Stored { directory, log, .. } = stored;
+    fn resume(&self, stored: StoredState, has_controller: bool) -> Result<Admitted, RaftError> {
+        let StoredState { directory, log, .. } = stored;
         let log = log.ok_or_else(|| RaftError::not_started("the metadata log is damaged"))?;
         if !has_controller || node_id(log.wal.vote().leader_id.node_id) == self.me.node_id {
             log.wal.forget_leader();
         }
         if has_controller {
             // The previous process may have promised the controller not to vote for a while.
-            self.elections.heard_leader();
+            self.elections.renew_leader_lease();
         }
-        Ok(Admitted { opened: Opened::of(directory, log), founds: None, is_original: true })
+        Ok(Admitted { opened: OpenedDirectory::new(directory, log), initial_voters: None, is_original: true })
     }
 
-    async fn rejoin(&self, config: &Arc<QuorumConfig>, mut stored: Stored, id: RaftId) -> Result<Admitted, RaftError> {
+    async fn rejoin(
+        &self,
+        config: &Arc<QuorumConfig>,
+        mut stored: StoredState,
+        id: RaftId,
+    ) -> Result<Admitted, RaftError> {
         tracing::info!(generation = generation(id), "rejoining the metadata quorum as a learner");
         stored.log = None;
         let opened = self.reopen_as(config, stored, id).await?;
-        Ok(Admitted { opened, founds: None, is_original: false })
+        Ok(Admitted { opened, initial_voters: None, is_original: false })
     }
 
-    async fn rebuild(&self, config: &Arc<QuorumConfig>, stored: Stored, vote: Vote) -> Result<Admitted, RaftError> {
+    async fn rebuild(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: StoredState,
+        vote: Vote,
+    ) -> Result<Admitted, RaftError> {
         tracing::warn!(
             "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
         );
         let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
         // Supersedes every vote that this node may have forgotten.
         opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
-        Ok(Admitted { opened, founds: None, is_original: false })
+        Ok(Admitted { opened, initial_voters: None, is_original: false })
     }
 
     /// Writes this node's current identity to the directory. A log that is not open is set aside, and an empty one begins.
-    async fn reopen_as(&self, config: &Arc<QuorumConfig>, stored: Stored, id: RaftId) -> Result<Opened, RaftError> {
-        let Stored { mut directory, log, .. } = stored;
+    async fn reopen_as(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: StoredState,
+        id: RaftId,
+    ) -> Result<OpenedDirectory, RaftError> {
+        let StoredState { mut directory, log, .. } = stored;
         let meta = MetaProperties {
             generation: generation(id),
             member_id: Some(self.me.member_id()),
             recovery: self.me.recovery().unwrap_or_default(),
             ..directory.state.meta.clone()
         };
-        with_config(config, move |config| {
+        run_blocking(config, move |config| {
             let disk = &*config.disk;
             // Mark the node stale first, so that a crash cannot leave a partial log that looks intact.
             directory.state.is_stale = true;
@@ -243,27 +263,27 @@ impl Node {
                         path = %path.display(),
                         "moved the old metadata log aside; fetching it again from the controller"
                     );
-                    Log::open(config, &directory.dir)?
+                    MetadataLog::open(config, &directory.dir)?
                 }
             };
-            directory::claim(disk, &config.dir, &meta)?;
+            directory::write_identity(disk, &config.dir, &meta)?;
             directory.state.meta = meta;
-            Ok(Opened::of(directory, log))
+            Ok(OpenedDirectory::new(directory, log))
         })
         .await
     }
 }
 
-impl Stored {
+impl StoredState {
     /// Blocks on the disk.
-    fn open(config: &QuorumConfig) -> Result<Stored, RaftError> {
+    fn open(config: &QuorumConfig) -> Result<StoredState, RaftError> {
         let (disk, directory) = (&*config.disk, Directory::open(config)?);
         if directory.state.is_stale {
             tracing::warn!(
                 "the data directory is a copy or is incomplete; this node does not vote until it has caught up"
             );
         }
-        let log = match Log::open(config, &directory.dir) {
+        let log = match MetadataLog::open(config, &directory.dir) {
             Ok(log) => Some(log),
             Err(RaftError::Corrupt { path, position, reason }) => {
                 tracing::error!(
@@ -276,25 +296,25 @@ impl Stored {
         };
         let summary = match &log {
             Some(log) if log.has_entries() => {
-                let condition = if directory.state.is_stale { Condition::Stale } else { Condition::Intact };
+                let health = if directory.state.is_stale { LogHealth::Stale } else { LogHealth::Intact };
                 let last_log_id = log.wal.last_log_id().max(log.machine.last_applied());
                 let committed = log.wal.committed().max(log.machine.last_applied());
-                LogSummary { condition, last_log_id, committed, ..LogSummary::of(&log.wal) }
+                LogSummary { health, last_log_id, committed, ..LogSummary::from_wal(&log.wal) }
             }
             Some(log) => {
                 let has_partitions =
                     LogDir::any_partition(disk, &config.dir).map_err(RaftError::not_started)?.is_some();
-                let condition =
-                    if directory.state.is_stale || has_partitions { Condition::Lost } else { Condition::Intact };
-                LogSummary { condition, ..LogSummary::of(&log.wal) }
+                let health =
+                    if directory.state.is_stale || has_partitions { LogHealth::Lost } else { LogHealth::Intact };
+                LogSummary { health, ..LogSummary::from_wal(&log.wal) }
             }
             None => match Checkpoint::read(disk, &directory.dir)? {
                 Some(Checkpoint { durable, committed }) if durable > WalPosition::default() => {
-                    LogSummary { condition: Condition::Stale, durable, committed, ..LogSummary::default() }
+                    LogSummary { health: LogHealth::Stale, durable, committed, ..LogSummary::default() }
                 }
-                _ => LogSummary { condition: Condition::Lost, ..LogSummary::default() },
+                _ => LogSummary { health: LogHealth::Lost, ..LogSummary::default() },
             },
         };
-        Ok(Stored { directory, log, summary })
+        Ok(StoredState { directory, log, summary })
     }
 }

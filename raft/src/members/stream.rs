@@ -13,15 +13,15 @@ use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
-use super::callers::Origin;
+use super::pending_handshakes::Origin;
+use crate::cpu_limiter::run_with_permits;
 use crate::runtime::{TcpStream, blocking};
-use crate::turns::in_turns;
 use crate::types::Address;
 
 /// Limit inbound TLS handshakes to one step at a time. Any host can start a handshake, so known nodes have a separate
 /// permit and never queue behind unknown hosts.
-static OF_NODES: Semaphore = Semaphore::const_new(1);
-static OF_STRANGERS: Semaphore = Semaphore::const_new(1);
+static NODE_PERMITS: Semaphore = Semaphore::const_new(1);
+static UNKNOWN_PEER_PERMITS: Semaphore = Semaphore::const_new(1);
 
 /// The TLS configuration for traffic between nodes. The callbacks run for every new connection, because certificates
 /// can be reloaded, and they may block on the disk.
@@ -46,7 +46,7 @@ pub(super) enum Stream {
 
 impl Stream {
     /// Wraps an outbound connection, performing the TLS handshake if configured.
-    pub(super) async fn to(address: &Address, tcp: TcpStream, tls: Option<&Arc<MemberTls>>) -> Result<Stream> {
+    pub(super) async fn connect(address: &Address, tcp: TcpStream, tls: Option<&Arc<MemberTls>>) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let config = blocking(move || (tls.client)()).await?;
         let host = address.host.split('%').next().unwrap_or_default().to_owned();
@@ -56,13 +56,13 @@ impl Stream {
     }
 
     /// Wraps an inbound connection, performing the TLS handshake if configured.
-    pub(super) async fn from(tcp: TcpStream, tls: Option<&Arc<MemberTls>>, origin: Origin) -> Result<Stream> {
+    pub(super) async fn accept(tcp: TcpStream, tls: Option<&Arc<MemberTls>>, origin: Origin) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
         // Limit every step, because a client can defer the expensive signature until its second message.
-        let turns = if origin.is_stranger() { &OF_STRANGERS } else { &OF_NODES };
-        let answered = in_turns(turns, async move { hello.into_stream((tls.server)()).await });
-        let stream = answered.await.map_err(io::Error::other)??;
+        let permits = if origin.is_unknown() { &UNKNOWN_PEER_PERMITS } else { &NODE_PERMITS };
+        let handshake = run_with_permits(permits, async move { hello.into_stream((tls.server)()).await });
+        let stream = handshake.await.map_err(io::Error::other)??;
         Ok(Stream::Tls(Box::new(stream.into())))
     }
 

@@ -15,15 +15,15 @@ use tokio::sync::watch;
 
 use super::message::Reply;
 use super::node::Node;
-use super::warnings::About;
-use crate::member::Core;
+use super::peer_warnings::WarningSubject;
+use crate::handles::RaftHandles;
 use crate::types::{Member, RaftId, generation, raft_id};
 
 /// The poll interval while the voters differ from the configured list.
-const PAUSE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The retry backoff while another membership change is in progress.
-const CHANGE_PAUSE: Duration = Duration::from_millis(20);
-const CHANGE_TRIES: usize = 250;
+const CHANGE_BACKOFF: Duration = Duration::from_millis(20);
+const CHANGE_ATTEMPTS_MAX: usize = 250;
 /// A member at most this many entries behind counts as caught up, because some entries are always in flight.
 const LAG_MAX: u64 = 64;
 
@@ -31,25 +31,25 @@ type Metrics = RaftMetrics<RaftId, Member>;
 type Change = ChangeMembers<RaftId, Member>;
 
 /// Adds a node as a learner. Idempotent: the same directory gets the same id.
-pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
-    let _one_by_one = node.admitting.lock().await;
+pub(super) async fn handle_join(node: &Node, core: &RaftHandles, member: Member) -> Reply {
+    let _guard = node.join_lock.lock().await;
     let metrics = core.raft.metrics().borrow().clone();
     if metrics.state != ServerState::Leader {
         return node.not_leader(core);
     }
     let members = || metrics.membership_config.membership().nodes();
-    if let Some((id, _)) = members().find(|(_, known)| known.directory_id == member.directory_id) {
+    if let Some((id, _)) = members().find(|(_, existing)| existing.directory_id == member.directory_id) {
         return Reply::Joined(*id);
     }
     if node.connections.metadata_version(&member) < core.published.image().metadata_version() {
-        return Reply::Refused(format!("node {} runs an older release than the cluster: upgrade it", member.node_id));
+        return Reply::Rejected(format!("node {} runs an older release than the cluster: upgrade it", member.node_id));
     }
-    let newest = members().filter(|(_, known)| known.node_id == member.node_id).max_by_key(|(id, _)| **id);
+    let newest = members().filter(|(_, existing)| existing.node_id == member.node_id).max_by_key(|(id, _)| **id);
     let next = match newest {
         None => 0,
-        Some((id, before)) => {
-            if *id == core.id || node.connections.probe(before).await.is_ok() {
-                return Reply::Refused(format!(
+        Some((id, previous)) => {
+            if *id == core.id || node.connections.probe(previous).await.is_ok() {
+                return Reply::Rejected(format!(
                     "node.id={} is in use by a running node: give each node a unique node.id",
                     member.node_id
                 ));
@@ -58,10 +58,10 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
         }
     };
     let id = raft_id(member.node_id, next);
-    match change(core, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await {
+    match change_membership(core, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await {
         Ok(()) => {
             tracing::info!(node = member.node_id, generation = next, "node joined the metadata quorum");
-            node.came.notify_one();
+            node.node_arrived.notify_one();
             Reply::Joined(id)
         }
         Err(_) => node.not_leader(core),
@@ -69,50 +69,51 @@ pub(super) async fn admit(node: &Node, core: &Core, member: Member) -> Reply {
 }
 
 /// Changes the membership, retrying while another change is in progress.
-async fn change(core: &Core, change: impl Fn() -> Change) -> Result<(), String> {
-    let mut failed = String::new();
-    for _ in 0..CHANGE_TRIES {
-        match core.raft.change_membership(change(), true).await {
+async fn change_membership(core: &RaftHandles, make_change: impl Fn() -> Change) -> Result<(), String> {
+    let mut last_error = String::new();
+    for _ in 0..CHANGE_ATTEMPTS_MAX {
+        match core.raft.change_membership(make_change(), true).await {
             Ok(_) => return Ok(()),
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(
-                why,
+                cause,
             )))) => {
-                failed = why.to_string();
+                last_error = cause.to_string();
             }
             Err(error) => return Err(error.to_string()),
         }
-        tokio::time::sleep(CHANGE_PAUSE).await;
+        tokio::time::sleep(CHANGE_BACKOFF).await;
     }
-    Err(failed)
+    Err(last_error)
 }
 
 /// Reconciles the membership whenever this node is the leader.
-pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<bool>) {
+pub(super) async fn run(node: Arc<Node>, core: RaftHandles, mut stop: watch::Receiver<bool>) {
     let work = async {
         let mut settled = None;
         loop {
             let mut metrics = core.raft.metrics();
-            let Ok(led) = metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.map(|m| m.clone())
+            let Ok(leader_metrics) =
+                metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.map(|m| m.clone())
             else {
                 return;
             };
-            let now = (led.vote.leader_id, *led.membership_config.log_id());
+            let now = (leader_metrics.vote.leader_id, *leader_metrics.membership_config.log_id());
             if settled == Some(now) {
                 // Wait until a node joins, or the leader or the membership changes.
                 tokio::select! {
-                    () = node.came.notified() => {}
+                    () = node.node_arrived.notified() => {}
                     _ = metrics.wait_for(|m| (m.vote.leader_id, *m.membership_config.log_id()) != now) => {}
                 }
                 settled = None;
                 continue;
             }
-            match tend(&node, &core, &led).await {
-                Ok(Tended::Settled) => settled = Some(now),
-                Ok(Tended::Changed) => {}
-                Ok(Tended::Waits) => tokio::time::sleep(PAUSE).await,
+            match reconcile(&node, &core, &leader_metrics).await {
+                Ok(ReconcileOutcome::Settled) => settled = Some(now),
+                Ok(ReconcileOutcome::Changed) => {}
+                Ok(ReconcileOutcome::Waiting) => tokio::time::sleep(POLL_INTERVAL).await,
                 Err(reason) => {
                     tracing::debug!(reason, "metadata quorum membership change failed");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
             }
         }
@@ -123,58 +124,61 @@ pub(super) async fn run(node: Arc<Node>, core: Core, mut stop: watch::Receiver<b
     }
 }
 
-enum Tended {
+enum ReconcileOutcome {
     Settled,
     Changed,
-    Waits,
+    Waiting,
 }
 
-async fn tend(node: &Node, core: &Core, metrics: &Metrics) -> Result<Tended, String> {
+async fn reconcile(node: &Node, core: &RaftHandles, metrics: &Metrics) -> Result<ReconcileOutcome, String> {
     let membership = metrics.membership_config.membership();
     let configs = membership.get_joint_config();
-    let Some(voters) = configs.last() else { return Ok(Tended::Waits) };
+    let Some(voters) = configs.last() else { return Ok(ReconcileOutcome::Waiting) };
     if configs.len() > 1 {
         // Finish a joint configuration left by a leader that was deposed during the change.
-        change(core, || ChangeMembers::ReplaceAllVoters(voters.clone())).await?;
-        return Ok(Tended::Changed);
+        change_membership(core, || ChangeMembers::ReplaceAllVoters(voters.clone())).await?;
+        return Ok(ReconcileOutcome::Changed);
     }
     let members: BTreeMap<RaftId, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
-    if let Some((id, moved)) = members.iter().find_map(|(id, member)| Some((*id, moved(node, core, *id, member)?))) {
+    if let Some((id, updated)) =
+        members.iter().find_map(|(id, member)| Some((*id, with_new_address(node, core, *id, member)?)))
+    {
         tracing::info!(
-            node = moved.node_id,
-            address = moved.address.as_ref().map(tracing::field::display),
+            node = updated.node_id,
+            address = updated.address.as_ref().map(tracing::field::display),
             "metadata quorum member changed its address"
         );
-        change(core, || ChangeMembers::SetNodes(BTreeMap::from([(id, moved.clone())]))).await?;
-        return Ok(Tended::Changed);
+        change_membership(core, || ChangeMembers::SetNodes(BTreeMap::from([(id, updated.clone())]))).await?;
+        return Ok(ReconcileOutcome::Changed);
     }
-    let is_followed = |id: &RaftId, other: &RaftId| members[id].node_id == members[other].node_id && id < other;
+    let is_superseded_by = |id: &RaftId, other: &RaftId| members[id].node_id == members[other].node_id && id < other;
     let replaced: BTreeSet<RaftId> =
-        members.keys().filter(|id| members.keys().any(|other| is_followed(id, other))).copied().collect();
-    let gone: BTreeSet<RaftId> = replaced.difference(voters).copied().collect();
-    if !gone.is_empty() {
-        change(core, || ChangeMembers::RemoveNodes(gone.clone())).await?;
-        return Ok(Tended::Changed);
+        members.keys().filter(|id| members.keys().any(|other| is_superseded_by(id, other))).copied().collect();
+    let removable: BTreeSet<RaftId> = replaced.difference(voters).copied().collect();
+    if !removable.is_empty() {
+        change_membership(core, || ChangeMembers::RemoveNodes(removable.clone())).await?;
+        return Ok(ReconcileOutcome::Changed);
     }
     let next = match replacements(metrics, voters, &members) {
         Some(next) => next,
-        None => match listed(node, core, metrics, &members).await {
+        None => match listed_voters(node, core, metrics, &members).await {
             Some(next) => next,
-            None => return Ok(Tended::Waits),
+            None => return Ok(ReconcileOutcome::Waiting),
         },
     };
     if next == *voters {
-        return Ok(Tended::Settled);
+        return Ok(ReconcileOutcome::Settled);
     }
-    change(core, || ChangeMembers::ReplaceAllVoters(next.clone())).await?;
+    change_membership(core, || ChangeMembers::ReplaceAllVoters(next.clone())).await?;
     let nodes: Vec<i32> = next.iter().map(|id| members[id].node_id).collect();
     tracing::info!(voters = ?nodes, "metadata quorum voters changed");
-    Ok(Tended::Changed)
+    Ok(ReconcileOutcome::Changed)
 }
 
 /// Returns the member with its current address, if that differs from the one in the log.
-fn moved(node: &Node, core: &Core, id: RaftId, member: &Member) -> Option<Member> {
-    let now = if id == core.id { Some(node.me.address.clone()) } else { node.connections.heard(&member.directory_id) };
+fn with_new_address(node: &Node, core: &RaftHandles, id: RaftId, member: &Member) -> Option<Member> {
+    let now =
+        if id == core.id { Some(node.me.address.clone()) } else { node.connections.advertised(&member.directory_id) };
     (now.is_some() && now != member.address).then(|| Member { address: now, ..member.clone() })
 }
 
@@ -194,39 +198,39 @@ fn replacements(
 }
 
 /// Returns the Raft ids of the listed nodes, if all of them are ready to vote.
-async fn listed(
+async fn listed_voters(
     node: &Node,
-    core: &Core,
+    core: &RaftHandles,
     metrics: &Metrics,
     members: &BTreeMap<RaftId, Member>,
 ) -> Option<BTreeSet<RaftId>> {
-    let round = node.inquire().await;
-    let mine = node.known()?.nodes;
+    let round = node.poll_peers().await;
+    let own_list = node.node_info()?.nodes;
     if !round.missing.is_empty() {
         return None;
     }
-    if let Some((peer, _)) = round.answered.iter().find(|(_, known)| known.nodes != mine) {
+    if let Some((peer, _)) = round.responses.iter().find(|(_, info)| info.nodes != own_list) {
         let reason = format!(
             "not changing the voters: nodes {} and {} have different lists of nodes; set the same \
              controller.quorum.bootstrap.servers on all nodes",
             node.me.node_id, peer.node_id
         );
-        node.connections.warnings.tell(About::Called(peer.address.clone()), &reason);
+        node.connections.warnings.warn(WarningSubject::Outbound(peer.address.clone()), &reason);
         return None;
     }
     let id_of = |directory_id: &str| members.iter().find(|(_, member)| member.directory_id == directory_id);
-    let others = round.answered.iter().map(|(peer, _)| id_of(&peer.directory_id).map(|(id, _)| *id));
-    let ids: BTreeSet<RaftId> = others.chain(round.has_me.then_some(Some(core.id))).collect::<Option<_>>()?;
-    let is_complete = ids.len() == mine.len() && ids.iter().all(|id| has_caught_up(metrics, *id));
+    let others = round.responses.iter().map(|(peer, _)| id_of(&peer.directory_id).map(|(id, _)| *id));
+    let ids: BTreeSet<RaftId> = others.chain(round.is_self_listed.then_some(Some(core.id))).collect::<Option<_>>()?;
+    let is_complete = ids.len() == own_list.len() && ids.iter().all(|id| has_caught_up(metrics, *id));
     // An empty list must not remove all voters.
     (is_complete && !ids.is_empty()).then_some(ids)
 }
 
 fn has_caught_up(metrics: &Metrics, id: RaftId) -> bool {
-    let has = match &metrics.replication {
+    let matched_index = match &metrics.replication {
         _ if id == metrics.id => metrics.last_log_index,
         Some(replication) => replication.get(&id).and_then(|last| last.map(|last| last.index)),
         None => None,
     };
-    has.is_some_and(|has| has + LAG_MAX >= metrics.last_log_index.unwrap_or(0))
+    matched_index.is_some_and(|matched_index| matched_index + LAG_MAX >= metrics.last_log_index.unwrap_or(0))
 }

@@ -15,18 +15,18 @@ use crate::types::raft_id;
 use crate::{ProposeError, Quorum, QuorumConfig};
 
 /// Far longer than any election; only a failing test waits this long.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Delivers requests in memory to the running nodes.
 #[derive(Clone, Default)]
-struct Wires {
-    up: Arc<Mutex<BTreeMap<RaftId, Raft>>>,
+struct MemoryTransport {
+    running: Arc<Mutex<BTreeMap<RaftId, Raft>>>,
     snapshots: Arc<AtomicUsize>,
 }
 
-impl Transport for Wires {
-    fn exchange(&self, target: RaftId, _: Member, request: PeerRequest) -> Exchange {
-        let raft = self.up.lock().unwrap().get(&target).cloned();
+impl Transport for MemoryTransport {
+    fn exchange(&self, target: RaftId, _: Member, request: PeerRequest) -> PendingReply {
+        let raft = self.running.lock().unwrap().get(&target).cloned();
         if matches!(request, PeerRequest::Snapshot { .. }) {
             self.snapshots.fetch_add(1, Ordering::Relaxed);
         }
@@ -37,25 +37,29 @@ impl Transport for Wires {
     }
 }
 
-struct Nodes {
+struct TestCluster {
     dir: tempfile::TempDir,
-    wires: Wires,
-    up: BTreeMap<i32, Quorum>,
+    transport: MemoryTransport,
+    running: BTreeMap<i32, Quorum>,
 }
 
-impl Nodes {
-    async fn start() -> Nodes {
-        let mut nodes = Nodes { dir: tempfile::tempdir().unwrap(), wires: Wires::default(), up: BTreeMap::new() };
+impl TestCluster {
+    async fn start() -> TestCluster {
+        let mut nodes = TestCluster {
+            dir: tempfile::tempdir().unwrap(),
+            transport: MemoryTransport::default(),
+            running: BTreeMap::new(),
+        };
         for node_id in 1..=3 {
             nodes.open(node_id).await;
         }
         let members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (raft_id(id, 0), nodes.member(id))).collect();
-        nodes.up[&1].raft().initialize(members).await.unwrap();
+        nodes.running[&1].raft().initialize(members).await.unwrap();
         nodes
     }
 
     fn member(&self, node_id: i32) -> Member {
-        Member { node_id, directory_id: self.up[&node_id].directory_id().to_string(), address: None }
+        Member { node_id, directory_id: self.running[&node_id].directory_id().to_string(), address: None }
     }
 
     async fn open(&mut self, node_id: i32) {
@@ -66,14 +70,14 @@ impl Nodes {
             snapshot_interval_entries: 20,
             ..QuorumConfig::new(self.path(node_id), node_id)
         };
-        let quorum = Quorum::open(config, Arc::new(self.wires.clone())).await.unwrap();
-        self.wires.up.lock().unwrap().insert(raft_id(node_id, 0), quorum.raft().clone());
-        self.up.insert(node_id, quorum);
+        let quorum = Quorum::open(config, Arc::new(self.transport.clone())).await.unwrap();
+        self.transport.running.lock().unwrap().insert(raft_id(node_id, 0), quorum.raft().clone());
+        self.running.insert(node_id, quorum);
     }
 
     async fn stop(&mut self, node_id: i32) {
-        self.wires.up.lock().unwrap().remove(&raft_id(node_id, 0));
-        self.up.remove(&node_id).unwrap().shutdown().await;
+        self.transport.running.lock().unwrap().remove(&raft_id(node_id, 0));
+        self.running.remove(&node_id).unwrap().shutdown().await;
     }
 
     fn path(&self, node_id: i32) -> std::path::PathBuf {
@@ -89,7 +93,7 @@ impl Nodes {
         };
         let proposed = async {
             loop {
-                for (node_id, quorum) in &self.up {
+                for (node_id, quorum) in &self.running {
                     match quorum.propose(command()).await {
                         Ok(applied) => {
                             assert_eq!(applied.into_items(), [Ok(())]);
@@ -102,28 +106,28 @@ impl Nodes {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, proposed).await.expect("no leader was elected")
+        tokio::time::timeout(TIMEOUT, proposed).await.expect("no leader was elected")
     }
 
     /// Waits until every running node has the value.
     async fn converge(&self, value: u32) {
-        for (node_id, quorum) in &self.up {
+        for (node_id, quorum) in &self.running {
             let mut images = quorum.watch_image();
             let value = value.to_string();
-            let there =
+            let converged =
                 images.wait_for(|image| image.config(&ConfigResource::DefaultBroker, "value") == Some(value.as_str()));
-            let there = tokio::time::timeout(PATIENCE, there).await;
-            assert!(there.is_ok(), "node {node_id} lags: {:?}", quorum.status());
+            let converged = tokio::time::timeout(TIMEOUT, converged).await;
+            assert!(converged.is_ok(), "node {node_id} lags: {:?}", quorum.status());
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_nodes_outlive_their_leader_and_take_it_back() {
-    let mut nodes = Nodes::start().await;
+async fn three_nodes_survive_leader_loss_and_the_old_leader_rejoins() {
+    let mut nodes = TestCluster::start().await;
     let first = nodes.propose(1).await;
     nodes.converge(1).await;
-    let follower = nodes.up.values().find(|quorum| quorum.leader_id() != Some(quorum.status().node_id)).unwrap();
+    let follower = nodes.running.values().find(|quorum| quorum.leader_id() != Some(quorum.status().node_id)).unwrap();
     let command =
         Command::ControllerElected { controller_id: 9, min_insync_replicas: None, unclean_leader_election: false };
     assert_eq!(follower.propose(command).await, Err(ProposeError::NotLeader { leader_id: Some(first) }));
@@ -136,29 +140,29 @@ async fn three_nodes_outlive_their_leader_and_take_it_back() {
     nodes.converge(2).await;
     nodes.propose(3).await;
     nodes.converge(3).await;
-    let images: Vec<_> = nodes.up.values().map(Quorum::image).collect();
+    let images: Vec<_> = nodes.running.values().map(Quorum::image).collect();
     assert!(images.iter().all(|image| *image == images[0]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_away_too_long_gets_a_snapshot() {
-    let mut nodes = Nodes::start().await;
+async fn node_behind_the_purged_log_receives_a_snapshot() {
+    let mut nodes = TestCluster::start().await;
     let leader = nodes.propose(0).await;
-    let away = if leader == 1 { 2 } else { 1 };
-    nodes.stop(away).await;
+    let lagging = if leader == 1 { 2 } else { 1 };
+    nodes.stop(lagging).await;
     let mut value = 0;
-    while nodes.up[&leader].status().purged_index.is_none_or(|purged| purged < 30) {
+    while nodes.running[&leader].status().purged_index.is_none_or(|purged| purged < 30) {
         value += 1;
         nodes.propose(value).await;
-        assert!(value < 5_000, "the log is never cut: {:?}", nodes.up[&leader].status());
+        assert!(value < 5_000, "the log is never cut: {:?}", nodes.running[&leader].status());
     }
-    nodes.open(away).await;
+    nodes.open(lagging).await;
     nodes.converge(value).await;
-    assert!(nodes.wires.snapshots.load(Ordering::Relaxed) > 0);
+    assert!(nodes.transport.snapshots.load(Ordering::Relaxed) > 0);
 
     // The node can restart from the snapshot that it received.
-    nodes.stop(away).await;
-    nodes.open(away).await;
+    nodes.stop(lagging).await;
+    nodes.open(lagging).await;
     nodes.propose(value + 1).await;
     nodes.converge(value + 1).await;
 }
@@ -174,10 +178,10 @@ fn batch(previous: Option<u64>, first: u64) -> AppendEntriesRequest<TypeConfig> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_batch_with_a_hole_is_neither_sent_nor_taken() {
+async fn batch_with_a_gap_is_rejected_by_sender_and_receiver() {
     struct NotReached;
     impl Transport for NotReached {
-        fn exchange(&self, _: RaftId, _: Member, _: PeerRequest) -> Exchange {
+        fn exchange(&self, _: RaftId, _: Member, _: PeerRequest) -> PendingReply {
             panic!("a batch with a hole was sent");
         }
     }
@@ -185,10 +189,10 @@ async fn a_batch_with_a_hole_is_neither_sent_nor_taken() {
     let quorum = Quorum::open(QuorumConfig::new(dir.path(), 2), Arc::new(NoPeers)).await.unwrap();
     let mut peer = Network::new(Arc::new(NotReached), Arc::default()).new_client(2, &Member::default()).await;
     for (previous, first) in [(Some(349), 560), (Some(3), 3), (None, 1)] {
-        let sent = peer.append_entries(batch(previous, first), RPCOption::new(PATIENCE)).await;
+        let sent = peer.append_entries(batch(previous, first), RPCOption::new(TIMEOUT)).await;
         assert!(matches!(sent, Err(RPCError::Unreachable(_))), "{sent:?}");
         let reply = serve(quorum.raft(), PeerRequest::AppendEntries(batch(previous, first))).await;
-        assert!(matches!(reply, PeerReply::Refused(_)), "{reply:?}");
+        assert!(matches!(reply, PeerReply::Rejected(_)), "{reply:?}");
     }
     let reply = serve(quorum.raft(), PeerRequest::AppendEntries(batch(None, 0))).await;
     assert!(matches!(reply, PeerReply::AppendEntries(Ok(_))), "{reply:?}");
@@ -196,8 +200,8 @@ async fn a_batch_with_a_hole_is_neither_sent_nor_taken() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_alone_reaches_nobody() {
+async fn single_node_transport_reports_peers_as_unreachable() {
     let mut peer = Network::new(Arc::new(NoPeers), Arc::default()).new_client(2, &Member::default()).await;
-    let sent = peer.append_entries(batch(None, 0), RPCOption::new(PATIENCE)).await;
+    let sent = peer.append_entries(batch(None, 0), RPCOption::new(TIMEOUT)).await;
     assert!(matches!(sent, Err(RPCError::Unreachable(_))), "{sent:?}");
 }

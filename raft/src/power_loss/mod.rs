@@ -16,7 +16,7 @@ use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{RaftLogReader, RaftSnapshotBuilder};
 use simdisk::{SimDisk, run_seeds};
 
-use self::model::{History, Kept};
+use self::model::{History, LogContent};
 use crate::config::QuorumConfig;
 use crate::directory::{Directory, check_no_gap};
 use crate::error::RaftError;
@@ -26,32 +26,32 @@ use crate::types::{Entry, LogId, Vote};
 use crate::wal::{WalStore, WriterThread};
 
 const SEEDS: u64 = 1_500;
-const FORMATS: u64 = 1_000;
-const LIVES: usize = 4;
+const FORMAT_SEEDS: u64 = 1_000;
+const PROCESS_RUNS: usize = 4;
 const STEPS: usize = 40;
 /// Small enough that the log spans several files.
 const FILE_BYTES_MAX: u64 = 3_000;
 
-type Stopped = Box<dyn std::error::Error>;
+type BoxError = Box<dyn std::error::Error>;
 
 #[test]
-fn what_was_acknowledged_is_there_in_its_order() {
+fn acknowledged_writes_survive_crashes_in_order() {
     run_seeds("metadata log, votes and snapshots", SEEDS, 6_000, |seed| {
         let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         // Disable tokio's cooperative budget, which makes a ready channel return `Pending` now and then.
-        runtime.block_on(tokio::task::unconstrained(Run::new(seed).go()))
+        runtime.block_on(tokio::task::unconstrained(CrashTest::new(seed).run()))
     });
 }
 
 /// The open state of one process run.
-struct Open {
+struct OpenLog {
     directory: Directory,
     machine: StateMachine,
     wal: WalStore,
     writer: WriterThread,
 }
 
-struct Run {
+struct CrashTest {
     rng: Rng,
     disk: SimDisk,
     history: History,
@@ -59,37 +59,37 @@ struct Run {
     cluster_id: Option<String>,
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
-        Run { rng: Rng::with_seed(seed), disk: SimDisk::default(), history: History::default(), cluster_id: None }
+impl CrashTest {
+    fn new(seed: u64) -> CrashTest {
+        CrashTest { rng: Rng::with_seed(seed), disk: SimDisk::default(), history: History::default(), cluster_id: None }
     }
 
-    async fn go(mut self) -> u64 {
+    async fn run(mut self) -> u64 {
         let mut states = 0;
-        for _ in 0..LIVES {
+        for _ in 0..PROCESS_RUNS {
             self.disk.fail_after(self.rng.u64(..150));
             // Any error here comes from the injected power loss.
-            let _ = self.live().await;
-            fail(&self.disk, &mut self.rng);
+            let _ = self.run_process().await;
+            crash(&self.disk, &mut self.rng);
             while self.rng.u32(..3) == 0 {
                 // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..20));
                 let _ = self.open();
-                fail(&self.disk, &mut self.rng);
+                crash(&self.disk, &mut self.rng);
             }
-            self.inspect().await;
+            self.recover_and_check().await;
             states += 1;
             if self.rng.bool() {
                 // State that was recovered once must survive another failure.
-                fail(&self.disk, &mut self.rng);
-                self.inspect().await;
+                crash(&self.disk, &mut self.rng);
+                self.recover_and_check().await;
                 states += 1;
             }
         }
         states
     }
 
-    fn open(&mut self) -> Result<Open, RaftError> {
+    fn open(&mut self) -> Result<OpenLog, RaftError> {
         let disk = Arc::new(self.disk.clone());
         let directory = Directory::open(&QuorumConfig { disk: disk.clone(), ..QuorumConfig::new("/data", 1) })?;
         let known = self.cluster_id.get_or_insert_with(|| directory.state.meta.cluster_id.clone());
@@ -97,10 +97,10 @@ impl Run {
         let machine = StateMachine::open(disk.clone(), directory.dir.clone())?;
         let (wal, writer) = WalStore::recover(disk, directory.dir.clone(), FILE_BYTES_MAX)?;
         check_no_gap(directory.dir.clone(), &wal, &machine)?;
-        Ok(Open { directory, machine, wal, writer })
+        Ok(OpenLog { directory, machine, wal, writer })
     }
 
-    async fn live(&mut self) -> Result<(), Stopped> {
+    async fn run_process(&mut self) -> Result<(), BoxError> {
         let mut open = self.open()?;
         self.catch_up(&mut open).await;
         for _ in 0..STEPS {
@@ -117,7 +117,7 @@ impl Run {
     }
 
     /// Writes votes and entries in one group commit.
-    async fn write_group(&mut self, open: &mut Open) -> Result<(), Stopped> {
+    async fn write_group(&mut self, open: &mut OpenLog) -> Result<(), BoxError> {
         let mut waiting: Vec<Pin<Box<dyn Future<Output = bool>>>> = Vec::new();
         for _ in 0..self.rng.usize(1..4) {
             let mut wal = open.wal.clone();
@@ -129,11 +129,11 @@ impl Run {
                 waiting.push(Box::pin(async move { wal.blocking_append(entries).await.is_ok() }));
             }
             // Poll now, so that the writes are queued in order.
-            assert!(futures_pending(waiting.last_mut().expect("one was pushed")).await);
+            assert!(is_pending(waiting.last_mut().expect("one was pushed")).await);
         }
-        assert!(open.writer.write_waiting());
-        for one in waiting {
-            if !one.await {
+        assert!(open.writer.write_queued());
+        for future in waiting {
+            if !future.await {
                 return Err("no power".into());
             }
         }
@@ -141,7 +141,7 @@ impl Run {
         Ok(())
     }
 
-    async fn truncate(&mut self, open: &mut Open) -> Result<(), Stopped> {
+    async fn truncate(&mut self, open: &mut OpenLog) -> Result<(), BoxError> {
         if let Some(from) = self.history.truncate(&mut self.rng) {
             drive(&mut open.writer, open.wal.truncate(from)).await?;
             self.history.acknowledge();
@@ -149,7 +149,7 @@ impl Run {
         Ok(())
     }
 
-    async fn purge(&mut self, open: &mut Open) -> Result<(), Stopped> {
+    async fn purge(&mut self, open: &mut OpenLog) -> Result<(), BoxError> {
         if let Some(up_to) = self.history.purge(&mut self.rng) {
             drive(&mut open.writer, open.wal.purge(up_to)).await?;
             self.history.acknowledge();
@@ -157,25 +157,25 @@ impl Run {
         Ok(())
     }
 
-    async fn snapshot(&mut self, open: &mut Open) -> Result<(), Stopped> {
+    async fn snapshot(&mut self, open: &mut OpenLog) -> Result<(), BoxError> {
         self.history.commit_all();
         self.catch_up(open).await;
         open.machine.get_snapshot_builder().await.build_snapshot().await?;
-        self.history.note_snapshot(open.machine.last_applied());
+        self.history.record_snapshot(open.machine.last_applied());
         Ok(())
     }
 
     /// Applies the committed entries that are not applied yet.
-    async fn catch_up(&self, open: &mut Open) {
+    async fn catch_up(&self, open: &mut OpenLog) {
         let entries = self.history.committed_after(open.machine.last_applied());
         open.machine.apply(entries).await.unwrap();
     }
 
     /// Recovers after a failure, checks the state against the model, and drops lost writes from the model.
-    async fn inspect(&mut self) {
+    async fn recover_and_check(&mut self) {
         let mut open = self.open().unwrap_or_else(|error| panic!("it does not start: {error}"));
         let state = open.wal.get_log_state().await.unwrap();
-        let found = Kept {
+        let found = LogContent {
             vote: open.wal.read_vote().await.unwrap(),
             purged: state.last_purged_log_id,
             entries: open.wal.try_get_log_entries(..).await.unwrap().into_iter().map(Arc::new).collect(),
@@ -189,7 +189,7 @@ impl Run {
             "{:?} is the newest snapshot, not {snapshot:?}",
             self.history.snapshot()
         );
-        self.history.recovered(found, snapshot);
+        self.history.check_recovered(found, snapshot);
         self.catch_up(&mut open).await;
         let mut expected = self.history.image();
         expected.set_applied_index(open.machine.last_applied().map_or(0, |last| last.index));
@@ -201,7 +201,7 @@ impl Run {
 }
 
 /// Simulates a power loss or a process kill.
-fn fail(disk: &SimDisk, rng: &mut Rng) {
+fn crash(disk: &SimDisk, rng: &mut Rng) {
     match rng.u32(..4) {
         0 => disk.end_process(),
         _ => disk.restart(rng),
@@ -209,8 +209,8 @@ fn fail(disk: &SimDisk, rng: &mut Rng) {
 }
 
 /// Polls the future once and returns whether it is pending.
-async fn futures_pending<T>(one: &mut Pin<Box<dyn Future<Output = T>>>) -> bool {
-    std::future::poll_fn(|cx| Poll::Ready(one.as_mut().poll(cx).is_pending())).await
+async fn is_pending<T>(future: &mut Pin<Box<dyn Future<Output = T>>>) -> bool {
+    std::future::poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
 }
 
 /// Runs the writer whenever `operation` waits for it.
@@ -219,7 +219,7 @@ async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>)
     std::future::poll_fn(|cx| {
         loop {
             let polled = operation.as_mut().poll(cx);
-            if polled.is_ready() || !writer.write_waiting() {
+            if polled.is_ready() || !writer.write_queued() {
                 return polled;
             }
         }
@@ -229,8 +229,8 @@ async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>)
 
 /// A directory is formatted exactly once, regardless of crashes.
 #[test]
-fn a_cluster_keeps_its_id_from_its_first_start_on() {
-    run_seeds("meta.properties", FORMATS, 3_000, |seed| {
+fn cluster_id_survives_crashes_after_the_first_start() {
+    run_seeds("meta.properties", FORMAT_SEEDS, 3_000, |seed| {
         let (mut rng, disk) = (Rng::with_seed(seed), SimDisk::default());
         let configured = rng.bool().then(|| "configured".to_owned());
         let config = QuorumConfig {
@@ -246,7 +246,7 @@ fn a_cluster_keeps_its_id_from_its_first_start_on() {
             }
             // The directory may be formatted explicitly before the first start.
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
-                fail(&disk, &mut rng);
+                crash(&disk, &mut rng);
                 let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();
                 assert!(written.is_some(), "it was formatted, and is not any more");
             }
@@ -254,12 +254,12 @@ fn a_cluster_keeps_its_id_from_its_first_start_on() {
                 assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
                 assert!(configured.as_ref().is_none_or(|configured| *configured == meta.cluster_id));
             } else {
-                fail(&disk, &mut rng);
+                crash(&disk, &mut rng);
                 let Directory { state: NodeState { meta, .. }, .. } = Directory::open(&config).unwrap();
                 assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
             }
             states += 1;
-            fail(&disk, &mut rng);
+            crash(&disk, &mut rng);
             let version = crate::format_version::check(&disk, &config.dir).unwrap();
             assert_eq!(version, Some(2), "it was opened, and no longer says in which format it is");
         }

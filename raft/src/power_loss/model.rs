@@ -14,13 +14,13 @@ const NODE: u64 = 1;
 
 /// The logical content of a log.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Kept {
+pub(super) struct LogContent {
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<LogId>,
     pub(super) entries: Vec<Arc<Entry>>,
 }
 
-impl Kept {
+impl LogContent {
     pub(super) fn last(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.log_id).or(self.purged)
     }
@@ -34,7 +34,7 @@ impl Kept {
 #[derive(Debug)]
 pub(super) struct History {
     /// The state after each record since the last start. The first is the recovered state.
-    steps: Vec<Kept>,
+    steps: Vec<LogContent>,
     /// The index of the last acknowledged step.
     acknowledged: usize,
     term: u64,
@@ -45,18 +45,18 @@ pub(super) struct History {
 
 impl Default for History {
     fn default() -> History {
-        let steps = vec![Kept::default()];
+        let steps = vec![LogContent::default()];
         History { steps, acknowledged: 0, term: 0, committed: BTreeMap::new(), snapshot: None }
     }
 }
 
 impl History {
-    fn now(&self) -> &Kept {
+    fn current(&self) -> &LogContent {
         self.steps.last().expect("there is always one")
     }
 
-    fn step(&mut self, change: impl FnOnce(&mut Kept)) {
-        let mut next = self.now().clone();
+    fn step(&mut self, change: impl FnOnce(&mut LogContent)) {
+        let mut next = self.current().clone();
         change(&mut next);
         self.steps.push(next);
     }
@@ -69,16 +69,16 @@ impl History {
         self.term += 1;
         let mut vote = Vote::new(self.term, NODE);
         vote.committed = rng.bool();
-        self.step(|kept| kept.vote = Some(vote));
+        self.step(|log| log.vote = Some(vote));
         vote
     }
 
     pub(super) fn append(&mut self, rng: &mut Rng) -> Vec<Entry> {
-        let next = self.now().next_index();
+        let next = self.current().next_index();
         let entries: Vec<Entry> = (next..next + rng.u64(1..5)).map(|index| self.entry(index, rng)).collect();
         for entry in &entries {
             let entry = Arc::new(entry.clone());
-            self.step(|kept| kept.entries.push(entry));
+            self.step(|log| log.entries.push(entry));
         }
         entries
     }
@@ -105,35 +105,36 @@ impl History {
 
     /// Picks an uncommitted entry to truncate from, if there is one.
     pub(super) fn truncate(&mut self, rng: &mut Rng) -> Option<LogId> {
-        let open = self.now().entries.iter().filter(|entry| !self.committed.contains_key(&entry.log_id.index));
-        let open: Vec<LogId> = open.map(|entry| entry.log_id).collect();
-        let from = *rng.choice(&open)?;
-        self.step(|kept| kept.entries.retain(|entry| entry.log_id.index < from.index));
+        let uncommitted =
+            self.current().entries.iter().filter(|entry| !self.committed.contains_key(&entry.log_id.index));
+        let uncommitted: Vec<LogId> = uncommitted.map(|entry| entry.log_id).collect();
+        let from = *rng.choice(&uncommitted)?;
+        self.step(|log| log.entries.retain(|entry| entry.log_id.index < from.index));
         Some(from)
     }
 
     /// Picks an entry covered by the snapshot to purge up to, if there is one.
     pub(super) fn purge(&mut self, rng: &mut Rng) -> Option<LogId> {
-        let covered = self.now().entries.iter().filter(|entry| Some(entry.log_id) <= self.snapshot);
+        let covered = self.current().entries.iter().filter(|entry| Some(entry.log_id) <= self.snapshot);
         let covered: Vec<LogId> = covered.map(|entry| entry.log_id).collect();
         let up_to = *rng.choice(&covered)?;
-        self.step(|kept| {
-            kept.entries.retain(|entry| entry.log_id.index > up_to.index);
-            kept.purged = Some(up_to);
+        self.step(|log| {
+            log.entries.retain(|entry| entry.log_id.index > up_to.index);
+            log.purged = Some(up_to);
         });
         Some(up_to)
     }
 
     /// Commits a random prefix of the acknowledged entries.
     pub(super) fn commit(&mut self, rng: &mut Rng) -> Option<LogId> {
-        let entries: Vec<Arc<Entry>> = self.now().entries.clone();
+        let entries: Vec<Arc<Entry>> = self.current().entries.clone();
         let count = rng.usize(..=entries.len());
         self.committed.extend(entries.into_iter().take(count).map(|entry| (entry.log_id.index, entry)));
         self.committed.values().next_back().map(|entry| entry.log_id)
     }
 
     pub(super) fn commit_all(&mut self) {
-        let entries = self.now().entries.clone();
+        let entries = self.current().entries.clone();
         self.committed.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
     }
 
@@ -142,7 +143,7 @@ impl History {
         self.committed.range(from..).map(|(_, entry)| Entry::clone(entry)).collect()
     }
 
-    pub(super) fn note_snapshot(&mut self, snapshot: Option<LogId>) {
+    pub(super) fn record_snapshot(&mut self, snapshot: Option<LogId>) {
         self.snapshot = snapshot;
     }
 
@@ -151,7 +152,7 @@ impl History {
     }
 
     /// Checks the recovered state against the history, and continues from that state.
-    pub(super) fn recovered(&mut self, found: Kept, snapshot: Option<LogId>) {
+    pub(super) fn check_recovered(&mut self, found: LogContent, snapshot: Option<LogId>) {
         if !self.steps[self.acknowledged..].contains(&found) {
             panic!(
                 "the log is none of what it was since step {} was acknowledged: {found:#?}\nbut one of {:#?}",

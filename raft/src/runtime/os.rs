@@ -8,7 +8,7 @@ use std::time::Duration;
 use socket2::{SockRef, TcpKeepalive};
 pub(crate) use tokio::net::{TcpListener, TcpStream};
 
-use crate::config::Members;
+use crate::config::MultiNodeConfig;
 
 /// A peer that disappears without closing its connections is detected by keepalive probes and unacknowledged data.
 const KEEPALIVE: Duration = Duration::from_secs(3);
@@ -28,11 +28,11 @@ pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
     Ok(tokio::net::lookup_host((host, port)).await?.collect())
 }
 
-/// Takes the bound sockets out of `members`.
-pub(crate) async fn listeners(members: &mut Members) -> io::Result<Vec<TcpListener>> {
+/// Takes the bound sockets out of `multi_node`.
+pub(crate) async fn listeners(multi_node: &mut MultiNodeConfig) -> io::Result<Vec<TcpListener>> {
     let register =
         |socket: std::net::TcpListener| socket.set_nonblocking(true).and_then(|()| TcpListener::from_std(socket));
-    members.sockets.drain(..).map(register).collect()
+    multi_node.sockets.drain(..).map(register).collect()
 }
 
 pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {

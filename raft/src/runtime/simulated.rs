@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::ReadBuf;
 pub(crate) use turmoil::net::{TcpListener, TcpStream};
 
-use crate::config::Members;
+use crate::config::MultiNodeConfig;
 
 thread_local! {
     static RANDOM: RefCell<fastrand::Rng> = const { RefCell::new(fastrand::Rng::with_seed(0)) };
@@ -45,7 +45,7 @@ pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
 }
 
 /// Listens on the advertised port.
-pub(crate) async fn listeners(members: &mut Members) -> io::Result<Vec<TcpListener>> {
+pub(crate) async fn listeners(members: &mut MultiNodeConfig) -> io::Result<Vec<TcpListener>> {
     Ok(vec![TcpListener::bind((Ipv4Addr::UNSPECIFIED, members.advertised.1)).await?])
 }
 

@@ -2,7 +2,7 @@
 //!
 //! openraft requires votes and entries to become durable in the order in which it wrote them. There is therefore one
 //! sequence of files, `wal-<number>.log`, each a list of records (`record.rs`), and one thread that writes and flushes
-//! them (`writer.rs`). Entry positions and the most recent entries are kept in memory (`ledger.rs`). A file is deleted
+//! them (`writer.rs`). Entry positions and the most recent entries are kept in memory (`memory_state.rs`). A file is deleted
 //! once all its entries are purged, so each file starts with the state that must outlive earlier files.
 //!
 //! `store.rs` implements openraft's storage traits, and `recovery.rs` replays the log at startup. `checkpoint.rs`
@@ -10,7 +10,7 @@
 //! parts of a damaged log.
 
 mod checkpoint;
-mod ledger;
+mod memory_state;
 mod record;
 mod recovery;
 mod salvage;

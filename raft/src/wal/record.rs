@@ -25,8 +25,8 @@ const LOG_ID_BYTES: usize = 24;
 /// A record as decoded for recovery. Only the id of an entry is decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Record {
-    /// The first record of each file. It is not chained, but stores the previous file's last checksum in `follows`.
-    FileHeader { version: u16, number: u64, follows: u32 },
+    /// The first record of each file. It is not chained, but stores the previous file's last checksum in `previous_checksum`.
+    FileHeader { version: u16, number: u64, previous_checksum: u32 },
     /// This node's vote.
     Vote(Vote),
     /// An entry with this id.
@@ -39,11 +39,11 @@ pub(crate) enum Record {
     Committed(LogId),
 }
 
-pub(crate) fn encode_file_header(out: &mut Vec<u8>, number: u64, follows: u32) {
+pub(crate) fn encode_file_header(out: &mut Vec<u8>, number: u64, previous_checksum: u32) {
     frame::encode(out, FILE_HEADER, |out| {
         out.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         out.extend_from_slice(&number.to_le_bytes());
-        out.extend_from_slice(&follows.to_le_bytes());
+        out.extend_from_slice(&previous_checksum.to_le_bytes());
     });
 }
 
@@ -99,10 +99,10 @@ pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
             let version = u16::from_le_bytes(input.take()?);
             if version != FORMAT_VERSION {
                 // Another version may have a different header, so decode no further.
-                return Ok(Record::FileHeader { version, number: 0, follows: 0 });
+                return Ok(Record::FileHeader { version, number: 0, previous_checksum: 0 });
             }
-            let (number, follows) = (input.u64()?, u32::from_le_bytes(input.take()?));
-            Record::FileHeader { version, number, follows }
+            let (number, previous_checksum) = (input.u64()?, u32::from_le_bytes(input.take()?));
+            Record::FileHeader { version, number, previous_checksum }
         }
         VOTE => {
             let (term, node_id, [committed]) = (input.u64()?, input.u64()?, input.take()?);

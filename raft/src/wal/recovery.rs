@@ -13,7 +13,7 @@ use storage::files::{self, FileReader};
 use storage::{Disk, DiskFile};
 
 use super::checkpoint::{self, Checkpoint, WalPosition};
-use super::ledger::{Ledger, Position};
+use super::memory_state::{EntryPosition, WalState};
 use super::record::{self, FORMAT_VERSION, Record};
 use super::salvage;
 use super::writer::{self, ActiveFile};
@@ -22,62 +22,62 @@ use crate::frame::{self, FrameReader, ReadError};
 use crate::types::{LogId, Vote};
 
 /// The result of recovery.
-pub(super) struct Recovered {
-    pub(super) ledger: Ledger,
+pub(super) struct RecoveredWal {
+    pub(super) state: WalState,
     pub(super) active: ActiveFile,
     pub(super) checkpoint_file: Arc<dyn DiskFile>,
     /// The end of the log, unless the log is new and its header has not been flushed.
     pub(super) durable: WalPosition,
     /// The number of bytes truncated from the end.
-    pub(super) cut_bytes: u64,
+    pub(super) truncated_bytes: u64,
 }
 
 /// Opens the log in `dir`, or creates one.
-pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, RaftError> {
+pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredWal, RaftError> {
     let mut paths = crate::listing::list(disk, dir, ".log")?;
     let checkpoint = Checkpoint::read(disk, dir)?;
     let Some(last) = paths.pop() else {
         if checkpoint.is_some_and(|checkpoint| checkpoint.durable > WalPosition::default()) {
             return Err(corrupt(&dir.join(checkpoint::FILE_NAME), 0, "the log files that it describes are missing"));
         }
-        return begin(disk, dir, file_bytes_max);
+        return create(disk, dir, file_bytes_max);
     };
-    let mut replay = Replay { disk, checkpoint, ledger: Ledger::new(file_bytes_max), paths: BTreeMap::new() };
+    let mut replay = Replay { disk, checkpoint, state: WalState::new(file_bytes_max), paths: BTreeMap::new() };
     for path in &paths {
         let end = replay.read_file(path)?;
-        if let Some(reason) = end.bad {
+        if let Some(reason) = end.error {
             return Err(corrupt(path, end.position, reason));
         }
     }
-    let (active, cut_bytes) = replay.read_last_file(&last, paths.is_empty())?;
-    let ledger = replay.finish(dir, &last)?;
-    let recovered = Checkpoint { durable: active.end(), committed: ledger.committed };
+    let (active, truncated_bytes) = replay.read_last_file(&last, paths.is_empty())?;
+    let state = replay.finish(dir, &last)?;
+    let recovered = Checkpoint { durable: active.end(), committed: state.committed };
     let checkpoint_file = recovered.open(disk, dir, checkpoint.is_none())?;
-    Ok(Recovered { ledger, active, checkpoint_file, durable: recovered.durable, cut_bytes })
+    Ok(RecoveredWal { state, active, checkpoint_file, durable: recovered.durable, truncated_bytes })
 }
 
-fn begin(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<Recovered, RaftError> {
+fn create(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredWal, RaftError> {
     let number = 0;
     let path = writer::path(dir, number);
-    let mut ledger = Ledger::new(file_bytes_max);
-    let head = ledger.head(number);
+    let mut state = WalState::new(file_bytes_max);
+    let prologue = state.file_prologue(number);
     let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
     let file = files::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
     // No flush is needed: the first real write flushes the head too.
-    file.write_at(&head, 0).map_err(RaftError::io("write", &path))?;
-    let bytes = head.len() as u64;
-    ledger.note_file(number, bytes);
+    file.write_at(&prologue, 0).map_err(RaftError::io("write", &path))?;
+    let bytes = prologue.len() as u64;
+    state.add_file(number, bytes);
     let active = ActiveFile { file, number, bytes };
-    Ok(Recovered { ledger, active, checkpoint_file, durable: WalPosition::default(), cut_bytes: 0 })
+    Ok(RecoveredWal { state, active, checkpoint_file, durable: WalPosition::default(), truncated_bytes: 0 })
 }
 
 /// Creates a log that continues after a snapshot, durably. `dir` must have no log.
 pub(crate) fn create_after(disk: &dyn Disk, dir: &Path, vote: Vote, snapshot_end: LogId) -> Result<(), RaftError> {
-    let mut ledger = Ledger::default();
-    ledger.vote = Some(vote);
-    ledger.note_purge(snapshot_end);
+    let mut state = WalState::default();
+    state.vote = Some(vote);
+    state.apply_purge(snapshot_end);
     let path = writer::path(dir, 0);
-    files::write_file(disk, &path, &ledger.head(0)).map_err(RaftError::io("write", &path))
+    files::write_file(disk, &path, &state.file_prologue(0)).map_err(RaftError::io("write", &path))
 }
 
 fn corrupt(path: &Path, position: u64, reason: impl Into<String>) -> RaftError {
@@ -87,11 +87,11 @@ fn corrupt(path: &Path, position: u64, reason: impl Into<String>) -> RaftError {
 /// The position at which reading a file stopped, and the reason if it stopped early.
 struct FileEnd {
     position: u64,
-    bad: Option<&'static str>,
+    error: Option<&'static str>,
 }
 
 /// The location of a record during replay.
-struct Place {
+struct RecordLocation {
     file: u64,
     position: u64,
     size: usize,
@@ -101,7 +101,7 @@ struct Place {
 struct Replay<'a> {
     disk: &'a dyn Disk,
     checkpoint: Option<Checkpoint>,
-    ledger: Ledger,
+    state: WalState,
     paths: BTreeMap<u64, PathBuf>,
 }
 
@@ -114,33 +114,33 @@ impl Replay<'_> {
             let frame = match reader.next() {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
-                Err(ReadError::Bad(reason)) => {
-                    return Ok(FileEnd { position: reader.position(), bad: Some(reason) });
+                Err(ReadError::Invalid(reason)) => {
+                    return Ok(FileEnd { position: reader.position(), error: Some(reason) });
                 }
                 Err(ReadError::Io(source)) => return Err(RaftError::io("read", path)(source)),
             };
             let (position, checksum) = (frame.position, frame.checksum);
             let record = record::decode(frame.kind, frame.payload);
             let Some(file) = number else {
-                match self.begin_file(path, record)? {
+                match self.register_file(path, record)? {
                     Ok(found) => number = Some(found),
                     // A file with a foreign header contains no records of this log.
-                    Err(reason) => return Ok(FileEnd { position: 0, bad: Some(reason) }),
+                    Err(reason) => return Ok(FileEnd { position: 0, error: Some(reason) }),
                 }
-                self.ledger.note_checksum(checksum);
-                reader.chained_to(checksum);
+                self.state.set_checksum(checksum);
+                reader.set_chain_seed(checksum);
                 continue;
             };
             // The checksum is valid, so an undecodable record is corruption rather than a torn write, even in the last
             // file.
             let record = record.map_err(|reason| corrupt(path, position, reason))?;
-            let at = Place { file, position, size: frame.size, seed: frame.seed.unwrap_or_default() };
-            self.ledger.note_checksum(checksum);
-            self.note(path, record, at)?;
+            let at = RecordLocation { file, position, size: frame.size, seed: frame.seed.unwrap_or_default() };
+            self.state.set_checksum(checksum);
+            self.apply_record(path, record, at)?;
         }
         // Only the last file may have lost its header.
-        let bad = number.is_none().then_some("the file is empty");
-        Ok(FileEnd { position: reader.position(), bad })
+        let error = number.is_none().then_some("the file is empty");
+        Ok(FileEnd { position: reader.position(), error })
     }
 
     fn open(&self, path: &Path) -> Result<Arc<dyn DiskFile>, RaftError> {
@@ -149,12 +149,12 @@ impl Replay<'_> {
 
     /// Registers a file from its first record. The inner error means that the record is not this file's header, for
     /// example because a crash exposed the blocks of a deleted file.
-    fn begin_file(
+    fn register_file(
         &mut self,
         path: &Path,
         record: Result<Record, &'static str>,
     ) -> Result<Result<u64, &'static str>, RaftError> {
-        let Ok(Record::FileHeader { version, number, follows }) = record else {
+        let Ok(Record::FileHeader { version, number, previous_checksum }) = record else {
             return Ok(Err("the file header is missing"));
         };
         check_version(path, version)?;
@@ -164,31 +164,31 @@ impl Replay<'_> {
         // A purged file may survive while later ones are deleted. Across such a gap, the entry indexes reveal any
         // missing data.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
-        if is_next && follows != self.ledger.checksum() {
+        if is_next && previous_checksum != self.state.checksum() {
             return Ok(Err("the file does not continue the previous log file"));
         }
-        self.ledger.note_file(number, 0);
+        self.state.add_file(number, 0);
         self.paths.insert(number, path.to_owned());
         Ok(Ok(number))
     }
 
-    fn note(&mut self, path: &Path, record: Record, at: Place) -> Result<(), RaftError> {
-        let Place { file, position, size, seed } = at;
+    fn apply_record(&mut self, path: &Path, record: Record, at: RecordLocation) -> Result<(), RaftError> {
+        let RecordLocation { file, position, size, seed } = at;
         match record {
             Record::FileHeader { .. } => return Err(corrupt(path, position, "the file has a second header")),
-            Record::Vote(vote) => self.ledger.vote = Some(vote),
-            Record::Committed(log_id) => self.ledger.committed = Some(log_id),
-            Record::TruncateFrom(index) => self.ledger.note_truncate(index),
-            Record::PurgeUpTo(log_id) => self.ledger.note_purge(log_id),
+            Record::Vote(vote) => self.state.vote = Some(vote),
+            Record::Committed(log_id) => self.state.committed = Some(log_id),
+            Record::TruncateFrom(index) => self.state.apply_truncate(index),
+            Record::PurgeUpTo(log_id) => self.state.apply_purge(log_id),
             Record::Entry(log_id) => {
-                if self.ledger.end_index().is_some_and(|end| end != log_id.index) {
+                if self.state.end_index().is_some_and(|end| end != log_id.index) {
                     let reason = format!("entry {} is out of sequence", log_id.index);
                     return Err(corrupt(path, position, reason));
                 }
                 let too_far = |_| corrupt(path, position, "the file exceeds the maximum log file size");
                 let offset = u32::try_from(position).map_err(too_far)?;
                 let size = u32::try_from(size).map_err(too_far)?;
-                self.ledger.note_entry(log_id, Position { file, offset, size, seed });
+                self.state.add_entry(log_id, EntryPosition { file, offset, size, seed });
             }
         }
         Ok(())
@@ -210,11 +210,11 @@ impl Replay<'_> {
             if is_first && number > 0 {
                 return Err(corrupt(path, 0, "the file is empty, and the earlier log files are missing"));
             }
-            let head = self.ledger.head(number);
-            file.write_at(&head, 0).map_err(RaftError::io("write", path))?;
-            bytes = head.len() as u64;
+            let prologue = self.state.file_prologue(number);
+            file.write_at(&prologue, 0).map_err(RaftError::io("write", path))?;
+            bytes = prologue.len() as u64;
             self.paths.insert(number, path.to_owned());
-            self.ledger.note_file(number, bytes);
+            self.state.add_file(number, bytes);
         }
         // Everything read is treated as durable from here on, but after a process kill it may be only in the page
         // cache. After a failed flush the kernel keeps the pages but marks them clean, so they must be rewritten
@@ -222,7 +222,7 @@ impl Replay<'_> {
         let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
         let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
         files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
-        self.ledger.set_active_bytes(bytes);
+        self.state.set_active_bytes(bytes);
         Ok((ActiveFile { file, number, bytes }, length - end.position))
     }
 
@@ -231,9 +231,9 @@ impl Replay<'_> {
         let is_damaged = match self.checkpoint {
             Some(checkpoint) => WalPosition { file: number, offset: end.position } < checkpoint.durable,
             // Data format 1 has no checkpoint.
-            None if end.bad.is_some() => {
+            None if end.error.is_some() => {
                 let bytes = files::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();
-                let next = self.ledger.end_index().or(self.ledger.purged.map(|purged| purged.index + 1));
+                let next = self.state.end_index().or(self.state.purged.map(|purged| purged.index + 1));
                 salvage::commits_entry(bytes.get(end.position as usize..).unwrap_or_default(), next.unwrap_or(0))
             }
             None => false,
@@ -242,37 +242,37 @@ impl Replay<'_> {
             return Ok(());
         }
         let reason =
-            format!("{}, and the log was flushed beyond this point", end.bad.unwrap_or("unexpected end of file"));
+            format!("{}, and the log was flushed beyond this point", end.error.unwrap_or("unexpected end of file"));
         Err(corrupt(path, end.position, reason))
     }
 
     /// Checks that the log starts at the expected entry, and finds the last entry.
-    fn finish(mut self, dir: &Path, last_file: &Path) -> Result<Ledger, RaftError> {
-        let ledger = &mut self.ledger;
-        let expected = ledger.purged.map_or(0, |purged| purged.index + 1);
-        if let Some(first) = ledger.first_index()
+    fn finish(mut self, dir: &Path, last_file: &Path) -> Result<WalState, RaftError> {
+        let state = &mut self.state;
+        let expected = state.purged.map_or(0, |purged| purged.index + 1);
+        if let Some(first) = state.first_index()
             && first != expected
         {
-            let path = ledger.position(first).and_then(|at| self.paths.get(&at.file));
+            let path = state.position(first).and_then(|at| self.paths.get(&at.file));
             let reason = format!("the log starts at entry {first}, but entry {expected} is required");
             return Err(corrupt(path.map_or(last_file, PathBuf::as_path), 0, reason));
         }
-        ledger.last = match ledger.end_index().and_then(|end| ledger.position(end - 1)) {
+        state.last = match state.end_index().and_then(|end| state.position(end - 1)) {
             Some(position) => Some(read_log_id(self.disk, dir, position)?),
-            None => ledger.purged,
+            None => state.purged,
         };
-        if ledger.committed > ledger.last {
+        if state.committed > state.last {
             // The committed id is written lazily, so after a crash it may refer to entries that were lost.
-            let (committed, last) = (ledger.committed.map(|id| id.index), ledger.last.map(|id| id.index));
+            let (committed, last) = (state.committed.map(|id| id.index), state.last.map(|id| id.index));
             tracing::warn!(committed, last, "the metadata log lost unflushed entries in a crash");
-            ledger.committed = ledger.last;
+            state.committed = state.last;
         }
-        let last = ledger.last;
+        let last = state.last;
         let is_in_log =
             |committed: &LogId| last.is_some_and(|last| *committed <= last && committed.index <= last.index);
         let checkpointed = self.checkpoint.and_then(|checkpoint| checkpoint.committed).filter(is_in_log);
-        ledger.committed = ledger.committed.max(checkpointed);
-        Ok(self.ledger)
+        state.committed = state.committed.max(checkpointed);
+        Ok(self.state)
     }
 }
 
@@ -280,8 +280,8 @@ fn check_version(path: &Path, version: u16) -> Result<(), RaftError> {
     if version == FORMAT_VERSION {
         return Ok(());
     }
-    let whose = if version > FORMAT_VERSION { "a newer release" } else { "a release from before 0.1.0" };
-    let reason = format!("it was written by {whose} (version {version}): use that release to read it");
+    let release = if version > FORMAT_VERSION { "a newer release" } else { "a release from before 0.1.0" };
+    let reason = format!("it was written by {release} (version {version}): use that release to read it");
     Err(RaftError::Mismatch { path: path.to_owned(), reason })
 }
 
@@ -289,7 +289,7 @@ fn number_in_name(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.strip_prefix("wal-")?.parse().ok()
 }
 
-fn read_log_id(disk: &dyn Disk, dir: &Path, position: Position) -> Result<LogId, RaftError> {
+fn read_log_id(disk: &dyn Disk, dir: &Path, position: EntryPosition) -> Result<LogId, RaftError> {
     let path = writer::path(dir, position.file);
     let bytes =
         disk.open(&path, false).and_then(|file| read_record(&*file, position)).map_err(RaftError::io("read", &path))?;
@@ -300,7 +300,7 @@ fn read_log_id(disk: &dyn Disk, dir: &Path, position: Position) -> Result<LogId,
 }
 
 /// Reads the raw bytes of one record.
-pub(super) fn read_record(file: &dyn DiskFile, position: Position) -> io::Result<Vec<u8>> {
+pub(super) fn read_record(file: &dyn DiskFile, position: EntryPosition) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; position.size as usize];
     files::read_exact(file, &mut bytes, u64::from(position.offset))?;
     Ok(bytes)

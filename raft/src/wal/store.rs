@@ -13,11 +13,11 @@ use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
 use super::checkpoint::Checkpoint;
-use super::ledger::{FILE_BYTES_MAX, Found, Ledger, Plan, Position};
-use super::writer::{self, Done, Files, FlushState, Job, Writer, WriterThread};
+use super::memory_state::{EntryPosition, EntrySource, FILE_BYTES_MAX, WalState, WritePlan};
+use super::writer::{self, Completion, FlushState, Job, WalFiles, Writer, WriterThread};
 use super::{record, recovery};
 use crate::error::RaftError;
-use crate::types::{Entry, Failure, LogId, TypeConfig, Vote, read_failed, write_failed};
+use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
 use crate::{frame, runtime};
 
 /// The maximum encoded size of one limited read, unless a single entry is larger.
@@ -28,7 +28,7 @@ const READ_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct WalStore {
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,
-    ledger: Arc<Mutex<Ledger>>,
+    state: Arc<Mutex<WalState>>,
     writer: Writer,
 }
 
@@ -47,41 +47,41 @@ impl WalStore {
         file_bytes_max: u64,
     ) -> Result<(WalStore, WriterThread), RaftError> {
         let recovered = recovery::recover(&*disk, &dir, file_bytes_max)?;
-        if recovered.cut_bytes > 0 {
+        if recovered.truncated_bytes > 0 {
             tracing::warn!(
-                bytes = recovered.cut_bytes,
+                bytes = recovered.truncated_bytes,
                 dir = %dir.display(),
                 "truncated an incomplete write at the end of the metadata log after an unclean shutdown"
             );
         }
-        let written_end = recovered.ledger.next_index().unwrap_or(0);
-        let checkpoint = Checkpoint { durable: recovered.durable, committed: recovered.ledger.committed };
-        let files = Files { active: recovered.active, checkpoint_file: recovered.checkpoint_file, checkpoint };
+        let written_end = recovered.state.next_index().unwrap_or(0);
+        let checkpoint = Checkpoint { durable: recovered.durable, committed: recovered.state.committed };
+        let files = WalFiles { active: recovered.active, checkpoint_file: recovered.checkpoint_file, checkpoint };
         let (writer, thread) = Writer::new(Arc::clone(&disk), dir.clone(), files, written_end);
-        let ledger = Arc::new(Mutex::new(recovered.ledger));
-        Ok((WalStore { disk, dir: dir.into(), ledger, writer }, thread))
+        let state = Arc::new(Mutex::new(recovered.state));
+        Ok((WalStore { disk, dir: dir.into(), state, writer }, thread))
     }
 
     /// The last purged entry. A snapshot must cover at least this entry.
     pub(crate) fn purged(&self) -> Option<LogId> {
-        self.ledger().purged
+        self.state().purged
     }
 
     /// The index of the next entry to append.
     pub(crate) fn end(&self) -> u64 {
-        self.ledger().next_index().unwrap_or(0)
+        self.state().next_index().unwrap_or(0)
     }
 
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
-        self.ledger().last
+        self.state().last
     }
 
     pub(crate) fn committed(&self) -> Option<LogId> {
-        self.ledger().committed
+        self.state().committed
     }
 
     pub(crate) fn vote(&self) -> Vote {
-        self.ledger().vote.unwrap_or_default()
+        self.state().vote.unwrap_or_default()
     }
 
     pub(crate) fn flush_state(&self) -> FlushState {
@@ -91,31 +91,31 @@ impl WalStore {
     /// Keeps the vote but forgets that its candidate won. Call it before openraft starts, which would otherwise resume
     /// leadership in the stored term, or refuse to vote until the stored leader's lease expires.
     pub(crate) fn forget_leader(&self) {
-        if let Some(vote) = &mut self.ledger().vote {
+        if let Some(vote) = &mut self.state().vote {
             vote.committed = false;
         }
     }
 
     /// Writes the pending committed id. Called at shutdown; no writes may follow.
     pub(crate) async fn flush(&self) -> io::Result<()> {
-        let plan = self.ledger().flush_committed();
+        let plan = self.state().flush_committed();
         self.write(plan).await
     }
 
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    fn state(&self) -> MutexGuard<'_, WalState> {
         // Poisoning cannot occur, because panics abort the process.
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn write(&self, plan: Plan) -> io::Result<()> {
+    async fn write(&self, plan: WritePlan) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
-        self.writer.send(Job { plan, last_index: None, done: Done::Reply(reply) }).await?;
+        self.writer.send(Job { plan, last_index: None, completion: Completion::Reply(reply) }).await?;
         done.await.unwrap_or_else(|_| Err(io::Error::other("the metadata log is closed")))
     }
 
-    async fn read(&self, start: u64, end: u64, bytes_max: usize) -> Result<Vec<Entry>, Failure> {
-        let found = self.ledger().find(start, end, bytes_max);
-        if found.iter().all(|found| matches!(found, Found::Cached(_))) {
+    async fn read(&self, start: u64, end: u64, bytes_max: usize) -> Result<Vec<Entry>, RaftStorageError> {
+        let found = self.state().find(start, end, bytes_max);
+        if found.iter().all(|found| matches!(found, EntrySource::Cached(_))) {
             return load(&*self.disk, &self.dir, found).map_err(read_failed);
         }
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
@@ -124,13 +124,13 @@ impl WalStore {
 }
 
 /// Loads the looked-up entries. Blocks if any of them is not cached.
-fn load(disk: &dyn Disk, dir: &Path, found: Vec<Found>) -> io::Result<Vec<Entry>> {
+fn load(disk: &dyn Disk, dir: &Path, found: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
     let mut open = None;
     found
         .into_iter()
         .map(|found| match found {
-            Found::Cached(entry) => Ok(Entry::clone(&entry)),
-            Found::OnDisk(index, position) => {
+            EntrySource::Cached(entry) => Ok(Entry::clone(&entry)),
+            EntrySource::OnDisk(index, position) => {
                 let file = match open.take() {
                     Some((number, file)) if number == position.file => file,
                     _ => disk.open(&writer::path(dir, position.file), false)?,
@@ -146,12 +146,12 @@ fn load(disk: &dyn Disk, dir: &Path, found: Vec<Found>) -> io::Result<Vec<Entry>
         .collect()
 }
 
-fn load_from_disk(file: &dyn DiskFile, index: u64, position: Position) -> io::Result<Entry> {
+fn load_from_disk(file: &dyn DiskFile, index: u64, position: EntryPosition) -> io::Result<Entry> {
     let bytes = recovery::read_record(file, position)?;
     let entry = match frame::decode(&bytes, position.seed) {
         Ok((record::ENTRY, payload)) => record::decode_entry(payload).map_err(io::Error::other)?,
         Ok(_) => return Err(io::Error::other("found another record type at its position")),
-        Err(frame::ReadError::Bad(reason)) => return Err(io::Error::other(reason)),
+        Err(frame::ReadError::Invalid(reason)) => return Err(io::Error::other(reason)),
         Err(frame::ReadError::Io(error)) => return Err(error),
     };
     if entry.log_id.index == index { Ok(entry) } else { Err(io::Error::other("found another entry at its position")) }
@@ -161,7 +161,7 @@ impl RaftLogReader<TypeConfig> for WalStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, Failure> {
+    ) -> Result<Vec<Entry>, RaftStorageError> {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
             Bound::Excluded(before) => before.saturating_add(1),
@@ -175,7 +175,7 @@ impl RaftLogReader<TypeConfig> for WalStore {
         self.read(start, end, usize::MAX).await
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, Failure> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, RaftStorageError> {
         self.read(start, end, READ_BYTES_MAX).await
     }
 }
@@ -183,35 +183,35 @@ impl RaftLogReader<TypeConfig> for WalStore {
 impl RaftLogStorage<TypeConfig> for WalStore {
     type LogReader = WalStore;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, Failure> {
-        let ledger = self.ledger();
-        Ok(LogState { last_purged_log_id: ledger.purged, last_log_id: ledger.last })
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, RaftStorageError> {
+        let state = self.state();
+        Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
     }
 
     async fn get_log_reader(&mut self) -> WalStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), Failure> {
-        let plan = self.ledger().save_vote(*vote);
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), RaftStorageError> {
+        let plan = self.state().save_vote(*vote);
         self.write(plan).await.map_err(write_failed)
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, Failure> {
-        Ok(self.ledger().vote)
+    async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
+        Ok(self.state().vote)
     }
 
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), Failure> {
-        self.ledger().save_committed(committed);
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), RaftStorageError> {
+        self.state().save_committed(committed);
         self.writer.commit(committed);
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, Failure> {
-        Ok(self.ledger().committed)
+    async fn read_committed(&mut self) -> Result<Option<LogId>, RaftStorageError> {
+        Ok(self.state().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), Failure>
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), RaftStorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -232,15 +232,18 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         }
         let last_index = entries.last().map(|entry| entry.log_id.index);
         let plan = {
-            let mut ledger = self.ledger();
-            check_contiguous(ledger.next_index(), &entries).map_err(write_failed)?;
-            ledger.append(entries, bytes, &sizes, self.writer.written_end.load(Ordering::Acquire))
+            let mut state = self.state();
+            check_contiguous(state.next_index(), &entries).map_err(write_failed)?;
+            state.append(entries, bytes, &sizes, self.writer.written_end.load(Ordering::Acquire))
         };
-        self.writer.send(Job { plan, last_index, done: Done::Flushed(callback) }).await.map_err(write_failed)
+        self.writer
+            .send(Job { plan, last_index, completion: Completion::Flushed(callback) })
+            .await
+            .map_err(write_failed)
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), Failure> {
-        let purged = self.ledger().purged;
+    async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
+        let purged = self.state().purged;
         let last = match log_id.index.checked_sub(1) {
             Some(before) if purged.is_none_or(|purged| purged.index < before) => {
                 let entries = self.read(before, log_id.index, usize::MAX).await?;
@@ -248,15 +251,15 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             }
             _ => purged,
         };
-        let plan = self.ledger().truncate(log_id.index, last);
+        let plan = self.state().truncate(log_id.index, last);
         self.write(plan).await.map_err(write_failed)?;
         // New entries will reuse these indexes, and must stay cached until they are written.
         self.writer.written_end.store(log_id.index, Ordering::Release);
         Ok(())
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), Failure> {
-        let plan = self.ledger().purge(log_id);
+    async fn purge(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
+        let plan = self.state().purge(log_id);
         self.write(plan).await.map_err(write_failed)
     }
 }

@@ -17,12 +17,12 @@ use super::{SalvagedLog, WalStore};
 use crate::error::RaftError;
 use crate::listing::list;
 use crate::state_machine::StateMachine;
-use crate::types::{Entry, Failure, LogId, Member, Proposal, TypeConfig, Vote};
+use crate::types::{Entry, LogId, Member, Proposal, RaftStorageError, TypeConfig, Vote};
 
 struct Builder;
 
 impl StoreBuilder<TypeConfig, WalStore, StateMachine, TempDir> for Builder {
-    async fn build(&self) -> Result<(TempDir, WalStore, StateMachine), Failure> {
+    async fn build(&self) -> Result<(TempDir, WalStore, StateMachine), RaftStorageError> {
         let dir = tempfile::tempdir().unwrap();
         let wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
         let machine = StateMachine::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
@@ -35,7 +35,7 @@ type StoreSuite = Suite<TypeConfig, WalStore, StateMachine, Builder, TempDir>;
 /// Runs openraft's suite except `get_initial_state_membership_from_log_and_sm`, which appends entries with a gap that
 /// this log rejects. An equivalent test without the gap is below.
 #[tokio::test]
-async fn openrafts_own_suite_passes() {
+async fn openraft_storage_suite_passes() {
     // Run concurrently, because some cases sleep.
     let mut running = tokio::task::JoinSet::new();
     macro_rules! cases {
@@ -95,7 +95,7 @@ async fn openrafts_own_suite_passes() {
 }
 
 #[tokio::test]
-async fn the_membership_comes_from_the_log_where_it_is_newer_than_the_image() {
+async fn membership_comes_from_the_log_when_it_is_newer_than_the_image() {
     let (_dir, mut wal, mut machine) = Builder.build().await.unwrap();
     let membership = |index, member: u64| Entry {
         log_id: id(1, index),
@@ -149,26 +149,26 @@ fn last_file(dir: &Path) -> std::path::PathBuf {
 /// Truncates the file at every byte and appends zeros or garbage. Recovery must keep exactly the complete records
 /// before that byte, and the log must accept further writes.
 #[tokio::test]
-async fn a_torn_end_is_cut_at_the_last_whole_record() {
+async fn torn_tail_is_truncated_at_the_last_complete_record() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     // The file length and the expected state after each step.
     let (mut ends, mut checkpoints) = (Vec::new(), Vec::new());
-    let mut note = |vote: Option<Vote>, last: Option<u64>| {
+    let mut record_step = |vote: Option<Vote>, last: Option<u64>| {
         ends.push((fs::metadata(last_file(dir.path())).unwrap().len(), vote, last));
         checkpoints.push(fs::read(dir.path().join(CHECKPOINT)).unwrap());
     };
-    note(None, None);
+    record_step(None, None);
     wal.save_vote(&Vote::new(1, 1)).await.unwrap();
-    note(Some(Vote::new(1, 1)), None);
+    record_step(Some(Vote::new(1, 1)), None);
     for index in 0..3 {
         append(&mut wal, index..index + 1, 5).await;
-        note(Some(Vote::new(1, 1)), Some(index));
+        record_step(Some(Vote::new(1, 1)), Some(index));
     }
     wal.truncate(id(1, 2)).await.unwrap();
-    note(Some(Vote::new(1, 1)), Some(1));
+    record_step(Some(Vote::new(1, 1)), Some(1));
     wal.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
-    note(Some(Vote::new_committed(2, 1)), Some(1));
+    record_step(Some(Vote::new_committed(2, 1)), Some(1));
 
     let whole = fs::read(last_file(dir.path())).unwrap();
     for cut in 0..whole.len() {
@@ -209,7 +209,7 @@ async fn committed_log() -> TempDir {
     dir
 }
 
-fn assert_refused_unchanged(dir: &Path, content: &[u8], case: &str) {
+fn assert_rejected_unchanged(dir: &Path, content: &[u8], case: &str) {
     fs::write(last_file(dir), content).unwrap();
     let error = WalStore::open(Arc::new(OsDisk), dir.to_owned()).err();
     assert!(matches!(error, Some(RaftError::Corrupt { .. })), "{case}: {error:?}");
@@ -217,14 +217,14 @@ fn assert_refused_unchanged(dir: &Path, content: &[u8], case: &str) {
 }
 
 #[tokio::test]
-async fn damage_to_flushed_records_is_never_taken_for_a_torn_write() {
+async fn corruption_of_flushed_records_is_not_treated_as_a_torn_write() {
     let dir = committed_log().await;
     let whole = fs::read(last_file(dir.path())).unwrap();
     for position in 0..whole.len() {
         let mut flipped = whole.clone();
         flipped[position] ^= 1 << (position % 8);
-        assert_refused_unchanged(dir.path(), &flipped, &format!("bit flip at {position}"));
-        assert_refused_unchanged(dir.path(), &whole[..position], &format!("truncated to {position}"));
+        assert_rejected_unchanged(dir.path(), &flipped, &format!("bit flip at {position}"));
+        assert_rejected_unchanged(dir.path(), &whole[..position], &format!("truncated to {position}"));
     }
     fs::remove_file(last_file(dir.path())).unwrap();
     assert!(matches!(WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).err(), Some(RaftError::Corrupt { .. })));
@@ -239,7 +239,7 @@ async fn a_later_commit_record_proves_damage_when_there_is_no_checkpoint() {
         let marker = format!("\"{index}-\"");
         let mut flipped = whole.clone();
         flipped[whole.windows(marker.len()).position(|bytes| bytes == marker.as_bytes()).unwrap()] ^= 1;
-        assert_refused_unchanged(dir.path(), &flipped, &format!("entry {index}"));
+        assert_rejected_unchanged(dir.path(), &flipped, &format!("entry {index}"));
         let salvaged = SalvagedLog::read(&OsDisk, dir.path()).unwrap();
         let others: Vec<Entry> = (0..5).filter(|other| *other != index).map(|other| entry(other, 0)).collect();
         assert_eq!(salvaged.entries.into_values().collect::<Vec<_>>(), others);
@@ -247,7 +247,7 @@ async fn a_later_commit_record_proves_damage_when_there_is_no_checkpoint() {
 }
 
 #[tokio::test]
-async fn a_bad_record_before_the_last_file_stops_the_start() {
+async fn corrupt_record_before_the_last_file_fails_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     for index in 0..6 {
@@ -269,7 +269,7 @@ async fn a_bad_record_before_the_last_file_stops_the_start() {
 }
 
 #[tokio::test]
-async fn a_crash_between_creating_a_file_and_writing_to_it_is_survived() {
+async fn recovers_from_a_crash_between_creating_a_file_and_writing_it() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     wal.save_vote(&Vote::new_committed(3, 1)).await.unwrap();
@@ -291,7 +291,7 @@ async fn a_crash_between_creating_a_file_and_writing_to_it_is_survived() {
 
 /// Compares random writes, restarts and crash copies against an in-memory model.
 #[tokio::test]
-async fn behaves_like_a_list() {
+async fn random_operations_match_an_in_memory_model() {
     for seed in 0..6 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut dir = tempfile::tempdir().unwrap();
@@ -356,7 +356,7 @@ async fn behaves_like_a_list() {
 }
 
 #[tokio::test]
-async fn committed_is_kept_but_never_ahead_of_the_log() {
+async fn committed_id_is_persisted_but_never_ahead_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     append(&mut wal, 0..3, 0).await;
@@ -374,7 +374,7 @@ async fn committed_is_kept_but_never_ahead_of_the_log() {
 }
 
 #[tokio::test]
-async fn a_hole_is_refused() {
+async fn append_with_a_gap_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     append(&mut wal, 0..3, 0).await;
@@ -385,7 +385,7 @@ async fn a_hole_is_refused() {
 }
 
 #[tokio::test]
-async fn ranges_that_are_empty_or_reversed_hold_nothing() {
+async fn empty_or_reversed_ranges_return_no_entries() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     assert!(entries(&mut wal).await.is_empty());

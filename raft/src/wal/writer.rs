@@ -16,14 +16,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::checkpoint::{Checkpoint, WalPosition};
-use super::ledger::Plan;
+use super::memory_state::WritePlan;
 use crate::types::{LogId, TypeConfig};
 
 /// The queue capacity. openraft awaits most writes one by one, so more than two are rarely queued.
 const QUEUED_JOBS_MAX: usize = 64;
 
 /// The callback to notify when a job is durable.
-pub(super) enum Done {
+pub(super) enum Completion {
     Flushed(LogFlushed<TypeConfig>),
     Reply(oneshot::Sender<io::Result<()>>),
 }
@@ -56,10 +56,10 @@ impl FlushState {
 
 /// A write request.
 pub(super) struct Job {
-    pub(super) plan: Plan,
+    pub(super) plan: WritePlan,
     /// The index of the job's last entry, if it has entries.
     pub(super) last_index: Option<u64>,
-    pub(super) done: Done,
+    pub(super) completion: Completion,
 }
 
 /// The last file of the log and its valid length.
@@ -76,7 +76,7 @@ impl ActiveFile {
 }
 
 /// The open files of a log.
-pub(super) struct Files {
+pub(super) struct WalFiles {
     pub(super) active: ActiveFile,
     pub(super) checkpoint_file: Arc<dyn DiskFile>,
     pub(super) checkpoint: Checkpoint,
@@ -94,8 +94,8 @@ pub(super) struct Writer {
 impl Writer {
     /// Creates a handle and the `WriterThread`, which the caller must run. The thread ends when the last `Writer` is
     /// dropped and the queue is drained.
-    pub(super) fn new(disk: Arc<dyn Disk>, dir: PathBuf, files: Files, written_end: u64) -> (Writer, WriterThread) {
-        let Files { active, checkpoint_file, checkpoint } = files;
+    pub(super) fn new(disk: Arc<dyn Disk>, dir: PathBuf, files: WalFiles, written_end: u64) -> (Writer, WriterThread) {
+        let WalFiles { active, checkpoint_file, checkpoint } = files;
         let (tasks, queue) = mpsc::channel(QUEUED_JOBS_MAX);
         let written_end = Arc::new(AtomicU64::new(written_end));
         let state = Arc::new(Mutex::new(FlushState { durable: checkpoint.durable, ..FlushState::default() }));
@@ -164,7 +164,7 @@ impl WriterThread {
 
     /// Writes the queued jobs. Returns false if the queue was empty.
     #[cfg(test)]
-    pub(crate) fn write_waiting(&mut self) -> bool {
+    pub(crate) fn write_queued(&mut self) -> bool {
         match self.queue.try_recv() {
             Ok(first) => {
                 self.write_group(first);
@@ -226,14 +226,14 @@ impl WriterThread {
     fn write_all(&mut self, jobs: &[Job]) -> io::Result<()> {
         let mut group = Vec::new();
         for job in jobs {
-            if let Some((number, head)) = &job.plan.roll {
+            if let Some((number, prologue)) = &job.plan.roll {
                 self.write(&group)?;
                 group.clear();
                 // Flush the old file before creating the new one, because only the last file may be torn.
                 self.active.file.sync()?;
                 let file = files::create_file(&*self.disk, &path(&self.dir, *number))?;
                 self.active = ActiveFile { file, number: *number, bytes: 0 };
-                group.extend_from_slice(head);
+                group.extend_from_slice(prologue);
             }
             if jobs.len() == 1 && group.is_empty() {
                 self.write(&job.plan.bytes)?;
@@ -267,10 +267,10 @@ impl WriterThread {
                 }
             }
         }
-        match job.done {
-            Done::Flushed(callback) => callback.log_io_completed(result),
+        match job.completion {
+            Completion::Flushed(callback) => callback.log_io_completed(result),
             // The caller may have been cancelled.
-            Done::Reply(reply) => drop(reply.send(result)),
+            Completion::Reply(reply) => drop(reply.send(result)),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::{MemberAddress, Members, Quorum, QuorumConfig};
+use raft::{MemberAddress, MultiNodeConfig, Quorum, QuorumConfig};
 use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -99,8 +99,14 @@ fn config(machine: &Machine) -> QuorumConfig {
     let nodes =
         machine.list.iter().map(|host| MemberAddress { node_id: None, host: host.clone(), port: PORT }).collect();
     let advertised = (machine.host.clone(), PORT);
-    let members =
-        Members { sockets: Vec::new(), advertised, nodes, secret: None, peer_check: raft::PeerCheck::None, tls: None };
+    let members = MultiNodeConfig {
+        sockets: Vec::new(),
+        advertised,
+        nodes,
+        secret: None,
+        peer_check: raft::PeerCheck::None,
+        tls: None,
+    };
     QuorumConfig {
         disk: Arc::new(machine.volume.clone()),
         members: Some(members),

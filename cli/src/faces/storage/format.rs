@@ -73,7 +73,7 @@ pub(super) fn run(parsed: &Parsed, settings: BrokerSettings) -> Outcome {
         };
         formatted.map_err(|error| Failure::Input(error.to_string()))?;
         if let Some(users) = users.take_if(|_| is_of_metadata) {
-            raft::leave_users(&owner, users).map_err(|error| Failure::Input(error.to_string()))?;
+            raft::write_initial_users(&owner, users).map_err(|error| Failure::Input(error.to_string()))?;
         }
     }
     match users {

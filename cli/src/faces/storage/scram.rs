@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use raft::FirstUser;
+use raft::InitialUser;
 use security::{ScramCredential, Secret, base64};
 
 use crate::admin::scram::{ITERATIONS, mechanism};
@@ -15,7 +15,7 @@ const ITERATIONS_RANGE: RangeInclusive<u32> = 4096..=16_384;
 const SALT_BYTES: usize = 24;
 
 /// Parses one `--add-scram` argument. Errors use Kafka's wording.
-pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
+pub(super) fn user(argument: &str) -> Result<InitialUser, Failure> {
     let input = |text: String| Failure::Input(text);
     let (name, text) = argument
         .trim()
@@ -71,7 +71,7 @@ pub(super) fn user(argument: &str) -> Result<FirstUser, Failure> {
              contain commas";
         return Err(input(format!("Unknown SCRAM configurations: {known}")));
     }
-    Ok(FirstUser { name: name.into(), mechanism, credential })
+    Ok(InitialUser { name: name.into(), mechanism, credential })
 }
 
 fn random_salt() -> Result<Vec<u8>, Failure> {

@@ -15,47 +15,47 @@ fn member(node_id: i32) -> Member {
 }
 
 /// One of three voters, with a log that is committed up to its end.
-fn report(node_id: i32, condition: Condition, index: u64) -> Report {
-    let status = Status {
-        condition,
+fn report(node_id: i32, condition: LogHealth, index: u64) -> NodeReport {
+    let status = NodeStatus {
+        health: condition,
         term: 2,
         last_log_id: Some(log_id(2, index)),
         committed: Some(log_id(2, index)),
         voters: vec![BTreeSet::from([1, 2, 3])],
-        ..Status::default()
+        ..NodeStatus::default()
     };
     let members = (1..=3).map(|id| (raft_id(id, 0), member(id))).collect();
-    Report {
+    NodeReport {
         member: member(node_id),
-        known: Known { has_log: true, members, status: Some(status), ..Known::default() },
+        info: NodeInfo { has_log: true, members, status: Some(status), ..NodeInfo::default() },
     }
 }
 
-fn changed(mut report: Report, change: impl FnOnce(&mut Status)) -> Report {
-    change(report.known.status.as_mut().unwrap());
+fn with_status(mut report: NodeReport, change: impl FnOnce(&mut NodeStatus)) -> NodeReport {
+    change(report.info.status.as_mut().unwrap());
     report
 }
 
-fn controller(node_id: i32, index: u64) -> Report {
-    changed(report(node_id, Condition::Intact, index), |status| status.is_active_controller = true)
+fn controller(node_id: i32, index: u64) -> NodeReport {
+    with_status(report(node_id, LogHealth::Intact, index), |status| status.is_active_controller = true)
 }
 
-fn decision(own: Report, peers: &[Report], is_grace_over: bool) -> Decision {
-    decide(&Evidence { own: &own, peers, is_list_complete: peers.len() == 2, is_grace_over })
+fn decision(own: NodeReport, peers: &[NodeReport], is_grace_over: bool) -> Decision {
+    decide(&Evidence { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired: is_grace_over })
 }
 
 #[test]
-fn a_peer_that_saw_a_later_position_contradicts_the_node() {
-    let (own, position) = (report(1, Condition::Intact, 5), |offset| WalPosition { file: 0, offset });
+fn peer_that_saw_a_later_wal_position_proves_a_rollback() {
+    let (own, position) = (report(1, LogHealth::Intact, 5), |offset| WalPosition { file: 0, offset });
     let witnessed = BTreeMap::from([(member(1).directory_id, position(100))]);
-    let peers = [changed(report(2, Condition::Intact, 9), |status| status.witnessed = witnessed)];
-    assert!(contradiction(&own, 1, position(99), &peers).is_some());
-    assert_eq!(contradiction(&own, 1, position(100), &peers), None);
+    let peers = [with_status(report(2, LogHealth::Intact, 9), |status| status.peer_positions = witnessed)];
+    assert!(rollback_evidence(&own, 1, position(99), &peers).is_some());
+    assert_eq!(rollback_evidence(&own, 1, position(100), &peers), None);
 }
 
 #[test]
 fn an_intact_node_needs_a_majority_and_waits_briefly_for_the_rest() {
-    let (own, peer) = (|| report(1, Condition::Intact, 5), |id| report(id, Condition::Intact, 5));
+    let (own, peer) = (|| report(1, LogHealth::Intact, 5), |id| report(id, LogHealth::Intact, 5));
     let resume = Decision::Resume { has_controller: false };
     assert!(matches!(decision(own(), &[], true), Decision::Wait(_)));
     assert_eq!(decision(own(), &[peer(2)], false), Decision::AwaitAbsent);
@@ -66,32 +66,33 @@ fn an_intact_node_needs_a_majority_and_waits_briefly_for_the_rest() {
 
 #[test]
 fn a_stale_node_never_forms_a_majority_with_one_other_voter() {
-    let own = || report(1, Condition::Stale, 5);
-    assert!(matches!(decision(own(), &[report(2, Condition::Intact, 5)], true), Decision::Wait(_)));
+    let own = || report(1, LogHealth::Stale, 5);
+    assert!(matches!(decision(own(), &[report(2, LogHealth::Intact, 5)], true), Decision::Wait(_)));
     assert_eq!(decision(own(), &[controller(2, 9)], false), Decision::Rejoin(member(2)));
 }
 
 #[test]
 fn a_stale_majority_follows_the_longest_log_of_all_voters() {
-    let peers = [report(2, Condition::Stale, 9), report(3, Condition::Intact, 7)];
+    let peers = [report(2, LogHealth::Stale, 9), report(3, LogHealth::Intact, 7)];
     let expected = Decision::Rebuild { id: 1, member: member(1), term: 3, longest_log: log_id(2, 9) };
-    assert_eq!(decision(report(1, Condition::Stale, 5), &peers, false), expected);
+    assert_eq!(decision(report(1, LogHealth::Stale, 5), &peers, false), expected);
 }
 
 #[test]
-fn a_stale_majority_waits_for_an_operator_if_committed_entries_may_be_gone() {
-    let damaged = changed(report(2, Condition::Stale, 9), |status| status.last_log_id = None);
-    let lost = changed(report(2, Condition::Lost, 0), |status| (status.last_log_id, status.committed) = (None, None));
+fn stale_majority_waits_for_an_operator_if_committed_entries_may_be_lost() {
+    let damaged = with_status(report(2, LogHealth::Stale, 9), |status| status.last_log_id = None);
+    let lost =
+        with_status(report(2, LogHealth::Lost, 0), |status| (status.last_log_id, status.committed) = (None, None));
     for peer in [damaged, lost] {
-        let decision = decision(report(1, Condition::Stale, 5), &[peer, report(3, Condition::Intact, 7)], true);
+        let decision = decision(report(1, LogHealth::Stale, 5), &[peer, report(3, LogHealth::Intact, 7)], true);
         assert!(matches!(&decision, Decision::Wait(reason) if reason.contains("cluster recover")), "{decision:?}");
     }
 }
 
 #[test]
 fn a_node_stops_if_the_controller_lacks_its_committed_entries() {
-    let rewritten = changed(controller(2, 9), |status| status.last_log_id = Some(log_id(3, 9)));
-    for (condition, controller) in [(Condition::Intact, controller(2, 8)), (Condition::Stale, rewritten)] {
+    let rewritten = with_status(controller(2, 9), |status| status.last_log_id = Some(log_id(3, 9)));
+    for (condition, controller) in [(LogHealth::Intact, controller(2, 8)), (LogHealth::Stale, rewritten)] {
         let decision = decision(report(1, condition, 9), &[controller], false);
         assert!(matches!(&decision, Decision::Stop(reason) if reason.contains("lost committed")), "{decision:?}");
     }

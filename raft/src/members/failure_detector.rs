@@ -11,40 +11,40 @@ use std::time::Duration;
 use state::cluster::BrokerIncarnation;
 
 use super::election;
-use super::greeting::Hello;
+use super::handshake::Hello;
 use super::lock;
 use super::message::CallError;
 use super::node::Node;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::meta_properties::is_same_directory;
 use crate::types::Member;
 
 /// The probe timeout. A live member on a working network responds sooner.
-const LOOK_TIMEOUT: Duration = Duration::from_millis(300);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of probes. An exiting process may still accept connections and then reset them.
-const LOOKS: usize = 20;
-const LOOK_PAUSE: Duration = Duration::from_millis(5);
+const PROBES_MAX: usize = 20;
+const PROBE_BACKOFF: Duration = Duration::from_millis(5);
 
 /// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
 /// repeats it.
-pub(super) async fn parted(node: &Arc<Node>, peer: &Hello) {
+pub(super) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
     let Some(core) = node.core() else { return };
     let member = peer.member();
     {
-        let mut parted = lock(&node.parted);
-        if let Some(again) = parted.get_mut(&member.directory_id) {
+        let mut probing = lock(&node.probing);
+        if let Some(again) = probing.get_mut(&member.directory_id) {
             *again = true;
             return;
         }
-        parted.insert(member.directory_id.clone(), false);
+        probing.insert(member.directory_id.clone(), false);
     }
     loop {
-        look_for(node, core, &member, true).await;
-        let mut parted = lock(&node.parted);
-        match parted.get_mut(&member.directory_id) {
+        check_member(node, core, &member, true).await;
+        let mut probing = lock(&node.probing);
+        match probing.get_mut(&member.directory_id) {
             Some(again) if *again => *again = false,
             _ => {
-                parted.remove(&member.directory_id);
+                probing.remove(&member.directory_id);
                 return;
             }
         }
@@ -53,31 +53,34 @@ pub(super) async fn parted(node: &Arc<Node>, peer: &Hello) {
 
 /// Probes all members when this node becomes the controller. Only brokers whose process has exited are fenced; a
 /// broker that is merely slow keeps its full session timeout.
-pub(super) fn look_for_all(node: &Arc<Node>, core: &Core) {
+pub(super) fn probe_all_members(node: &Arc<Node>, core: &RaftHandles) {
     let metrics = core.raft.metrics();
     let members: Vec<Member> =
         metrics.borrow().membership_config.membership().nodes().map(|(_, m)| m.clone()).collect();
     for member in members.into_iter().filter(|member| member.node_id != node.me.node_id) {
         let (node, core) = (Arc::clone(node), core.clone());
-        tokio::spawn(async move { look_for(&node, &core, &member, false).await });
+        tokio::spawn(async move { check_member(&node, &core, &member, false).await });
     }
 }
 
-async fn look_for(node: &Node, core: &Core, member: &Member, has_parted: bool) {
+async fn check_member(node: &Node, core: &RaftHandles, member: &Member, has_disconnected: bool) {
     // Read the broker epoch before probing, so that a broker that restarts and registers meanwhile is not fenced.
-    let run = run_of(core, member);
-    let Some(is_gone) = is_gone(node, member).await.filter(|is_gone| *is_gone || has_parted) else { return };
-    let fate = if is_gone { "its process has exited" } else { "it is not responding" };
-    tracing::warn!(node = member.node_id, "node is unavailable: {fate}");
-    if let Some(run) = run {
-        node.office.lost(run, is_gone);
+    let incarnation = broker_incarnation(core, member);
+    let Some(has_exited) = probe_for_exit(node, member).await.filter(|has_exited| *has_exited || has_disconnected)
+    else {
+        return;
+    };
+    let cause = if has_exited { "its process has exited" } else { "it is not responding" };
+    tracing::warn!(node = member.node_id, "node is unavailable: {cause}");
+    if let Some(incarnation) = incarnation {
+        node.controller.record_disconnect(incarnation, has_exited);
     }
-    if is_gone {
-        elect_another(node, core, member).await;
+    if has_exited {
+        elect_if_leader_exited(node, core, member).await;
     }
 }
 
-fn run_of(core: &Core, member: &Member) -> Option<BrokerIncarnation> {
+fn broker_incarnation(core: &RaftHandles, member: &Member) -> Option<BrokerIncarnation> {
     let (image, membership) = (core.published.image(), core.membership());
     let broker = image.broker(member.node_id)?;
     // The failure of an earlier generation of the node must not fence the current broker.
@@ -88,16 +91,16 @@ fn run_of(core: &Core, member: &Member) -> Option<BrokerIncarnation> {
 }
 
 /// Returns `Some(true)` if the process has exited, `Some(false)` if it is unresponsive, and `None` if it responds.
-async fn is_gone(node: &Node, member: &Member) -> Option<bool> {
-    for _ in 0..LOOKS {
-        match tokio::time::timeout(LOOK_TIMEOUT, node.connections.probe(member)).await {
+async fn probe_for_exit(node: &Node, member: &Member) -> Option<bool> {
+    for _ in 0..PROBES_MAX {
+        match tokio::time::timeout(PROBE_TIMEOUT, node.connections.probe(member)).await {
             // A rejected handshake still shows that the process is alive.
-            Ok(Ok(()) | Err(CallError::Unwelcome(_))) => return None,
-            Ok(Err(error)) if error.is_refused() => return Some(true),
+            Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return None,
+            Ok(Err(error)) if error.is_connection_refused() => return Some(true),
             Ok(Err(CallError::Unreachable(error))) if is_broken(error.kind()) => {}
             Ok(Err(_)) | Err(_) => return Some(false),
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(PROBE_BACKOFF).await;
     }
     Some(false)
 }
@@ -106,9 +109,9 @@ fn is_broken(error: ErrorKind) -> bool {
     matches!(error, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
 }
 
-/// Starts an election if `gone` was the leader.
-async fn elect_another(node: &Node, core: &Core, gone: &Member) {
-    if node.leader().is_some_and(|(_, leader)| leader.directory_id == gone.directory_id) {
-        election::leader_is_gone(node, core).await;
+/// Starts an election if `exited` was the leader.
+async fn elect_if_leader_exited(node: &Node, core: &RaftHandles, exited: &Member) {
+    if node.leader().is_some_and(|(_, leader)| leader.directory_id == exited.directory_id) {
+        election::on_leader_exit(node, core).await;
     }
 }

@@ -9,14 +9,14 @@ use openraft::StorageHelper;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::connections::Target;
+use super::connection_pool::Target;
 use super::message::{Reply, Request};
 use super::node::Node;
 use super::secret_rollout::NodeIds;
-use crate::config::{METADATA_DIR, Members, QuorumConfig};
-use crate::directory::{self, Directory, Log, with_config};
+use crate::config::{METADATA_DIR, MultiNodeConfig, QuorumConfig};
+use crate::directory::{self, Directory, MetadataLog, run_blocking};
 use crate::error::RaftError;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::status::{QuorumMember, QuorumStatus};
 use crate::types::node_id;
 
@@ -39,10 +39,10 @@ pub struct StoredMembers {
 /// If the directory belongs to another node, is in use, or cannot be read.
 pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers>, RaftError> {
     let open = |config: &QuorumConfig| match config.disk.list(&config.dir.join(METADATA_DIR)) {
-        Ok(_) => Directory::open(config).and_then(|directory| Log::open(config, &directory.dir)).map(Some),
+        Ok(_) => Directory::open(config).and_then(|directory| MetadataLog::open(config, &directory.dir)).map(Some),
         Err(_) => Ok(None),
     };
-    let Some(mut opened) = with_config(&Arc::new(config), open).await?.filter(Log::has_entries) else {
+    let Some(mut opened) = run_blocking(&Arc::new(config), open).await?.filter(MetadataLog::has_entries) else {
         return Ok(None);
     };
     let state = StorageHelper::new(&mut opened.wal, &mut opened.machine)
@@ -62,14 +62,14 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
 ///
 /// # Errors
 /// If the data directory cannot be read, or the sockets cannot be used.
-pub async fn wait_for_joiner(config: QuorumConfig, members: Members) -> Result<(), RaftError> {
+pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<(), RaftError> {
     let config = Arc::new(config);
-    let found = with_config(&config, directory::find).await?;
+    let identity = run_blocking(&config, directory::read_identity).await?;
     let (_stop, stopped) = watch::channel(false);
-    let node = Node::listen(&config, members, found.as_ref(), &stopped).await?;
+    let node = Node::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
     // A standalone node has no other members.
     node.me.rollout.load(NodeIds::new());
-    node.came.notified().await;
+    node.node_arrived.notified().await;
     Ok(())
 }
 
@@ -98,16 +98,17 @@ pub struct MemberDescription {
     /// The last entry that the member has acknowledged.
     pub last_log_index: Option<u64>,
     /// Time since the leader last heard from the member; `None` if this leader never has.
-    pub silence: Option<Duration>,
+    #[serde(rename = "silence")]
+    pub idle_time: Option<Duration>,
     /// Host and port of the member's quorum listener; `None` on a standalone node.
     pub address: Option<(String, u16)>,
 }
 
 impl QuorumDescription {
     /// Describes the quorum that `core` leads.
-    pub(crate) fn of(core: &Core, silences: &BTreeMap<i32, Duration>) -> QuorumDescription {
+    pub(crate) fn from_leader(core: &RaftHandles, idle_times: &BTreeMap<i32, Duration>) -> QuorumDescription {
         let metrics = core.raft.metrics().borrow().clone();
-        let status = QuorumStatus::of(&metrics);
+        let status = QuorumStatus::from_metrics(&metrics);
         let describe = |member: &QuorumMember| {
             let mut stored = metrics.membership_config.nodes().filter(|(_, stored)| stored.node_id == member.node_id);
             let address = stored.find_map(|(_, stored)| stored.address.clone());
@@ -116,7 +117,7 @@ impl QuorumDescription {
                 node_id: member.node_id,
                 directory_id: member.directory_id.0,
                 last_log_index: member.last_log_index,
-                silence: own.or_else(|| silences.get(&member.node_id).copied()),
+                idle_time: own.or_else(|| idle_times.get(&member.node_id).copied()),
                 address: address.map(|address| (address.host, address.port)),
             }
         };
@@ -133,10 +134,10 @@ impl QuorumDescription {
 impl Node {
     /// Requests the quorum description from the leader. `None` if there is no active controller, or it does not
     /// respond.
-    pub(crate) async fn describe(&self, core: &Core) -> Option<QuorumDescription> {
+    pub(crate) async fn describe(&self, core: &RaftHandles) -> Option<QuorumDescription> {
         let (id, leader) = self.leader()?;
         let reply = if id == core.id {
-            self.describe_here(core)
+            self.handle_describe(core)
         } else {
             self.connections.call(Target::Member(leader), Request::Describe, DESCRIBE_TIMEOUT).await.ok()?.reply
         };
@@ -146,14 +147,14 @@ impl Node {
         }
     }
 
-    pub(super) fn describe_here(&self, core: &Core) -> Reply {
-        if !self.is_in_office(core) {
+    pub(super) fn handle_describe(&self, core: &RaftHandles) -> Reply {
+        if !self.is_active_controller(core) {
             return self.not_leader(core);
         }
         // A controller-only node sends no broker heartbeats, so its last response to replication counts.
-        let mut silences: BTreeMap<i32, Duration> =
-            self.majority.silences().into_iter().map(|(id, silence)| (node_id(id), silence)).collect();
-        silences.extend(self.office.silences());
-        Reply::Described(QuorumDescription::of(core, &silences))
+        let mut idle_times: BTreeMap<i32, Duration> =
+            self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect();
+        idle_times.extend(self.controller.idle_times());
+        Reply::Described(QuorumDescription::from_leader(core, &idle_times))
     }
 }

@@ -16,7 +16,7 @@ use crate::error::RaftError;
 const FILE_NAME: &str = "ottla-first-users";
 
 /// An initial user and its SCRAM credential.
-pub struct FirstUser {
+pub struct InitialUser {
     /// The user name, without the `User:` prefix.
     pub name: String,
     /// The SCRAM mechanism.
@@ -29,10 +29,10 @@ pub struct FirstUser {
 ///
 /// # Errors
 /// If a credential is invalid, or I/O fails.
-pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), RaftError> {
+pub fn write_initial_users(config: &QuorumConfig, users: Vec<InitialUser>) -> Result<(), RaftError> {
     let mut alterations: BTreeMap<String, ScramAlteration> = BTreeMap::new();
-    for FirstUser { name, mechanism, credential } in users {
-        let number = match mechanism {
+    for InitialUser { name, mechanism, credential } in users {
+        let mechanism_id = match mechanism {
             Mechanism::ScramSha256 => 1,
             Mechanism::ScramSha512 => 2,
             other => return Err(RaftError::Config(format!("{other} is not a valid SCRAM mechanism"))),
@@ -40,11 +40,11 @@ pub fn leave_users(config: &QuorumConfig, users: Vec<FirstUser>) -> Result<(), R
         let ScramCredential { salt, stored_key, server_key, iterations } = credential;
         let new = || ScramAlteration { user: name.clone(), changes: BTreeMap::new() };
         let alteration = alterations.entry(name.clone()).or_insert_with(new);
-        alteration.changes.insert(number, Some(StoredScram { salt, stored_key, server_key, iterations }));
+        alteration.changes.insert(mechanism_id, Some(StoredScram { salt, stored_key, server_key, iterations }));
     }
     let alterations: Vec<ScramAlteration> = alterations.into_values().collect();
     for alteration in &alterations {
-        Image::default().check_scram(alteration).map_err(|refusal| RaftError::Config(refusal.message))?;
+        Image::default().check_scram(alteration).map_err(|rejection| RaftError::Config(rejection.message))?;
     }
     let path = config.dir.join(FILE_NAME);
     let content = serde_json::to_vec(&alterations).map_err(|error| RaftError::Config(error.to_string()))?;
@@ -67,16 +67,16 @@ pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftEr
 }
 
 /// Deletes the file once the users are committed.
-pub(crate) fn forget(config: &QuorumConfig) -> Result<(), RaftError> {
+pub(crate) fn remove_file(config: &QuorumConfig) -> Result<(), RaftError> {
     let path = config.dir.join(FILE_NAME);
     files::remove_if_exists(&*config.disk, &path).map_err(RaftError::io("remove", &path))
 }
 
 /// Returns the credentials that are not in `image` yet. An interrupted start may have committed some of them.
-pub(crate) fn unknown(users: Vec<ScramAlteration>, image: &Image) -> Vec<ScramAlteration> {
-    let news = users.into_iter().map(|mut user| {
+pub(crate) fn missing_from_image(users: Vec<ScramAlteration>, image: &Image) -> Vec<ScramAlteration> {
+    let missing = users.into_iter().map(|mut user| {
         user.changes.retain(|mechanism, _| image.scram_credential(&user.user, *mechanism).is_none());
         user
     });
-    news.filter(|user| !user.changes.is_empty()).collect()
+    missing.filter(|user| !user.changes.is_empty()).collect()
 }

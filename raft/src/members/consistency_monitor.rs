@@ -11,13 +11,13 @@ use std::time::Duration;
 use state::cluster::Image;
 use tokio::time::{Instant, sleep};
 
-use super::connections::Target;
-use super::inquiry::Round;
+use super::connection_pool::Target;
 use super::lock;
-use super::message::{CallError, Reply, Request, Unwelcome};
+use super::message::{CallError, HandshakeRejected, Reply, Request};
 use super::node::Node;
+use super::peer_poll::PollRound;
 use crate::config::METADATA_DIR;
-use crate::member::Core;
+use crate::handles::RaftHandles;
 use crate::runtime::blocking;
 use crate::types::{is_quorum, node_id};
 
@@ -32,10 +32,10 @@ const HASH_DUTY_DIVISOR: u32 = 20;
 
 /// The last hash of this node's image.
 #[derive(Default)]
-pub(super) struct ImageHashes(Mutex<Option<Hashed>>);
+pub(super) struct ImageHashes(Mutex<Option<CachedHash>>);
 
 #[derive(Clone, Copy)]
-struct Hashed {
+struct CachedHash {
     index: u64,
     hash: u32,
     next_at: Instant,
@@ -43,7 +43,7 @@ struct Hashed {
 
 /// The result of comparing images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Comparison {
+pub(super) enum ImageComparison {
     /// The controller or a majority has the same image.
     Equal,
     /// No relevant peer was at the same entry.
@@ -56,21 +56,21 @@ pub(super) enum Comparison {
 
 impl ImageHashes {
     /// The hash of the image after entry `index`, if that is the current image and hashing is not rate-limited.
-    pub(super) async fn at(&self, core: &Core, index: u64) -> Option<u32> {
-        let (last, image, begun) = (*lock(&self.0), core.published.image(), Instant::now());
+    pub(super) async fn hash_at(&self, core: &RaftHandles, index: u64) -> Option<u32> {
+        let (last, image, started) = (*lock(&self.0), core.published.image(), Instant::now());
         match last {
             Some(last) if last.index == index => return Some(last.hash),
-            Some(last) if begun < last.next_at => return None,
+            Some(last) if started < last.next_at => return None,
             _ if image.applied_index() != index => return None,
             _ => {}
         }
-        let (hash, took) = blocking(move || {
-            let begun = Instant::now();
-            (hash(&image), begun.elapsed())
+        let (hash, elapsed) = blocking(move || {
+            let started = Instant::now();
+            (hash(&image), started.elapsed())
         })
         .await
         .ok()?;
-        *lock(&self.0) = Some(Hashed { index, hash, next_at: Instant::now() + took * HASH_DUTY_DIVISOR });
+        *lock(&self.0) = Some(CachedHash { index, hash, next_at: Instant::now() + elapsed * HASH_DUTY_DIVISOR });
         Some(hash)
     }
 }
@@ -86,31 +86,32 @@ fn hash(image: &Image) -> u32 {
 }
 
 /// Polls the peers until this node must stop.
-pub(super) async fn run(node: &Node, core: &Core) {
+pub(super) async fn run(node: &Node, core: &RaftHandles) {
     let mut disputes = 0;
     loop {
-        let round = node.inquire().await;
+        let round = node.poll_peers().await;
         for (_, error) in &round.missing {
-            if let CallError::Unwelcome(Unwelcome::Fenced(reason)) = error {
+            if let CallError::HandshakeRejected(HandshakeRejected::Fenced(reason)) = error {
                 return node.fail(reason.clone());
             }
         }
         disputes = match compare_images(node, core, &round).await {
-            Comparison::Equal => 0,
-            Comparison::Unknown => disputes,
-            Comparison::Disputed => disputes + 1,
-            Comparison::Outvoted => DISPUTES_MAX,
+            ImageComparison::Equal => 0,
+            ImageComparison::Unknown => disputes,
+            ImageComparison::Disputed => disputes + 1,
+            ImageComparison::Outvoted => DISPUTES_MAX,
         };
         if disputes >= DISPUTES_MAX {
-            return node.fail(diverged());
+            return node.fail(divergence_message());
         }
-        let has_controller = node.is_in_office(core) || round.answered.iter().any(|(_, known)| known.leader.is_some());
+        let has_controller =
+            node.is_active_controller(core) || round.responses.iter().any(|(_, info)| info.leader.is_some());
         sleep(if has_controller { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
     }
 }
 
 /// The error message for a node whose image differs from the cluster's.
-pub(super) fn diverged() -> String {
+pub(super) fn divergence_message() -> String {
     format!(
         "this node's metadata differs from the cluster's at the same log entry, probably because a node was once restored from \
          an older copy. This node's files are unchanged. To replace its metadata with the cluster's, move {METADATA_DIR} out \
@@ -119,38 +120,38 @@ pub(super) fn diverged() -> String {
 }
 
 /// Compares this node's image with those of the voters that have applied exactly the same entries.
-pub(super) async fn compare_images(node: &Node, core: &Core, round: &Round) -> Comparison {
+pub(super) async fn compare_images(node: &Node, core: &RaftHandles, round: &PollRound) -> ImageComparison {
     let index = core.published.image().applied_index();
     let at_index =
-        |known: &super::message::Known| known.status.as_ref().is_some_and(|status| status.applied_index == index);
-    let peers: Vec<_> = round.answered.iter().filter(|(_, known)| index > 0 && at_index(known)).collect();
+        |info: &super::message::NodeInfo| info.status.as_ref().is_some_and(|status| status.applied_index == index);
+    let peers: Vec<_> = round.responses.iter().filter(|(_, info)| index > 0 && at_index(info)).collect();
     if peers.is_empty() {
-        return Comparison::Unknown;
+        return ImageComparison::Unknown;
     }
-    let Some(own) = node.image_hashes.at(core, index).await else { return Comparison::Unknown };
+    let Some(own) = node.image_hashes.hash_at(core, index).await else { return ImageComparison::Unknown };
     let mut hashes = BTreeMap::from([(node.me.node_id, own)]);
     for (peer, _) in peers {
         let request = Request::ImageHash { index };
-        let answer =
+        let response =
             node.connections.call(Target::Member(peer.member()), request, node.connections.request_timeout).await;
-        if let Ok(Reply::ImageHash(Some(hash))) = answer.map(|answer| answer.reply) {
+        if let Ok(Reply::ImageHash(Some(hash))) = response.map(|response| response.reply) {
             hashes.insert(peer.node_id, hash);
         }
     }
     let membership = core.membership();
     let has_majority =
         |hash: &u32| is_quorum(membership.membership().get_joint_config(), |id| hashes.get(&node_id(id)) == Some(hash));
-    let of_controller = node.leader().and_then(|(_, controller)| hashes.get(&controller.node_id));
-    match (hashes.values().find(|hash| has_majority(hash)), of_controller) {
-        (Some(hash), _) if *hash != own => Comparison::Outvoted,
-        (None, Some(hash)) if *hash != own => Comparison::Disputed,
-        (None, None) => Comparison::Unknown,
-        _ => Comparison::Equal,
+    let controller_hash = node.leader().and_then(|(_, controller)| hashes.get(&controller.node_id));
+    match (hashes.values().find(|hash| has_majority(hash)), controller_hash) {
+        (Some(hash), _) if *hash != own => ImageComparison::Outvoted,
+        (None, Some(hash)) if *hash != own => ImageComparison::Disputed,
+        (None, None) => ImageComparison::Unknown,
+        _ => ImageComparison::Equal,
     }
 }
 
 /// Saves the peers' log positions whenever they change. Never returns.
-pub(super) async fn keep_positions_saved(node: &Arc<Node>, core: &Core) {
+pub(super) async fn save_positions_periodically(node: &Arc<Node>, core: &RaftHandles) {
     loop {
         node.save_positions(core).await;
         sleep(SAVE_INTERVAL).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Cumulative measurements since startup.
 #[derive(Debug, Default)]
-pub(crate) struct Measures {
+pub(crate) struct LatencyMetrics {
     commits: AtomicU64,
     commit_us: AtomicU64,
     commit_max_us: AtomicU64,
@@ -15,7 +15,7 @@ pub(crate) struct Measures {
 
 /// A quorum member's metrics since startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QuorumTotals {
+pub struct QuorumMetrics {
     /// The number of entries appended to this node's log.
     pub appended_entries: u64,
     /// The number of entries proposed by this node that were committed and applied.
@@ -30,24 +30,24 @@ pub struct QuorumTotals {
     pub applied_at_ms: i64,
 }
 
-impl Measures {
+impl LatencyMetrics {
     /// Records the latency of an entry that was committed and applied.
-    pub(crate) fn committed(&self, took: Duration) {
-        let us = took.as_micros() as u64;
+    pub(crate) fn record_commit(&self, elapsed: Duration) {
+        let us = elapsed.as_micros() as u64;
         self.commits.fetch_add(1, Ordering::Relaxed);
         self.commit_us.fetch_add(us, Ordering::Relaxed);
         self.commit_max_us.fetch_max(us, Ordering::Relaxed);
     }
 
     /// Records how long this node's election took.
-    pub(crate) fn elected(&self, took: Duration) {
+    pub(crate) fn record_election(&self, elapsed: Duration) {
         // A single node is elected only once.
-        let _ = self.election.set(took);
+        let _ = self.election.set(elapsed);
     }
 
-    pub(crate) fn totals(&self, appended_entries: u64, applied_at_ms: i64) -> QuorumTotals {
+    pub(crate) fn totals(&self, appended_entries: u64, applied_at_ms: i64) -> QuorumMetrics {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        QuorumTotals {
+        QuorumMetrics {
             appended_entries,
             commits: load(&self.commits),
             commit_us: load(&self.commit_us),

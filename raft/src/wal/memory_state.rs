@@ -20,7 +20,7 @@ const CACHED_BYTES_MAX: usize = 1 << 20;
 
 /// The location of an entry on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
+pub(super) struct EntryPosition {
     /// The sequence number of the file.
     pub(super) file: u64,
     /// The record's offset in the file.
@@ -41,7 +41,7 @@ struct WalFile {
 
 /// The in-memory state of the log.
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct WalState {
     /// The log rolls when the active file would exceed this size.
     file_bytes_max: u64,
     pub(super) vote: Option<Vote>,
@@ -51,7 +51,7 @@ pub(super) struct Ledger {
     pub(super) last: Option<LogId>,
     /// The entry index of `positions[0]`.
     first: u64,
-    positions: VecDeque<Position>,
+    positions: VecDeque<EntryPosition>,
     /// The most recent entries and their encoded sizes. Each also has a position.
     cache: VecDeque<(Arc<Entry>, usize)>,
     cached_bytes: usize,
@@ -61,12 +61,12 @@ pub(super) struct Ledger {
     /// The checksum of the last record.
     checksum: u32,
     /// Whether `committed` has yet to be written to a file.
-    committed_is_news: bool,
+    committed_is_dirty: bool,
 }
 
 /// A write for the writer thread to perform.
 #[derive(Default, Debug)]
-pub(super) struct Plan {
+pub(super) struct WritePlan {
     /// The number and head of a new file to roll to before writing.
     pub(super) roll: Option<(u64, Vec<u8>)>,
     /// The records to append.
@@ -76,14 +76,14 @@ pub(super) struct Plan {
 }
 
 /// The result of looking up an entry.
-pub(super) enum Found {
+pub(super) enum EntrySource {
     Cached(Arc<Entry>),
-    OnDisk(u64, Position),
+    OnDisk(u64, EntryPosition),
 }
 
-impl Ledger {
-    pub(super) fn new(file_bytes_max: u64) -> Ledger {
-        Ledger { file_bytes_max, ..Ledger::default() }
+impl WalState {
+    pub(super) fn new(file_bytes_max: u64) -> WalState {
+        WalState { file_bytes_max, ..WalState::default() }
     }
 
     /// The index that the next entry must have, or `None` when the log is empty and may begin anywhere.
@@ -98,13 +98,13 @@ impl Ledger {
     /// Plans an append. `sizes` are the sizes of the entries' records in `bytes`, in order.
     ///
     /// The caller must have checked that the entries are contiguous with the log.
-    pub(super) fn append(&mut self, entries: Vec<Entry>, bytes: Vec<u8>, sizes: &[u32], written_end: u64) -> Plan {
+    pub(super) fn append(&mut self, entries: Vec<Entry>, bytes: Vec<u8>, sizes: &[u32], written_end: u64) -> WritePlan {
         let length = bytes.len();
         let (plan, mut offset, mut seed) = self.plan(bytes);
         let file = self.active_number();
         let mut at = plan.bytes.len() - length;
         for (entry, size) in entries.into_iter().zip(sizes) {
-            self.note_entry(entry.log_id, Position { file, offset, size: *size, seed });
+            self.add_entry(entry.log_id, EntryPosition { file, offset, size: *size, seed });
             seed = frame::checksum_of(&plan.bytes[at..]);
             at += *size as usize;
             self.last = Some(entry.log_id);
@@ -116,7 +116,7 @@ impl Ledger {
         plan
     }
 
-    pub(super) fn save_vote(&mut self, vote: Vote) -> Plan {
+    pub(super) fn save_vote(&mut self, vote: Vote) -> WritePlan {
         let mut bytes = Vec::new();
         record::encode_vote(&mut bytes, &vote);
         self.vote = Some(vote);
@@ -125,20 +125,20 @@ impl Ledger {
 
     /// Records the committed id. It is persisted with the next write, because losing it is harmless.
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) {
-        self.committed_is_news |= committed != self.committed;
+        self.committed_is_dirty |= committed != self.committed;
         self.committed = committed;
     }
 
     /// Plans a write of the committed id, if it has changed since the last write.
-    pub(super) fn flush_committed(&mut self) -> Plan {
+    pub(super) fn flush_committed(&mut self) -> WritePlan {
         self.plan(Vec::new()).0
     }
 
     /// Plans to truncate the entries from `from` on; `last` is the preceding entry.
-    pub(super) fn truncate(&mut self, from: u64, last: Option<LogId>) -> Plan {
+    pub(super) fn truncate(&mut self, from: u64, last: Option<LogId>) -> WritePlan {
         let mut bytes = Vec::new();
         record::encode_truncate(&mut bytes, from);
-        self.note_truncate(from);
+        self.apply_truncate(from);
         self.last = last;
         while self.cache.back().is_some_and(|(entry, _)| entry.log_id.index >= from) {
             let dropped = self.cache.pop_back();
@@ -148,10 +148,10 @@ impl Ledger {
     }
 
     /// Plans to purge entries up to and including `up_to`, and to delete the files that contain only purged entries.
-    pub(super) fn purge(&mut self, up_to: LogId) -> Plan {
+    pub(super) fn purge(&mut self, up_to: LogId) -> WritePlan {
         let mut bytes = Vec::new();
         record::encode_purge(&mut bytes, &up_to);
-        self.note_purge(up_to);
+        self.apply_purge(up_to);
         self.last = self.last.max(Some(up_to));
         while self.cache.front().is_some_and(|(entry, _)| entry.log_id.index <= up_to.index) {
             let dropped = self.cache.pop_front();
@@ -166,71 +166,71 @@ impl Ledger {
 
     /// Looks up the existing entries in `start..end`, limited to `bytes_max` bytes except that the first is always
     /// included.
-    pub(super) fn find(&self, start: u64, end: u64, bytes_max: usize) -> Vec<Found> {
+    pub(super) fn find(&self, start: u64, end: u64, bytes_max: usize) -> Vec<EntrySource> {
         let start = start.max(self.first);
         let end = end.min(self.first + self.positions.len() as u64);
         let cached_from = self.cache.front().map_or(u64::MAX, |(entry, _)| entry.log_id.index);
         let mut bytes = 0;
         let mut found = Vec::new();
         for index in start..end {
-            let position = self.positions[index_in(index - self.first)];
+            let position = self.positions[to_usize(index - self.first)];
             bytes += position.size as usize;
             if bytes > bytes_max && !found.is_empty() {
                 break;
             }
             found.push(match index.checked_sub(cached_from) {
-                Some(i) => Found::Cached(Arc::clone(&self.cache[index_in(i)].0)),
-                None => Found::OnDisk(index, position),
+                Some(i) => EntrySource::Cached(Arc::clone(&self.cache[to_usize(i)].0)),
+                None => EntrySource::OnDisk(index, position),
             });
         }
         found
     }
 
     /// Returns the location of the entry at `index`.
-    pub(super) fn position(&self, index: u64) -> Option<Position> {
-        self.positions.get(index_in(index.checked_sub(self.first)?)).copied()
+    pub(super) fn position(&self, index: u64) -> Option<EntryPosition> {
+        self.positions.get(to_usize(index.checked_sub(self.first)?)).copied()
     }
 
     /// Plans a write of `bytes`, preceded by a pending committed record, rolling the file if necessary. Also returns
     /// the file offset of `bytes` and the checksum that they are chained to.
-    fn plan(&mut self, bytes: Vec<u8>) -> (Plan, u32, u32) {
-        let mut plan = Plan::default();
-        if self.committed_is_news {
-            self.committed_is_news = false;
+    fn plan(&mut self, bytes: Vec<u8>) -> (WritePlan, u32, u32) {
+        let mut plan = WritePlan::default();
+        if self.committed_is_dirty {
+            self.committed_is_dirty = false;
             if let Some(committed) = &self.committed {
                 record::encode_committed(&mut plan.bytes, committed);
             }
         }
-        let due = plan.bytes.len();
-        if self.active_bytes + (due + bytes.len()) as u64 > self.file_bytes_max {
+        let prefix_len = plan.bytes.len();
+        if self.active_bytes + (prefix_len + bytes.len()) as u64 > self.file_bytes_max {
             let number = self.active_number() + 1;
-            let head = self.head(number);
+            let prologue = self.file_prologue(number);
             self.files.push_back(WalFile { number, last_index: None });
-            self.active_bytes = head.len() as u64;
-            plan.roll = Some((number, head));
+            self.active_bytes = prologue.len() as u64;
+            plan.roll = Some((number, prologue));
         }
-        let offset = self.active_bytes + due as u64;
+        let offset = self.active_bytes + prefix_len as u64;
         let seed = frame::chain(&mut plan.bytes, self.checksum);
         plan.bytes.extend_from_slice(&bytes);
-        self.checksum = frame::chain(&mut plan.bytes[due..], seed);
+        self.checksum = frame::chain(&mut plan.bytes[prefix_len..], seed);
         self.active_bytes += plan.bytes.len() as u64;
         (plan, u32::try_from(offset).expect("a file ends soon after FILE_BYTES_MAX"), seed)
     }
 
     /// Builds the first records of a file: the header, plus the vote and purge point, which must outlive earlier
     /// files.
-    pub(super) fn head(&mut self, number: u64) -> Vec<u8> {
-        let mut head = Vec::new();
-        record::encode_file_header(&mut head, number, self.checksum);
-        let (header_bytes, header) = (head.len(), frame::checksum_of(&head));
+    pub(super) fn file_prologue(&mut self, number: u64) -> Vec<u8> {
+        let mut prologue = Vec::new();
+        record::encode_file_header(&mut prologue, number, self.checksum);
+        let (header_bytes, header) = (prologue.len(), frame::checksum_of(&prologue));
         if let Some(vote) = &self.vote {
-            record::encode_vote(&mut head, vote);
+            record::encode_vote(&mut prologue, vote);
         }
         if let Some(purged) = &self.purged {
-            record::encode_purge(&mut head, purged);
+            record::encode_purge(&mut prologue, purged);
         }
-        self.checksum = frame::chain(&mut head[header_bytes..], header);
-        head
+        self.checksum = frame::chain(&mut prologue[header_bytes..], header);
+        prologue
     }
 
     fn active_number(&self) -> u64 {
@@ -259,7 +259,7 @@ impl Ledger {
         self.checksum
     }
 
-    pub(super) fn note_checksum(&mut self, checksum: u32) {
+    pub(super) fn set_checksum(&mut self, checksum: u32) {
         self.checksum = checksum;
     }
 
@@ -267,12 +267,12 @@ impl Ledger {
         self.active_bytes = bytes;
     }
 
-    pub(super) fn note_file(&mut self, number: u64, bytes: u64) {
+    pub(super) fn add_file(&mut self, number: u64, bytes: u64) {
         self.files.push_back(WalFile { number, last_index: None });
         self.active_bytes = bytes;
     }
 
-    pub(super) fn note_entry(&mut self, log_id: LogId, position: Position) {
+    pub(super) fn add_entry(&mut self, log_id: LogId, position: EntryPosition) {
         if self.positions.is_empty() {
             self.first = log_id.index;
         }
@@ -282,22 +282,22 @@ impl Ledger {
         }
     }
 
-    pub(super) fn note_truncate(&mut self, from: u64) {
-        self.positions.truncate(index_in(from.saturating_sub(self.first)));
+    pub(super) fn apply_truncate(&mut self, from: u64) {
+        self.positions.truncate(to_usize(from.saturating_sub(self.first)));
     }
 
-    pub(super) fn note_purge(&mut self, up_to: LogId) {
+    pub(super) fn apply_purge(&mut self, up_to: LogId) {
         if self.purged.is_some_and(|purged| purged.index >= up_to.index) {
             return;
         }
         self.purged = Some(up_to);
-        let gone = index_in((up_to.index + 1).saturating_sub(self.first)).min(self.positions.len());
-        self.positions.drain(..gone);
+        let purged_count = to_usize((up_to.index + 1).saturating_sub(self.first)).min(self.positions.len());
+        self.positions.drain(..purged_count);
         self.first = self.first.max(up_to.index + 1);
     }
 }
 
 /// Converts a difference of entry indexes to a collection index.
-fn index_in(distance: u64) -> usize {
+fn to_usize(distance: u64) -> usize {
     usize::try_from(distance).unwrap_or(usize::MAX)
 }

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use crate::proposals::Proposals;
-use crate::state_machine::Published;
+use crate::state_machine::PublishedImage;
 use crate::types::{Membership, Raft, RaftId};
 use crate::wal::WalStore;
 
 /// The handles to openraft, the log and the image. Clones refer to the same member.
 #[derive(Clone)]
-pub(crate) struct Core {
+pub(crate) struct RaftHandles {
     pub(crate) id: RaftId,
     pub(crate) raft: Raft,
     pub(crate) wal: WalStore,
     pub(crate) proposals: Proposals,
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<PublishedImage>,
 }
 
-impl Core {
+impl RaftHandles {
     /// The newest membership in the log, committed or not.
     pub(crate) fn membership(&self) -> Arc<Membership> {
         Arc::clone(&self.raft.metrics().borrow().membership_config)

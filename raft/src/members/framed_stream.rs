@@ -18,11 +18,11 @@ pub(super) const HELLO: u8 = 32;
 /// A proof of the shared secret.
 pub(super) const PROOF: u8 = 33;
 /// A handshake rejection and its reason.
-pub(super) const UNWELCOME: u8 = 34;
+pub(super) const HANDSHAKE_REJECTED: u8 = 34;
 pub(super) const REQUEST: u8 = 35;
 pub(super) const REPLY: u8 = 36;
 /// A chunk of a file.
-pub(super) const PIECE: u8 = 37;
+pub(super) const FILE_CHUNK: u8 = 37;
 /// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. Also the reply.
 pub(super) const CONFIRM: u8 = 38;
 
@@ -33,7 +33,7 @@ const UNBUDGETED_BYTES_MAX: u32 = 4 * 1024;
 const BUDGETED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A framed connection to another node.
-pub(super) struct Wire {
+pub(super) struct FramedStream {
     stream: BufReader<Stream>,
 }
 
@@ -43,10 +43,10 @@ pub(super) struct Message {
     body: Vec<u8>,
 }
 
-impl Wire {
-    pub(super) fn new(mut stream: Stream) -> Result<Wire> {
+impl FramedStream {
+    pub(super) fn new(mut stream: Stream) -> Result<FramedStream> {
         runtime::configure(stream.tcp())?;
-        Ok(Wire { stream: BufReader::with_capacity(READ_BUFFER_BYTES, stream) })
+        Ok(FramedStream { stream: BufReader::with_capacity(READ_BUFFER_BYTES, stream) })
     }
 
     pub(super) async fn send(&mut self, kind: u8, payload: &[u8]) -> Result<()> {
@@ -70,7 +70,7 @@ impl Wire {
         self.receive_within(bytes_max, None).await
     }
 
-    /// Like [`Wire::receive`]. A large frame holds one permit of `budget` for each of its bytes while it arrives.
+    /// Like [`FramedStream::receive`]. A large frame holds one permit of `budget` for each of its bytes while it arrives.
     pub(super) async fn receive_within(
         &mut self,
         bytes_max: usize,
@@ -91,7 +91,7 @@ impl Wire {
         let mut rest = (&mut self.stream).take(u64::from(length));
         match budget.filter(|_| length > UNBUDGETED_BYTES_MAX) {
             Some(budget) => {
-                let _share = budget.acquire_many(length).await.map_err(Error::other)?;
+                let _permits = budget.acquire_many(length).await.map_err(Error::other)?;
                 body.reserve_exact(size);
                 timeout(BUDGETED_TIMEOUT, rest.read_to_end(&mut body)).await??
             }
@@ -141,8 +141,8 @@ mod tests {
         const LARGE_BYTES: usize = 10_000;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let mut sender = Wire::new(Stream::Plain(caller)).unwrap();
-        let mut receiver = Wire::new(Stream::Plain(listener.accept().await.unwrap().0)).unwrap();
+        let mut sender = FramedStream::new(Stream::Plain(caller)).unwrap();
+        let mut receiver = FramedStream::new(Stream::Plain(listener.accept().await.unwrap().0)).unwrap();
         sender.send(REQUEST, b"small").await.unwrap();
         sender.send(REQUEST, &[7; LARGE_BYTES]).await.unwrap();
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use storage::{Disk, files};
 
-use super::{lock, remember};
+use super::{insert_bounded, lock};
 use crate::error::RaftError;
 use crate::wal::{WalPosition, WalStore};
 use crate::{frame, runtime};
@@ -22,7 +22,7 @@ const KIND: u8 = 26;
 pub(super) type Positions = BTreeMap<String, WalPosition>;
 
 #[derive(Default)]
-pub(super) struct Witness {
+pub(super) struct PeerPositions {
     /// This node's log, once it has been admitted to the quorum. Before that, a report would overwrite the peers' evidence.
     wal: OnceLock<WalStore>,
     positions: Mutex<Positions>,
@@ -30,7 +30,7 @@ pub(super) struct Witness {
     saved: tokio::sync::Mutex<Positions>,
 }
 
-impl Witness {
+impl PeerPositions {
     /// Blocks on the disk.
     pub(super) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Positions, RaftError> {
         let path = dir.join(FILE_NAME);
@@ -69,8 +69,8 @@ impl Witness {
     }
 
     /// Records the latest report, not the highest: a node that was admitted with a shorter log starts counting from there.
-    pub(super) fn note(&self, member_id: &str, position: WalPosition) {
-        remember(&mut lock(&self.positions), member_id, position);
+    pub(super) fn record(&self, member_id: &str, position: WalPosition) {
+        insert_bounded(&mut lock(&self.positions), member_id, position);
     }
 
     pub(super) fn positions(&self) -> Positions {

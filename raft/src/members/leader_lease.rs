@@ -13,9 +13,9 @@ use crate::types::{LeaderId, LogId, Membership, RaftId};
 /// An openraft leader remains leader until it learns of another. Without this check, a partitioned or paused leader
 /// would keep telling its own broker that it may serve.
 #[derive(Default)]
-pub(crate) struct Majority(Mutex<Option<Accepted>>);
+pub(crate) struct LeaderLease(Mutex<Option<Acks>>);
 
-struct Accepted {
+struct Acks {
     leader: LeaderId,
     /// The send time of the last accepted request, which is a lower bound on when it was accepted.
     sent: BTreeMap<RaftId, Instant>,
@@ -23,55 +23,62 @@ struct Accepted {
     matched: BTreeMap<RaftId, Option<LogId>>,
 }
 
-impl Majority {
+impl LeaderLease {
     /// Records that a member accepted a request sent at `sent_at`.
-    pub(crate) fn accepted(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
-        self.update(leader, |accepted| {
-            let last = accepted.sent.entry(member).or_insert(sent_at);
-            *last = sent_at.max(*last);
+    pub(crate) fn record_ack(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
+        self.update(leader, |acks| {
+            let last_majority_ack = acks.sent.entry(member).or_insert(sent_at);
+            *last_majority_ack = sent_at.max(*last_majority_ack);
         });
     }
 
-    pub(crate) fn note_match(&self, leader: LeaderId, member: RaftId, log_id: Option<LogId>) {
-        self.update(leader, |accepted| {
-            let matched = accepted.matched.entry(member).or_default();
+    pub(crate) fn record_match(&self, leader: LeaderId, member: RaftId, log_id: Option<LogId>) {
+        self.update(leader, |record_ack| {
+            let matched = record_ack.matched.entry(member).or_default();
             *matched = log_id.max(*matched);
         });
     }
 
     /// The last entry that a member acknowledged to this leader.
     pub(crate) fn matched(&self, leader: LeaderId, member: RaftId) -> Option<LogId> {
-        *lock(&self.0).as_ref().filter(|accepted| accepted.leader == leader)?.matched.get(&member)?
+        *lock(&self.0).as_ref().filter(|record_ack| record_ack.leader == leader)?.matched.get(&member)?
     }
 
     /// Applies `change`, unless `leader` is older than the newest leader recorded.
-    fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Accepted)) {
-        let mut accepted = lock(&self.0);
-        if accepted.as_ref().is_none_or(|accepted| accepted.leader < leader) {
-            *accepted = Some(Accepted { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
+    fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Acks)) {
+        let mut record_ack = lock(&self.0);
+        if record_ack.as_ref().is_none_or(|record_ack| record_ack.leader < leader) {
+            *record_ack = Some(Acks { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
         }
-        if let Some(accepted) = accepted.as_mut().filter(|accepted| accepted.leader == leader) {
-            change(accepted);
+        if let Some(record_ack) = record_ack.as_mut().filter(|record_ack| record_ack.leader == leader) {
+            change(record_ack);
         }
     }
 
     /// Time since each member last accepted a request from the newest leader.
-    pub(super) fn silences(&self) -> BTreeMap<RaftId, std::time::Duration> {
-        lock(&self.0).iter().flat_map(|accepted| &accepted.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
+    pub(super) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
+        lock(&self.0).iter().flat_map(|record_ack| &record_ack.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
     /// Returns the latest time at which a majority of each configuration accepted `me` as `leader`.
-    pub(super) fn last(&self, leader: LeaderId, me: RaftId, membership: &Membership, now: Instant) -> Option<Instant> {
-        let accepted = lock(&self.0);
-        let sent = accepted.as_ref().filter(|accepted| accepted.leader == leader).map(|accepted| &accepted.sent);
-        let of_member = |id: &RaftId| if *id == me { Some(now) } else { sent?.get(id).copied() };
-        let of_config = |voters: &std::collections::BTreeSet<RaftId>| {
-            let mut times: Vec<Option<Instant>> = voters.iter().map(of_member).collect();
+    pub(super) fn last_majority_ack(
+        &self,
+        leader: LeaderId,
+        me: RaftId,
+        membership: &Membership,
+        now: Instant,
+    ) -> Option<Instant> {
+        let record_ack = lock(&self.0);
+        let sent =
+            record_ack.as_ref().filter(|record_ack| record_ack.leader == leader).map(|record_ack| &record_ack.sent);
+        let member_ack_time = |id: &RaftId| if *id == me { Some(now) } else { sent?.get(id).copied() };
+        let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
+            let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();
             times.sort_unstable();
             // The second newest of three, or the third newest of four.
             times.get((voters.len().max(1) - 1) / 2).copied().flatten()
         };
-        membership.membership().get_joint_config().iter().map(of_config).min().flatten()
+        membership.membership().get_joint_config().iter().map(config_ack_time).min().flatten()
     }
 }
 
@@ -90,24 +97,24 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_as_old_as_its_oldest_member() {
-        let (majority, leader, begun) = (Majority::default(), LeaderId::new(3, 1), Instant::now());
-        let at = |ms| begun + Duration::from_millis(ms);
+    fn lease_starts_at_the_oldest_ack_of_the_newest_majority() {
+        let (lease, leader, start) = (LeaderLease::default(), LeaderId::new(3, 1), Instant::now());
+        let at = |ms| start + Duration::from_millis(ms);
         let now = at(100);
-        let last = |configs: &[&[RaftId]]| majority.last(leader, 1, &membership(configs), now);
+        let last = |configs: &[&[RaftId]]| lease.last_majority_ack(leader, 1, &membership(configs), now);
         assert_eq!(last(&[&[1]]), Some(now));
         assert_eq!(last(&[&[1, 2, 3]]), None);
-        majority.accepted(leader, 2, at(10));
-        majority.accepted(leader, 3, at(20));
-        majority.accepted(leader, 3, at(15));
+        lease.record_ack(leader, 2, at(10));
+        lease.record_ack(leader, 3, at(20));
+        lease.record_ack(leader, 3, at(15));
         assert_eq!(last(&[&[1, 2, 3]]), Some(at(20)));
         assert_eq!(last(&[&[1, 2]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3, 4]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3, 4, 5]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3], &[1, 4, 5]]), None);
         // A newer term discards earlier acknowledgments and ignores late ones for the old term.
-        majority.accepted(LeaderId::new(4, 1), 2, at(50));
-        majority.accepted(leader, 3, at(60));
+        lease.record_ack(LeaderId::new(4, 1), 2, at(50));
+        lease.record_ack(leader, 3, at(60));
         assert_eq!(last(&[&[1, 2, 3]]), None);
     }
 }

@@ -18,14 +18,14 @@ use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
-use super::callers::Origin;
-use super::greeting::{Attempt, Hello, Identity, Role, request_confirmation};
-use super::message::{CallError, Envelope, Known, Reply, Request, Unwelcome};
+use super::framed_stream::{FILE_CHUNK, FramedStream, Message, REPLY, REQUEST};
+use super::handshake::{HandshakeAttempt, Hello, Identity, Role, request_confirmation};
+use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
+use super::peer_positions::PeerPositions;
+use super::peer_warnings::{PeerWarnings, WarningSubject};
+use super::pending_handshakes::Origin;
 use super::stream::Stream;
-use super::warnings::{About, Warnings};
-use super::wire::{Message, PIECE, REPLY, REQUEST, Wire};
-use super::witness::Witness;
-use super::{MEMBERS_MAX, lock, remember};
+use super::{MEMBERS_MAX, insert_bounded, lock};
 use crate::MemberAddress;
 use crate::config::QuorumConfig;
 use crate::frame::MAX_RECORD_BYTES;
@@ -36,11 +36,11 @@ use crate::types::{Address, Member};
 const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
 /// How often the host name is resolved again during a connection attempt. A recreated container gets a new IP address,
 /// and the old one never responds.
-const LOOK_UP_PAUSE: Duration = Duration::from_millis(250);
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of idle connections per address.
 const IDLE_MAX: usize = 4;
 /// The chunk size for file transfers.
-const PIECE_BYTES: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Connections to all other nodes.
 pub(super) struct Connections {
@@ -48,32 +48,32 @@ pub(super) struct Connections {
     disk: Arc<dyn Disk>,
     /// The configured voters.
     list: Vec<MemberAddress>,
-    lines: Mutex<BTreeMap<Address, Arc<Line>>>,
+    pools: Mutex<BTreeMap<Address, Arc<AddressPool>>>,
     /// The last advertised address of each member, by directory id.
-    heard: Mutex<BTreeMap<String, Address>>,
+    advertised: Mutex<BTreeMap<String, Address>>,
     /// The source IP of each member's last inbound connection, by directory id.
-    called: Mutex<BTreeMap<String, IpAddr>>,
+    source_ips: Mutex<BTreeMap<String, IpAddr>>,
     /// Each member's last handshake.
     handshakes: Mutex<BTreeMap<String, Hello>>,
     pub(super) request_timeout: Duration,
-    pub(super) witness: Witness,
+    pub(super) peer_positions: PeerPositions,
     /// Held for reading by each of openraft's vote requests.
-    pub(super) open_votes: Arc<tokio::sync::RwLock<()>>,
-    pub(super) warnings: Warnings,
+    pub(super) votes_in_flight: Arc<tokio::sync::RwLock<()>>,
+    pub(super) warnings: PeerWarnings,
 }
 
 /// The connection pool for one address.
 #[derive(Default)]
-struct Line {
+struct AddressPool {
     /// The IP addresses from the last name resolution.
-    found: Mutex<Vec<IpAddr>>,
+    resolved: Mutex<Vec<IpAddr>>,
     idle: Mutex<Vec<Connection>>,
     /// Held while connecting, because parallel attempts would not speed up a slow one.
     connecting: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct Connection {
-    wire: Wire,
+    wire: FramedStream,
     peer: Hello,
     /// This node's role in the handshake.
     role: Role,
@@ -89,7 +89,7 @@ pub(super) enum Target {
 }
 
 /// A reply and the handshake of the peer that sent it.
-pub(super) struct Answer {
+pub(super) struct CallResponse {
     pub(super) peer: Hello,
     pub(super) reply: Reply,
 }
@@ -100,14 +100,14 @@ impl Connections {
             me,
             disk: Arc::clone(&config.disk),
             list,
-            lines: Mutex::default(),
-            heard: Mutex::default(),
-            called: Mutex::default(),
+            pools: Mutex::default(),
+            advertised: Mutex::default(),
+            source_ips: Mutex::default(),
             handshakes: Mutex::default(),
             request_timeout: Duration::from_millis(config.request_timeout_ms),
-            witness: Witness::default(),
-            open_votes: Arc::default(),
-            warnings: Warnings::default(),
+            peer_positions: PeerPositions::default(),
+            votes_in_flight: Arc::default(),
+            warnings: PeerWarnings::default(),
         }
     }
 
@@ -120,49 +120,49 @@ impl Connections {
         &self.list
     }
 
-    /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `patience`
+    /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `timeout`
     /// after it is sent, and is cancelled if the future is dropped.
     pub(super) fn call(
         self: &Arc<Self>,
         target: Target,
         request: Request,
-        patience: Duration,
-    ) -> impl Future<Output = Result<Answer, CallError>> + Send + use<> {
-        self.call_with(target, request, None, patience)
+        timeout: Duration,
+    ) -> impl Future<Output = Result<CallResponse, CallError>> + Send + use<> {
+        self.call_with_file(target, request, None, timeout)
     }
 
     /// Like `call`, but sends `file` after the request.
-    pub(super) fn call_with(
+    pub(super) fn call_with_file(
         self: &Arc<Self>,
         target: Target,
         request: Request,
         file: Option<PathBuf>,
-        patience: Duration,
-    ) -> impl Future<Output = Result<Answer, CallError>> + Send + use<> {
-        let (mut answer, answered) = oneshot::channel();
+        timeout: Duration,
+    ) -> impl Future<Output = Result<CallResponse, CallError>> + Send + use<> {
+        let (mut sender, receiver) = oneshot::channel();
         let connections = Arc::clone(self);
         tokio::spawn(async move {
-            let asked = async {
-                let (address, connection) = connections.reach(&target).await?;
-                let asked = connections.ask(address, connection, &request, file);
-                let in_time = tokio::time::timeout(patience, asked).await;
-                in_time.unwrap_or_else(|_| Err(CallError::Unanswered(ErrorKind::TimedOut.into())))
+            let exchange = async {
+                let (address, connection) = connections.connection_to_target(&target).await?;
+                let exchange = connections.exchange(address, connection, &request, file);
+                let timed = tokio::time::timeout(timeout, exchange).await;
+                timed.unwrap_or_else(|_| Err(CallError::NoResponse(ErrorKind::TimedOut.into())))
             };
             let result = tokio::select! {
-                result = asked => result,
-                () = answer.closed() => return,
+                result = exchange => result,
+                () = sender.closed() => return,
             };
-            let _ = answer.send(result);
+            let _ = sender.send(result);
         });
-        async move { answered.await.unwrap_or_else(|_| Err(CallError::Unanswered(ErrorKind::BrokenPipe.into()))) }
+        async move { receiver.await.unwrap_or_else(|_| Err(CallError::NoResponse(ErrorKind::BrokenPipe.into()))) }
     }
 
-    async fn reach(self: &Arc<Self>, target: &Target) -> Result<(Address, Connection), CallError> {
+    async fn connection_to_target(self: &Arc<Self>, target: &Target) -> Result<(Address, Connection), CallError> {
         let member = match target {
             Target::Address(address) => return Ok((address.clone(), self.connection(address).await?)),
             Target::Member(member) => member,
         };
-        let mut failed = None;
+        let mut last_error = None;
         for address in self.addresses(member) {
             match self.connection(&address).await {
                 Ok(connection) if connection.peer.directory_id == member.directory_id => {
@@ -171,13 +171,14 @@ impl Connections {
                 Ok(connection) => {
                     // Not logged: another member now has this address, as happens after a disk is replaced.
                     let message = format!("{address} now belongs to node {}", connection.peer.node_id);
-                    self.line(&address).keep(connection);
-                    failed.get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
+                    self.pool(&address).put_back(connection);
+                    last_error
+                        .get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
                 }
-                Err(error) => failed = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        Err(failed.unwrap_or_else(|| {
+        Err(last_error.unwrap_or_else(|| {
             let message = format!("the address of node {} is unknown", member.node_id);
             CallError::Unreachable(io::Error::new(ErrorKind::AddrNotAvailable, message))
         }))
@@ -186,11 +187,11 @@ impl Connections {
     /// Returns a member's candidate addresses, most likely first. An address that appears only in the log is never
     /// dialed: this directory may be a copy, and the address may belong to the original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
-        let heard = self.heard(&member.directory_id);
+        let advertised = self.advertised(&member.directory_id);
         let listed = self.list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
         let stored = member.address.clone().filter(|address| self.is_listed(address));
         let mut addresses = Vec::new();
-        for address in heard.into_iter().chain(stored).chain(listed) {
+        for address in advertised.into_iter().chain(stored).chain(listed) {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
@@ -199,39 +200,41 @@ impl Connections {
     }
 
     /// Returns the address that a member last advertised.
-    pub(super) fn heard(&self, directory_id: &str) -> Option<Address> {
-        lock(&self.heard).get(directory_id).cloned()
+    pub(super) fn advertised(&self, directory_id: &str) -> Option<Address> {
+        lock(&self.advertised).get(directory_id).cloned()
     }
 
     /// Records a peer's handshake and advertised address.
-    pub(super) fn note(&self, peer: &Hello) {
-        remember(&mut lock(&self.heard), &peer.directory_id, peer.address.clone());
-        remember(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
+    pub(super) fn record_handshake(&self, peer: &Hello) {
+        insert_bounded(&mut lock(&self.advertised), &peer.directory_id, peer.address.clone());
+        insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }
 
     /// Learns, from a listed node's report, the addresses of members that have not connected to this node yet.
-    pub(super) fn note_addresses(&self, known: &Known) {
+    pub(super) fn record_addresses(&self, info: &NodeInfo) {
         // An older release dials the addresses in its log, so they belong to the cluster that it runs in.
         let stored =
-            || known.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
-        let mut heard = lock(&self.heard);
-        for (member_id, address) in known.status.as_ref().map_or_else(stored, |status| status.addresses.clone()) {
-            if !heard.contains_key(&member_id) {
-                remember(&mut heard, &member_id, address);
+            || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
+        let mut advertised = lock(&self.advertised);
+        for (member_id, address) in info.status.as_ref().map_or_else(stored, |status| status.addresses.clone()) {
+            if !advertised.contains_key(&member_id) {
+                insert_bounded(&mut advertised, &member_id, address);
             }
         }
     }
 
     /// Rejects a caller if another process with the same identity still responds.
-    pub(super) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), Unwelcome> {
-        let known = lock(&self.handshakes).get(&caller.directory_id).cloned();
-        let Some(known) = known.filter(|known| !known.is_same_process(caller)) else { return Ok(()) };
-        match tokio::time::timeout(DUPLICATE_PROBE_TIMEOUT, self.connect(&known.address)).await {
-            Ok(Ok(connection)) if connection.peer.is_same_process(&known) => Err(Unwelcome::Duplicate(format!(
-                "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a \
+    pub(super) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), HandshakeRejected> {
+        let previous = lock(&self.handshakes).get(&caller.directory_id).cloned();
+        let Some(previous) = previous.filter(|previous| !previous.is_same_process(caller)) else { return Ok(()) };
+        match tokio::time::timeout(DUPLICATE_PROBE_TIMEOUT, self.connect(&previous.address)).await {
+            Ok(Ok(connection)) if connection.peer.is_same_process(&previous) => {
+                Err(HandshakeRejected::Duplicate(format!(
+                    "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a \
                  backup, start it with a list of nodes that excludes the running cluster",
-                known.node_id, known.address, caller.address
-            ))),
+                    previous.node_id, previous.address, caller.address
+                )))
+            }
             _ => Ok(()),
         }
     }
@@ -240,8 +243,8 @@ impl Connections {
     pub(super) async fn confirm(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
         if caller.has_secret.is_some() {
             let confirmed = async {
-                let found = look_up(address).await.map_err(CallError::Unreachable)?;
-                request_confirmation(&mut self.open_wire(address, &found).await?, caller).await
+                let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
+                request_confirmation(&mut self.open_wire(address, &resolved).await?, caller).await
             };
             return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
         }
@@ -250,30 +253,30 @@ impl Connections {
         let Ok(connection) = self.connection(address).await else { return false };
         let peer = &connection.peer;
         let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
-        self.line(address).keep(connection);
+        self.pool(address).put_back(connection);
         is_same
     }
 
     /// Logs a failure to connect that needs an operator: a rejected handshake, or a TLS error.
     fn log_failure(&self, address: &Address, error: &CallError) {
         let reason = match (error, error.tls_failure()) {
-            (CallError::Unwelcome(reason), _) => reason.to_string(),
+            (CallError::HandshakeRejected(reason), _) => reason.to_string(),
             (_, Some(reason)) => format!("TLS handshake with the node at {address} failed: {reason}"),
             _ => return,
         };
-        self.warnings.tell(About::Called(address.clone()), &reason);
+        self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
     }
 
     /// Sends a request or a reply, with this node's log position if the peer's protocol supports it.
     pub(super) async fn send(
         &self,
-        wire: &mut Wire,
+        wire: &mut FramedStream,
         peer: &Hello,
         kind: u8,
         message: &impl Serialize,
     ) -> io::Result<()> {
         match peer.uses_envelopes() {
-            true => wire.send_json(kind, &Envelope { position: self.witness.own_position(), message }).await,
+            true => wire.send_json(kind, &Envelope { position: self.peer_positions.own_position(), message }).await,
             false => wire.send_json(kind, message).await,
         }
     }
@@ -282,7 +285,7 @@ impl Connections {
     pub(super) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
         // Checked for each message, because a connection can outlive the start or end of the secret rollout.
         if peer.has_proven_secret {
-            self.me.rollout.complete(peer.node_id);
+            self.me.rollout.mark_proven(peer.node_id);
         } else if !self.me.waives_secret(peer) {
             return Err(io::Error::new(
                 ErrorKind::PermissionDenied,
@@ -294,7 +297,7 @@ impl Connections {
         }
         let Envelope { position, message } = message.json(kind)?;
         if let Some(position) = position {
-            self.witness.note(&peer.directory_id, position);
+            self.peer_positions.record(&peer.directory_id, position);
         }
         Ok(message)
     }
@@ -305,129 +308,132 @@ impl Connections {
     }
 
     /// Records the handshake and source IP of an inbound connection.
-    pub(super) fn note_caller(&self, peer: &Hello, ip: IpAddr) {
-        remember(&mut lock(&self.called), &peer.directory_id, ip.to_canonical());
-        self.note(peer);
+    pub(super) fn record_inbound(&self, peer: &Hello, ip: IpAddr) {
+        insert_bounded(&mut lock(&self.source_ips), &peer.directory_id, ip.to_canonical());
+        self.record_handshake(peer);
     }
 
     /// Classifies a source IP. It belongs to a node if one listens there or has connected from there.
     pub(super) fn origin(&self, ip: IpAddr) -> Origin {
         let ip = ip.to_canonical();
-        let listens = lock(&self.lines).values().any(|line| lock(&line.found).contains(&ip));
-        let is_node = listens || lock(&self.called).values().any(|known| *known == ip);
-        if is_node { Origin::Node(ip) } else { Origin::stranger(ip) }
+        let listens = lock(&self.pools).values().any(|pool| lock(&pool.resolved).contains(&ip));
+        let is_node = listens || lock(&self.source_ips).values().any(|source_ip| *source_ip == ip);
+        if is_node { Origin::Node(ip) } else { Origin::unknown(ip) }
     }
 
     /// Checks over a new connection whether a member responds. Also returns `ConnectionRefused` if another member has
     /// taken its address.
     pub(super) async fn probe(&self, member: &Member) -> Result<(), CallError> {
-        let mut failed = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
+        let mut last_error = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
         for address in self.addresses(member) {
-            failed = match self.connect(&address).await {
+            last_error = match self.connect(&address).await {
                 Ok(connection) if connection.peer.directory_id == member.directory_id => {
-                    self.line(&address).keep(connection);
+                    self.pool(&address).put_back(connection);
                     return Ok(());
                 }
                 Ok(_) => CallError::Unreachable(ErrorKind::ConnectionRefused.into()),
                 Err(error) => error,
             };
         }
-        Err(failed)
+        Err(last_error)
     }
 
     async fn connection(self: &Arc<Self>, address: &Address) -> Result<Connection, CallError> {
-        let line = self.line(address);
+        let pool = self.pool(address);
         loop {
-            if let Some(connection) = line.take(&self.me.role()) {
+            if let Some(connection) = pool.take(&self.me.role()) {
                 return Ok(connection);
             }
-            let guard = Arc::clone(&line.connecting).lock_owned().await;
-            if let Some(connection) = line.take(&self.me.role()) {
+            let guard = Arc::clone(&pool.connecting).lock_owned().await;
+            if let Some(connection) = pool.take(&self.me.role()) {
                 return Ok(connection);
             }
-            let (connections, address, line) = (Arc::clone(self), address.clone(), Arc::clone(&line));
-            let made = tokio::spawn(async move {
-                let made = connections.connect(&address).await.map(|connection| line.keep(connection));
-                if let Err(error) = &made {
+            let (connections, address, pool) = (Arc::clone(self), address.clone(), Arc::clone(&pool));
+            let connected = tokio::spawn(async move {
+                let connected = connections.connect(&address).await.map(|connection| pool.put_back(connection));
+                if let Err(error) = &connected {
                     connections.log_failure(&address, error);
                 }
                 drop(guard);
-                made
+                connected
             });
-            made.await.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::Interrupted.into())))?;
+            connected.await.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::Interrupted.into())))?;
         }
     }
 
-    fn line(&self, address: &Address) -> Arc<Line> {
-        let mut lines = lock(&self.lines);
+    fn pool(&self, address: &Address) -> Arc<AddressPool> {
+        let mut pools = lock(&self.pools);
         // A peer can announce a new address in every handshake.
-        if lines.len() >= MEMBERS_MAX && !lines.contains_key(address) {
-            lines.retain(|known, line| self.is_listed(known) || Arc::strong_count(line) > 1);
+        if pools.len() >= MEMBERS_MAX && !pools.contains_key(address) {
+            pools.retain(|pooled, pool| self.is_listed(pooled) || Arc::strong_count(pool) > 1);
         }
-        Arc::clone(lines.entry(address.clone()).or_default())
+        Arc::clone(pools.entry(address.clone()).or_default())
     }
 
     async fn connect(&self, address: &Address) -> Result<Connection, CallError> {
         let connected = async {
             loop {
-                let found = look_up(address).await.map_err(CallError::Unreachable)?;
-                *lock(&self.line(address).found) = found.iter().map(|found| found.ip().to_canonical()).collect();
+                let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
+                *lock(&self.pool(address).resolved) =
+                    resolved.iter().map(|resolved| resolved.ip().to_canonical()).collect();
                 tokio::select! {
-                    connected = self.connect_to(address, &found) => return connected,
-                    () = until_moved(&found, || look_up(address)) => {}
+                    connected = self.connect_to(address, &resolved) => return connected,
+                    () = wait_for_address_change(&resolved, || resolve(address)) => {}
                 }
             }
         };
-        let in_time = tokio::time::timeout(self.request_timeout, connected).await;
-        in_time.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
+        let timed = tokio::time::timeout(self.request_timeout, connected).await;
+        timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
     }
 
-    async fn connect_to(&self, address: &Address, found: &[SocketAddr]) -> Result<Connection, CallError> {
-        match self.handshake(address, found, Attempt::WithSecret).await {
-            Err(CallError::Unwelcome(Unwelcome::Stranger(_))) if !self.me.rollout.pending().is_empty() => {
-                self.handshake(address, found, Attempt::WithoutSecret).await
+    async fn connect_to(&self, address: &Address, resolved: &[SocketAddr]) -> Result<Connection, CallError> {
+        match self.handshake(address, resolved, HandshakeAttempt::WithSecret).await {
+            Err(CallError::HandshakeRejected(HandshakeRejected::Unauthenticated(_)))
+                if !self.me.rollout.pending().is_empty() =>
+            {
+                self.handshake(address, resolved, HandshakeAttempt::WithoutSecret).await
             }
             result => result,
         }
     }
 
-    async fn open_wire(&self, address: &Address, found: &[SocketAddr]) -> Result<Wire, CallError> {
-        let stream = open(found).await.map_err(CallError::Unreachable)?;
-        let stream = Stream::to(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
-        Wire::new(stream).map_err(CallError::Unreachable)
+    async fn open_wire(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
+        let stream = open(resolved).await.map_err(CallError::Unreachable)?;
+        let stream = Stream::connect(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
+        FramedStream::new(stream).map_err(CallError::Unreachable)
     }
 
     async fn handshake(
         &self,
         address: &Address,
-        found: &[SocketAddr],
-        attempt: Attempt,
+        resolved: &[SocketAddr],
+        attempt: HandshakeAttempt,
     ) -> Result<Connection, CallError> {
-        let mut wire = self.open_wire(address, found).await?;
+        let mut wire = self.open_wire(address, resolved).await?;
         let role = self.me.role();
-        let peer = self.me.greet(&mut wire, attempt).await?;
+        let peer = self.me.handshake_outbound(&mut wire, attempt).await?;
         if self.me.secret.is_some() && !peer.has_proven_secret {
             let reason = format!(
                 "node {} at {address} has no cluster secret yet, and is accepted without it for up to 24 hours: restart it \
                  with the same ottla.cluster.secret",
                 peer.node_id
             );
-            self.warnings.tell(About::Called(address.clone()), &reason);
+            self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
         }
-        if let Some(doubt) = self.me.doubt_clocks(&peer) {
-            self.warnings.tell(About::Called(address.clone()), &doubt);
+        if let Some(doubt) = self.me.clock_skew_warning(&peer) {
+            self.warnings.warn(WarningSubject::Outbound(address.clone()), &doubt);
         }
-        self.note(&peer);
+        self.record_handshake(&peer);
         Ok(Connection { wire, peer, role })
     }
 
-    async fn ask(
+    async fn exchange(
         &self,
         address: Address,
         mut connection: Connection,
         request: &Request,
         file: Option<PathBuf>,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<CallResponse, CallError> {
         let reply = async {
             let wire = &mut connection.wire;
             self.send(wire, &connection.peer, REQUEST, request).await?;
@@ -437,35 +443,35 @@ impl Connections {
             let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(ErrorKind::UnexpectedEof)?;
             self.decode(&connection.peer, REPLY, message)
         };
-        let reply = reply.await.map_err(CallError::Unanswered)?;
+        let reply = reply.await.map_err(CallError::NoResponse)?;
         let peer = connection.peer.clone();
-        self.line(&address).keep(connection);
-        Ok(Answer { peer, reply })
+        self.pool(&address).put_back(connection);
+        Ok(CallResponse { peer, reply })
     }
 
-    async fn send_file(&self, wire: &mut Wire, path: PathBuf) -> io::Result<()> {
+    async fn send_file(&self, wire: &mut FramedStream, path: PathBuf) -> io::Result<()> {
         let disk = Arc::clone(&self.disk);
         let file = blocking(move || disk.open(&path, false)).await??;
         let mut position = 0;
         loop {
             let file = Arc::clone(&file);
-            let piece = blocking(move || read_piece(&*file, position)).await??;
+            let chunk = blocking(move || read_chunk(&*file, position)).await??;
             // An empty chunk marks the end of the file.
-            wire.send(PIECE, &piece).await?;
-            if piece.is_empty() {
+            wire.send(FILE_CHUNK, &chunk).await?;
+            if chunk.is_empty() {
                 return Ok(());
             }
-            position += piece.len() as u64;
+            position += chunk.len() as u64;
         }
     }
 
     /// Closes the idle connections.
     pub(super) fn close(&self) {
-        lock(&self.lines).clear();
+        lock(&self.pools).clear();
     }
 }
 
-impl Line {
+impl AddressPool {
     /// Takes an idle connection, discarding those that the peer has closed or that were opened under another role.
     fn take(&self, role: &Role) -> Option<Connection> {
         let mut idle = lock(&self.idle);
@@ -477,7 +483,7 @@ impl Line {
         None
     }
 
-    fn keep(&self, connection: Connection) {
+    fn put_back(&self, connection: Connection) {
         let mut idle = lock(&self.idle);
         if idle.len() < IDLE_MAX {
             idle.push(connection);
@@ -491,43 +497,43 @@ impl From<&MemberAddress> for Address {
     }
 }
 
-async fn look_up(address: &Address) -> io::Result<Vec<SocketAddr>> {
+async fn resolve(address: &Address) -> io::Result<Vec<SocketAddr>> {
     runtime::resolve(&address.host, address.port).await
 }
 
-/// Waits until the host name no longer resolves to any address in `found`.
-async fn until_moved<F>(found: &[SocketAddr], mut look_up: impl FnMut() -> F)
+/// Waits until the host name no longer resolves to any address in `resolved`.
+async fn wait_for_address_change<F>(resolved: &[SocketAddr], mut resolve: impl FnMut() -> F)
 where
     F: Future<Output = io::Result<Vec<SocketAddr>>>,
 {
     loop {
-        tokio::time::sleep(LOOK_UP_PAUSE).await;
+        tokio::time::sleep(RESOLVE_INTERVAL).await;
         // A temporary resolution failure provides no better address.
-        let is_elsewhere = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| found.contains(address));
-        if look_up().await.is_ok_and(is_elsewhere) {
+        let has_moved = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| resolved.contains(address));
+        if resolve().await.is_ok_and(has_moved) {
             return;
         }
     }
 }
 
 /// Tries each resolved address in turn. Returns `ConnectionRefused` only if all of them refuse.
-async fn open(found: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut failed = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
-    for (i, address) in found.iter().enumerate() {
+async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
+    for (i, address) in resolved.iter().enumerate() {
         match TcpStream::connect(*address).await {
             Ok(stream) => return Ok(stream),
-            Err(error) if i == 0 || error.kind() != ErrorKind::ConnectionRefused => failed = error,
+            Err(error) if i == 0 || error.kind() != ErrorKind::ConnectionRefused => last_error = error,
             Err(_) => {}
         }
     }
-    Err(failed)
+    Err(last_error)
 }
 
-fn read_piece(file: &dyn DiskFile, position: u64) -> io::Result<Vec<u8>> {
-    let mut piece = vec![0; PIECE_BYTES];
-    let count = file.read_at(&mut piece, position)?;
-    piece.truncate(count);
-    Ok(piece)
+fn read_chunk(file: &dyn DiskFile, position: u64) -> io::Result<Vec<u8>> {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let count = file.read_at(&mut chunk, position)?;
+    chunk.truncate(count);
+    Ok(chunk)
 }
 
 #[cfg(test)]
@@ -535,21 +541,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_is_begun_anew_when_the_name_has_moved_and_not_before() {
+    async fn connection_attempt_restarts_only_when_the_name_resolves_to_new_addresses() {
         let [old, other, new] = [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 9093)));
-        let gone = || Err(ErrorKind::NotFound.into());
-        let mut answers = [Ok(vec![other, old]), gone(), Ok(vec![new])].into_iter();
-        until_moved(&[old], || std::future::ready(answers.next().unwrap())).await;
-        assert_eq!(answers.len(), 0);
+        let not_found = || Err(ErrorKind::NotFound.into());
+        let mut results = [Ok(vec![other, old]), not_found(), Ok(vec![new])].into_iter();
+        wait_for_address_change(&[old], || std::future::ready(results.next().unwrap())).await;
+        assert_eq!(results.len(), 0);
     }
 
     #[test]
-    fn ever_new_names_fill_no_memory_and_the_latest_is_known() {
+    fn member_map_is_bounded_and_keeps_the_latest_value() {
         let mut known = BTreeMap::new();
         for number in 0..3 * crate::members::MEMBERS_MAX {
             let directory_id = format!("{number:08}");
-            remember(&mut known, &directory_id, 0);
-            remember(&mut known, &directory_id, number);
+            insert_bounded(&mut known, &directory_id, 0);
+            insert_bounded(&mut known, &directory_id, number);
             assert_eq!(known.get(&directory_id), Some(&number));
         }
         assert_eq!(known.len(), crate::members::MEMBERS_MAX);

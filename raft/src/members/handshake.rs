@@ -14,11 +14,11 @@ use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
 use tokio::sync::watch;
 
+use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, Message, PROOF};
 use super::lock;
-use super::message::{CallError, Unwelcome};
+use super::message::{CallError, HandshakeRejected};
 use super::secret_rollout::SecretRollout;
 use super::stream::MemberTls;
-use super::wire::{CONFIRM, HELLO, Message, PROOF, UNWELCOME, Wire};
 use crate::clock::wall_ms;
 use crate::config::{METADATA_DIR, PeerCheck};
 use crate::error::RaftError;
@@ -26,15 +26,15 @@ use crate::meta_properties::{Recovery, random_uuid};
 use crate::types::{Address, Member};
 
 /// The newest protocol version that this release supports. Two nodes use the lower of their versions.
-const PROTOCOL: u16 = 2;
+const PROTOCOL_VERSION: u16 = 2;
 /// The size limit of a handshake message. It is small because the sender is not authenticated yet.
-const GREETING_BYTES_MAX: usize = 4 * 1024;
+const HANDSHAKE_BYTES_MAX: usize = 4 * 1024;
 
 /// The clock skew in milliseconds above which a warning is logged. It must exceed the handshake latency.
-const CLOCKS_APART_MAX_MS: u64 = 10_000;
+const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
 const CALLER: u8 = 0;
-const CALLED: u8 = 1;
+const LISTENER: u8 = 1;
 
 /// The handshake message that identifies a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,7 +71,7 @@ pub(super) struct Hello {
 
 /// The credential to offer a pending member whose release does not report whether it has the cluster secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Attempt {
+pub(super) enum HandshakeAttempt {
     WithSecret,
     WithoutSecret,
 }
@@ -112,19 +112,19 @@ pub(super) struct Identity {
     pub(super) peer_check: PeerCheck,
     pub(super) rollout: SecretRollout,
     /// The nonces of the handshakes that this node has begun and not finished.
-    pub(super) calling: Mutex<BTreeSet<Vec<u8>>>,
+    pub(super) outbound_nonces: Mutex<BTreeSet<Vec<u8>>>,
     pub(super) tls: Option<Arc<MemberTls>>,
 }
 
-/// Removes a nonce from [`Identity::calling`] when its handshake ends or is cancelled.
-struct Calling<'a> {
+/// Removes a nonce from [`Identity::outbound_nonces`] when its handshake ends or is cancelled.
+struct NonceGuard<'a> {
     identity: &'a Identity,
     nonce: Vec<u8>,
 }
 
-impl Drop for Calling<'_> {
+impl Drop for NonceGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.identity.calling).remove(&self.nonce);
+        lock(&self.identity.outbound_nonces).remove(&self.nonce);
     }
 }
 
@@ -170,8 +170,8 @@ impl Identity {
     }
 
     /// Whether this process is in the middle of a handshake that it began with this nonce.
-    pub(super) fn is_calling_with(&self, nonce: &[u8]) -> bool {
-        lock(&self.calling).contains(nonce)
+    pub(super) fn has_outbound_nonce(&self, nonce: &[u8]) -> bool {
+        lock(&self.outbound_nonces).contains(nonce)
     }
 
     /// Whether a caller that passed the handshake has yet to be authenticated by its address.
@@ -195,62 +195,74 @@ impl Identity {
     }
 
     /// Performs the caller's side of the handshake.
-    pub(super) async fn greet(&self, wire: &mut Wire, attempt: Attempt) -> Result<Hello, CallError> {
-        let mine = self.hello().map_err(CallError::Unreachable)?;
-        let calling = Calling { identity: self, nonce: mine.nonce.clone().into_bytes() };
-        lock(&self.calling).insert(calling.nonce.clone());
-        let mine = send_hello(wire, &mine).await?;
-        let answer = next(wire).await?;
-        let mut hello: Hello = answer.json(HELLO).map_err(CallError::Unreachable)?;
-        self.check(&hello).map_err(CallError::Unwelcome)?;
-        let lacks_secret = hello.has_secret == Some(false) || attempt == Attempt::WithoutSecret;
+    pub(super) async fn handshake_outbound(
+        &self,
+        wire: &mut FramedStream,
+        attempt: HandshakeAttempt,
+    ) -> Result<Hello, CallError> {
+        let own = self.hello().map_err(CallError::Unreachable)?;
+        let guard = NonceGuard { identity: self, nonce: own.nonce.clone().into_bytes() };
+        lock(&self.outbound_nonces).insert(guard.nonce.clone());
+        let own = send_hello(wire, &own).await?;
+        let peer_hello = receive_or_rejection(wire).await?;
+        let mut hello: Hello = peer_hello.json(HELLO).map_err(CallError::Unreachable)?;
+        self.check(&hello).map_err(CallError::HandshakeRejected)?;
+        let lacks_secret = hello.has_secret == Some(false) || attempt == HandshakeAttempt::WithoutSecret;
         hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.waives_secret(&hello));
         let key = self.key_for(&hello);
-        wire.send(PROOF, &proof(key, &both(CALLER, &mine, answer.payload()))).await.map_err(CallError::Unreachable)?;
-        if !is_proof(&next(wire).await?, key, &both(CALLED, &mine, answer.payload())) {
-            return Err(CallError::Unwelcome(self.stranger(&hello)));
+        wire.send(PROOF, &proof(key, &proof_transcript(CALLER, &own, peer_hello.payload())))
+            .await
+            .map_err(CallError::Unreachable)?;
+        if !is_valid_proof(
+            &receive_or_rejection(wire).await?,
+            key,
+            &proof_transcript(LISTENER, &own, peer_hello.payload()),
+        ) {
+            return Err(CallError::HandshakeRejected(self.secret_mismatch(&hello)));
         }
-        self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
+        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
         Ok(hello)
     }
 
-    /// Performs the listener's side of the handshake. `vet` may reject the caller after its proof is verified. Returns
+    /// Performs the listener's side of the handshake. `authorize` may reject the caller after its proof is verified. Returns
     /// `None` if the peer only asked this node to confirm one of its own outbound handshakes.
-    pub(super) async fn answer<F: Future<Output = Result<(), Unwelcome>>>(
+    pub(super) async fn handshake_inbound<F: Future<Output = Result<(), HandshakeRejected>>>(
         &self,
-        wire: &mut Wire,
-        vet: impl FnOnce(Hello) -> F,
+        wire: &mut FramedStream,
+        authorize: impl FnOnce(Hello) -> F,
     ) -> Result<Option<Hello>, CallError> {
-        let greeting = heard(wire).await?;
-        if greeting.kind() == CONFIRM {
-            let is_own = self.is_calling_with(greeting.payload());
+        let first_message = receive_message(wire).await?;
+        if first_message.kind() == CONFIRM {
+            let is_own = self.has_outbound_nonce(first_message.payload());
             return wire.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
         }
-        let mut hello: Hello = greeting.json(HELLO).map_err(CallError::Unreachable)?;
+        let mut hello: Hello = first_message.json(HELLO).map_err(CallError::Unreachable)?;
         if let Err(reason) = self.check(&hello) {
-            return Err(turn_away(wire, reason).await);
+            return Err(reject(wire, reason).await);
         }
-        let mine = send_hello(wire, &self.hello().map_err(CallError::Unreachable)?).await?;
-        let (shown, transcript) = (heard(wire).await?, both(CALLER, greeting.payload(), &mine));
-        hello.has_proven_secret = self.secret.is_some() && is_proof(&shown, self.secret.as_ref(), &transcript);
+        let own = send_hello(wire, &self.hello().map_err(CallError::Unreachable)?).await?;
+        let (peer_proof, transcript) =
+            (receive_message(wire).await?, proof_transcript(CALLER, first_message.payload(), &own));
+        hello.has_proven_secret =
+            self.secret.is_some() && is_valid_proof(&peer_proof, self.secret.as_ref(), &transcript);
         let key = self.key_for(&hello);
         if !hello.has_proven_secret {
             if self.secret.is_some() {
-                self.rollout.loaded().await;
+                self.rollout.wait_until_loaded().await;
             }
-            if !(self.waives_secret(&hello) && is_proof(&shown, key, &transcript)) {
-                return Err(turn_away(wire, self.stranger(&hello)).await);
+            if !(self.waives_secret(&hello) && is_valid_proof(&peer_proof, key, &transcript)) {
+                return Err(reject(wire, self.secret_mismatch(&hello)).await);
             }
         }
-        if let Err(reason) = vet(hello.clone()).await {
-            return Err(turn_away(wire, reason).await);
+        if let Err(reason) = authorize(hello.clone()).await {
+            return Err(reject(wire, reason).await);
         }
-        wire.send(PROOF, &proof(key, &both(CALLED, greeting.payload(), &mine)))
+        wire.send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own)))
             .await
             .map_err(CallError::Unreachable)?;
         // Checked after sending the proof, so that the caller can trust this node's `Hello` and reach the same
         // conclusion.
-        self.check_recovery(&hello).map_err(CallError::Unwelcome)?;
+        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
         Ok(Some(hello))
     }
 
@@ -266,7 +278,7 @@ impl Identity {
     fn hello(&self) -> io::Result<Hello> {
         let Role { member_id, recovery } = self.role();
         Ok(Hello {
-            protocol: PROTOCOL,
+            protocol: PROTOCOL_VERSION,
             cluster_id: self.cluster_id.get().cloned(),
             node_id: self.node_id,
             directory_id: member_id.to_string(),
@@ -282,12 +294,12 @@ impl Identity {
     }
 
     /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
-    pub(super) fn doubt_clocks(&self, other: &Hello) -> Option<String> {
+    pub(super) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
         let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
         // The thresholds avoid common skews, such as one hour, at which the message would alternate between
         // handshakes.
         let unit = match ahead_ms.unsigned_abs() {
-            apart_ms if apart_ms <= CLOCKS_APART_MAX_MS => return None,
+            skew_ms if skew_ms <= CLOCK_SKEW_MAX_MS => return None,
             ..50_000 => "seconds",
             50_000..3_000_000 => "minutes",
             3_000_000..80_000_000 => "hours",
@@ -300,36 +312,36 @@ impl Identity {
         ))
     }
 
-    fn check(&self, other: &Hello) -> Result<(), Unwelcome> {
+    fn check(&self, other: &Hello) -> Result<(), HandshakeRejected> {
         let (id, other_id, address) = (self.node_id, other.node_id, &other.address);
-        if let (Some(mine), Some(theirs)) = (self.cluster_id.get(), &other.cluster_id)
-            && mine != theirs
+        if let (Some(own), Some(peer)) = (self.cluster_id.get(), &other.cluster_id)
+            && own != peer
         {
-            return Err(Unwelcome::AnotherCluster(format!(
-                "cluster id mismatch: node {id} belongs to cluster {mine}, but node {other_id} at {address} belongs \
-                 to cluster {theirs}. To move a node to another cluster, give it an empty data directory and no \
+            return Err(HandshakeRejected::ClusterMismatch(format!(
+                "cluster id mismatch: node {id} belongs to cluster {own}, but node {other_id} at {address} belongs \
+                 to cluster {peer}. To move a node to another cluster, give it an empty data directory and no \
                  cluster id; otherwise correct its list of nodes (controller.quorum.bootstrap.servers)"
             )));
         }
         if id == other_id && !self.is_myself(other) {
-            return Err(Unwelcome::Stranger(format!(
+            return Err(HandshakeRejected::Unauthenticated(format!(
                 "two nodes have node.id={id}, this node and the one at {address}: give each node a unique node.id"
             )));
         }
         Ok(())
     }
 
-    fn check_recovery(&self, other: &Hello) -> Result<(), Unwelcome> {
-        let (Some(mine), Some(theirs)) = (self.recovery(), other.recovery()) else { return Ok(()) };
+    fn check_recovery(&self, other: &Hello) -> Result<(), HandshakeRejected> {
+        let (Some(own), Some(peer)) = (self.recovery(), other.recovery()) else { return Ok(()) };
         let (id, address) = (other.node_id, &other.address);
-        if mine == theirs {
+        if own == peer {
             Ok(())
-        } else if mine.count > theirs.count {
-            Err(Unwelcome::Stranger(format!(
+        } else if own.count > peer.count {
+            Err(HandshakeRejected::Unauthenticated(format!(
                 "node {id} at {address} is fenced: it has the metadata from before `ottla cluster recover`"
             )))
         } else {
-            Err(Unwelcome::Fenced(format!(
+            Err(HandshakeRejected::Fenced(format!(
                 "this node is fenced: `ottla cluster recover` has restarted the cluster from another directory, and node {id} \
                  at {address} belongs to the recovered cluster. This node's files are unchanged. To join that cluster, copy \
                  what you need from the data directory, move {METADATA_DIR} out of it, and start the node again"
@@ -337,8 +349,8 @@ impl Identity {
         }
     }
 
-    fn stranger(&self, other: &Hello) -> Unwelcome {
-        Unwelcome::Stranger(format!(
+    fn secret_mismatch(&self, other: &Hello) -> HandshakeRejected {
+        HandshakeRejected::Unauthenticated(format!(
             "node {} and node {} at {} do not have the same secret: set the same ottla.cluster.secret on all nodes",
             self.node_id, other.node_id, other.address
         ))
@@ -346,13 +358,13 @@ impl Identity {
 }
 
 /// Asks the node at the other end whether it is the process that sent `caller`.
-pub(super) async fn request_confirmation(wire: &mut Wire, caller: &Hello) -> Result<bool, CallError> {
+pub(super) async fn request_confirmation(wire: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
     wire.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
-    heard(wire).await?.json(CONFIRM).map_err(CallError::Unreachable)
+    receive_message(wire).await?.json(CONFIRM).map_err(CallError::Unreachable)
 }
 
 /// Returns the bytes that were sent, which the proofs cover.
-async fn send_hello(wire: &mut Wire, hello: &Hello) -> Result<Vec<u8>, CallError> {
+async fn send_hello(wire: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
     let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
     wire.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
     Ok(bytes)
@@ -363,30 +375,30 @@ fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
     key.map_or_else(Vec::new, |key| HmacAlgorithm::Sha256.sign(key, transcript))
 }
 
-fn is_proof(shown: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
-    let is_right = |key| HmacAlgorithm::Sha256.verify(key, transcript, shown.payload());
-    shown.kind() == PROOF && key.map_or(shown.payload().is_empty(), is_right)
+fn is_valid_proof(peer_proof: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
+    let is_valid = |key| HmacAlgorithm::Sha256.verify(key, transcript, peer_proof.payload());
+    peer_proof.kind() == PROOF && key.map_or(peer_proof.payload().is_empty(), is_valid)
 }
 
 /// Builds the transcript that a proof covers: the prover's role and both `Hello` messages.
-fn both(role: u8, caller: &[u8], called: &[u8]) -> Vec<u8> {
+fn proof_transcript(role: u8, caller: &[u8], listener_hello: &[u8]) -> Vec<u8> {
     let length = (caller.len() as u64).to_le_bytes();
-    [&[role], length.as_slice(), caller, called].concat()
+    [&[role], length.as_slice(), caller, listener_hello].concat()
 }
 
 /// Receives a handshake message without interpreting rejections. The listener uses this, so that an unauthenticated
 /// caller cannot inject text into the log.
-async fn heard(wire: &mut Wire) -> Result<Message, CallError> {
-    let message = wire.receive(GREETING_BYTES_MAX).await.map_err(CallError::Unreachable)?;
+async fn receive_message(wire: &mut FramedStream) -> Result<Message, CallError> {
+    let message = wire.receive(HANDSHAKE_BYTES_MAX).await.map_err(CallError::Unreachable)?;
     message.ok_or_else(|| CallError::Unreachable(ErrorKind::UnexpectedEof.into()))
 }
 
 /// Receives the listener's next handshake message, converting a rejection to an error.
-async fn next(wire: &mut Wire) -> Result<Message, CallError> {
-    let message = heard(wire).await?;
+async fn receive_or_rejection(wire: &mut FramedStream) -> Result<Message, CallError> {
+    let message = receive_message(wire).await?;
     match message.kind() {
-        UNWELCOME => Err(match message.json(UNWELCOME) {
-            Ok(reason) => CallError::Unwelcome(reason),
+        HANDSHAKE_REJECTED => Err(match message.json(HANDSHAKE_REJECTED) {
+            Ok(reason) => CallError::HandshakeRejected(reason),
             Err(error) => CallError::Unreachable(error),
         }),
         _ => Ok(message),
@@ -394,13 +406,13 @@ async fn next(wire: &mut Wire) -> Result<Message, CallError> {
 }
 
 /// Sends the rejection reason to the peer, on a best-effort basis.
-async fn turn_away(wire: &mut Wire, reason: Unwelcome) -> CallError {
-    let _ = wire.send_json(UNWELCOME, &reason).await;
-    CallError::Unwelcome(reason)
+async fn reject(wire: &mut FramedStream, reason: HandshakeRejected) -> CallError {
+    let _ = wire.send_json(HANDSHAKE_REJECTED, &reason).await;
+    CallError::HandshakeRejected(reason)
 }
 
-impl From<Unwelcome> for RaftError {
-    fn from(reason: Unwelcome) -> RaftError {
+impl From<HandshakeRejected> for RaftError {
+    fn from(reason: HandshakeRejected) -> RaftError {
         RaftError::Config(reason.to_string())
     }
 }
@@ -423,20 +435,20 @@ mod tests {
             secret: Some(Secret::new("between us")),
             peer_check: PeerCheck::None,
             rollout: SecretRollout::new(),
-            calling: Mutex::default(),
+            outbound_nonces: Mutex::default(),
             tls: None,
         }
     }
 
     #[test]
-    fn clocks_that_differ_are_told_of_alike_by_both() {
+    fn both_nodes_report_clock_skew_with_the_same_text() {
         let (one, two) = (identity(1), identity(2));
-        let said_by = |node: &Identity, ahead_ms: i64| {
+        let hello_from = |node: &Identity, ahead_ms: i64| {
             let mut hello = node.hello().unwrap();
             hello.now_ms = hello.now_ms.map(|now_ms| now_ms + ahead_ms);
             hello
         };
-        for (ahead_ms, words) in [
+        for (ahead_ms, expected) in [
             (0, None),
             (5_000, None),
             (30_000, Some("node 2 is seconds ahead of node 1,")),
@@ -444,26 +456,32 @@ mod tests {
             (5_400_000, Some("node 2 is hours ahead of node 1,")),
             (i64::MIN / 2, Some("node 1 is days ahead of node 2,")),
         ] {
-            let doubts = [one.doubt_clocks(&said_by(&two, ahead_ms)), two.doubt_clocks(&said_by(&one, -ahead_ms))];
-            assert_eq!(doubts[0], doubts[1]);
-            assert_eq!(doubts[0].is_some(), words.is_some(), "{ahead_ms}");
-            assert!(words.is_none_or(|words| doubts[0].as_ref().unwrap().contains(words)), "{doubts:?}");
+            let warnings = [
+                one.clock_skew_warning(&hello_from(&two, ahead_ms)),
+                two.clock_skew_warning(&hello_from(&one, -ahead_ms)),
+            ];
+            assert_eq!(warnings[0], warnings[1]);
+            assert_eq!(warnings[0].is_some(), expected.is_some(), "{ahead_ms}");
+            assert!(expected.is_none_or(|expected| warnings[0].as_ref().unwrap().contains(expected)), "{warnings:?}");
         }
-        let mut older = said_by(&two, 0);
+        let mut older = hello_from(&two, 0);
         older.now_ms = None;
-        assert_eq!(one.doubt_clocks(&older), None, "an older release does not say");
+        assert_eq!(one.clock_skew_warning(&older), None, "an older release does not say");
     }
 
     #[tokio::test]
-    async fn who_calls_has_no_reason_to_give() {
+    async fn listener_ignores_a_rejection_reason_sent_by_the_caller() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (called, _) = listener.accept().await.unwrap();
-        let (mut caller, mut called) =
-            (Wire::new(Stream::Plain(caller)).unwrap(), Wire::new(Stream::Plain(called)).unwrap());
+        let (server, _) = listener.accept().await.unwrap();
+        let (mut caller, mut server) =
+            (FramedStream::new(Stream::Plain(caller)).unwrap(), FramedStream::new(Stream::Plain(server)).unwrap());
         let me = identity(1);
-        let reason = Unwelcome::Stranger("the disk of node 1 is full".to_owned());
-        caller.send_json(UNWELCOME, &reason).await.unwrap();
-        assert!(matches!(me.answer(&mut called, |_| async { Ok(()) }).await, Err(CallError::Unreachable(_))));
+        let reason = HandshakeRejected::Unauthenticated("the disk of node 1 is full".to_owned());
+        caller.send_json(HANDSHAKE_REJECTED, &reason).await.unwrap();
+        assert!(matches!(
+            me.handshake_inbound(&mut server, |_| async { Ok(()) }).await,
+            Err(CallError::Unreachable(_))
+        ));
     }
 }
