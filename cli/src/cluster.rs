@@ -1,6 +1,6 @@
 //! `ottla cluster`: shows the brokers, the controllers and unhealthy partitions.
 
-use client::condition::{Danger, NO_CONTROLLER, Voter, duration};
+use client::health::{NO_CONTROLLER, ProblemGroup, Voter, duration};
 use client::{ClientError, Cluster};
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::MetadataRequest;
@@ -21,7 +21,7 @@ struct Described {
     /// The voters of the metadata quorum, including dedicated controllers.
     voters: Vec<Controller>,
     /// Under-replicated and offline partitions.
-    dangers: Vec<Danger>,
+    dangers: Vec<ProblemGroup>,
 }
 
 #[derive(Serialize)]

@@ -1,10 +1,10 @@
 //! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
-//! `ottla doctor` and the console share the diagnostics in [`client::condition`].
+//! `ottla doctor` and the console share the diagnostics in [`client::health`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::condition::{self, Danger, Voter};
+use client::health::{self, ProblemGroup, Voter};
 use client::{ClientError, Connection};
 use protocol::ErrorCode;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
@@ -55,10 +55,7 @@ impl Members {
         Ok(Members {
             controller: controller.filter(|id| *id >= 0),
             silences: quorum.as_ref().map(quorum::Described::silences).unwrap_or_default(),
-            voters: quorum
-                .as_ref()
-                .map(|quorum| condition::voters(&quorum.state, &cluster.brokers))
-                .unwrap_or_default(),
+            voters: quorum.as_ref().map(|quorum| health::voters(&quorum.state, &cluster.brokers)).unwrap_or_default(),
             endpoints: quorum.map(|quorum| quorum.nodes).unwrap_or_default(),
             cluster,
         })
@@ -79,13 +76,13 @@ pub(crate) async fn dangers(
     connection: Option<&Connection>,
     metadata: &MetadataResponse,
     silences: &BTreeMap<i32, i64>,
-) -> Vec<Danger> {
+) -> Vec<ProblemGroup> {
     let lacks = |partition: &MetadataResponsePartition| partition.isr_nodes.len() < partition.replica_nodes.len();
     let min_isrs = match connection {
         Some(connection) => min_isrs(connection, metadata, lacks).await,
         None => BTreeMap::new(),
     };
-    condition::dangers(metadata, &min_isrs, silences)
+    health::problem_groups(metadata, &min_isrs, silences)
 }
 
 /// `min.insync.replicas` of the topics that have a matching partition. Topics whose value cannot be read are left out.

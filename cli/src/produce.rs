@@ -136,8 +136,8 @@ pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLi
         // The lines before an invalid line are still produced.
         match producer.send_all(writing.topic, &slices).await {
             Err(error) if writing.goes_on && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
-                for error in std::iter::once(error).chain(producer.further_refusals()) {
-                    eprintln!("Error when sending message to topic {}: {}", writing.topic, error.default_message());
+                for error in std::iter::once(error).chain(producer.drain_rejections()) {
+                    eprintln!("Error when sending message to topic {}: {}", writing.topic, error.kafka_message());
                 }
             }
             sent => drop(sent?),

@@ -54,7 +54,7 @@ fn sort(members: &mut [Subscriber]) {
 }
 
 /// Returns an empty assignment for every member.
-fn nothing_for(members: &[Subscriber]) -> BTreeMap<String, Vec<TopicPartition>> {
+fn empty_assignment(members: &[Subscriber]) -> BTreeMap<String, Vec<TopicPartition>> {
     members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect()
 }
 
@@ -65,15 +65,15 @@ fn assign_ranges(
     topics: &BTreeMap<String, i32>,
 ) -> BTreeMap<String, Vec<TopicPartition>> {
     sort(&mut members);
-    let mut assignment = nothing_for(&members);
+    let mut assignment = empty_assignment(&members);
     for (topic, partitions) in topics {
-        let takers: Vec<&Subscriber> = members.iter().filter(|member| member.topics.contains(topic)).collect();
-        let Some(count) = i32::try_from(takers.len()).ok().filter(|count| *count > 0) else { continue };
+        let subscribers: Vec<&Subscriber> = members.iter().filter(|member| member.topics.contains(topic)).collect();
+        let Some(count) = i32::try_from(subscribers.len()).ok().filter(|count| *count > 0) else { continue };
         let mut next = 0;
-        for (place, taker) in (0..count).zip(takers) {
-            let share = partitions / count + i32::from(place < partitions % count);
+        for (index, subscriber) in (0..count).zip(subscribers) {
+            let share = partitions / count + i32::from(index < partitions % count);
             let range = (next..next + share).map(|partition| TopicPartition::new(topic.as_str(), partition));
-            assignment.entry(taker.member_id.clone()).or_default().extend(range);
+            assignment.entry(subscriber.member_id.clone()).or_default().extend(range);
             next += share;
         }
     }
@@ -86,15 +86,15 @@ fn assign_round_robin(
     topics: &BTreeMap<String, i32>,
 ) -> BTreeMap<String, Vec<TopicPartition>> {
     sort(&mut members);
-    let mut assignment = nothing_for(&members);
+    let mut assignment = empty_assignment(&members);
     let wanted: BTreeSet<&String> = members.iter().flat_map(|member| &member.topics).collect();
-    let mut circle = members.iter().cycle();
+    let mut member_cycle = members.iter().cycle();
     for (topic, partitions) in topics.iter().filter(|(topic, _)| wanted.contains(topic)) {
         for partition in 0..*partitions {
             // The topic has at least one subscriber, so the search terminates.
-            if let Some(taker) = circle.find(|member| member.topics.contains(topic)) {
-                let place = TopicPartition::new(topic.as_str(), partition);
-                assignment.entry(taker.member_id.clone()).or_default().push(place);
+            if let Some(subscriber) = member_cycle.find(|member| member.topics.contains(topic)) {
+                let topic_partition = TopicPartition::new(topic.as_str(), partition);
+                assignment.entry(subscriber.member_id.clone()).or_default().push(topic_partition);
             }
         }
     }
@@ -115,48 +115,50 @@ mod tests {
 
     fn assigned(members: Vec<Subscriber>, topics: &[(&str, i32)]) -> Vec<(String, String)> {
         let topics = topics.iter().map(|(topic, count)| (topic.to_string(), *count)).collect();
-        let text = |places: Vec<TopicPartition>| places.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
-        assign_ranges(members, &topics).into_iter().map(|(member, places)| (member, text(places))).collect()
+        let text =
+            |partitions: Vec<TopicPartition>| partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+        assign_ranges(members, &topics).into_iter().map(|(member, partitions)| (member, text(partitions))).collect()
     }
 
     fn expect(expected: &[(&str, &str)]) -> Vec<(String, String)> {
-        expected.iter().map(|(member, places)| (member.to_string(), places.to_string())).collect()
+        expected.iter().map(|(member, partitions)| (member.to_string(), partitions.to_string())).collect()
     }
 
     #[test]
-    fn the_first_members_get_one_more() {
+    fn range_gives_extra_partitions_to_first_members() {
         let members = vec![member("b", None, &["t", "u"]), member("a", None, &["t", "u"])];
         let found = assigned(members, &[("t", 3), ("u", 3)]);
         assert_eq!(found, expect(&[("a", "t-0 t-1 u-0 u-1"), ("b", "t-2 u-2")]));
     }
 
     #[test]
-    fn only_those_who_want_a_topic_get_it() {
+    fn only_subscribers_are_assigned_a_topic() {
         let members = vec![member("a", None, &["t"]), member("b", None, &["u"]), member("c", None, &["gone"])];
         let found = assigned(members, &[("t", 1), ("u", 2), ("nobody", 1)]);
         assert_eq!(found, expect(&[("a", "t-0"), ("b", "u-0 u-1"), ("c", "")]));
     }
 
     #[test]
-    fn static_members_come_first_by_their_own_names() {
+    fn static_members_sort_first_by_instance_id() {
         let members = vec![member("a", None, &["t"]), member("x", Some("2"), &["t"]), member("y", Some("1"), &["t"])];
         let found = assigned(members, &[("t", 2)]);
         assert_eq!(found, expect(&[("a", ""), ("x", "t-1"), ("y", "t-0")]));
     }
 
     #[test]
-    fn round_robin_goes_on_from_topic_to_topic() {
+    fn round_robin_continues_across_topics() {
         let members = vec![member("b", None, &["t", "u"]), member("a", None, &["t", "u"]), member("c", None, &["u"])];
         let topics = [("t", 3), ("u", 3), ("nobody", 1)].map(|(topic, count)| (topic.to_string(), count)).into();
-        let text = |places: &Vec<TopicPartition>| places.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+        let text =
+            |partitions: &Vec<TopicPartition>| partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         let found = Assignor::RoundRobin.assign(members, &topics);
         let found: Vec<(String, String)> =
-            found.iter().map(|(member, places)| (member.clone(), text(places))).collect();
+            found.iter().map(|(member, partitions)| (member.clone(), text(partitions))).collect();
         assert_eq!(found, expect(&[("a", "t-0 t-2 u-2"), ("b", "t-1 u-0"), ("c", "u-1")]));
     }
 
     #[test]
-    fn more_members_than_partitions_leave_some_without() {
+    fn surplus_members_get_no_partitions() {
         let members = (0..3).map(|id| member(&id.to_string(), None, &["t"])).collect();
         assert_eq!(assigned(members, &[("t", 2)]), expect(&[("0", "t-0"), ("1", "t-1"), ("2", "")]));
     }

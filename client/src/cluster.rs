@@ -13,8 +13,8 @@ use crate::retry::Retries;
 use crate::{ClientError, Connection, TopicMetadata};
 
 /// FindCoordinator key types.
-const GROUPS: i8 = 0;
-const TRANSACTIONS: i8 = 1;
+const GROUP_KEY_TYPE: i8 = 0;
+const TRANSACTION_KEY_TYPE: i8 = 1;
 
 /// A handle to a cluster. Clones share connections and cached metadata.
 #[derive(Clone)]
@@ -34,14 +34,14 @@ struct State {
     addresses: BTreeMap<i32, String>,
     controller: Option<i32>,
     topics: BTreeMap<Arc<str>, Arc<TopicMetadata>>,
-    connections: BTreeMap<(String, Lane), Arc<Connection>>,
+    connections: BTreeMap<(String, ConnectionKind), Arc<Connection>>,
     /// The number of times that cached topic metadata turned out to be stale.
-    errors: usize,
+    stale_metadata_count: usize,
 }
 
 /// Selects a connection to a broker. A broker responds in order on each connection, so long polls use a separate one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lane {
+pub(crate) enum ConnectionKind {
     /// Requests that get an immediate response.
     Main,
     /// Long polls.
@@ -86,9 +86,9 @@ impl Cluster {
         let known = self.known_addresses();
         let mut reason = "the bootstrap server list is empty".to_string();
         for address in known.iter().chain(&self.inner.bootstrap) {
-            match self.connection(address, Lane::Main).await {
+            match self.connection(address, ConnectionKind::Main).await {
                 Ok(connection) => return Ok(connection),
-                Err(error) if error.is_distrust() => return Err(error),
+                Err(error) if error.is_authentication_error() => return Err(error),
                 Err(error) => reason = error.to_string(),
             }
         }
@@ -100,7 +100,7 @@ impl Cluster {
     fn known_addresses(&self) -> Vec<String> {
         let state = self.state();
         let mut known: Vec<String> = state.addresses.values().cloned().collect();
-        let first = state.errors % known.len().max(1);
+        let first = state.stale_metadata_count % known.len().max(1);
         known.rotate_left(first);
         known
     }
@@ -112,13 +112,13 @@ impl Cluster {
 
     /// Returns a connection to the broker with this id. Fails if the broker is unknown or unreachable.
     pub async fn broker(&self, id: i32) -> Result<Arc<Connection>, ClientError> {
-        self.broker_on(id, Lane::Main).await
+        self.broker_on(id, ConnectionKind::Main).await
     }
 
-    pub(crate) async fn broker_on(&self, id: i32, lane: Lane) -> Result<Arc<Connection>, ClientError> {
+    pub(crate) async fn broker_on(&self, id: i32, kind: ConnectionKind) -> Result<Arc<Connection>, ClientError> {
         let address = self.state().addresses.get(&id).cloned();
         match address {
-            Some(address) => self.connection(&address, lane).await,
+            Some(address) => self.connection(&address, kind).await,
             None => Err(ClientError::Kafka {
                 what: format!("broker {id}"),
                 code: ErrorCode::LEADER_NOT_AVAILABLE,
@@ -148,7 +148,7 @@ impl Cluster {
         let addresses: Vec<String> = self.state().addresses.values().cloned().collect();
         let mut connections = Vec::with_capacity(addresses.len());
         for address in addresses {
-            connections.push(self.connection(&address, Lane::Main).await?);
+            connections.push(self.connection(&address, ConnectionKind::Main).await?);
         }
         Ok(connections)
     }
@@ -170,9 +170,9 @@ impl Cluster {
                 Some(id) => self.broker(id).await?,
                 None => self.any().await?,
             };
-            let answer = connection.send(request).await?;
-            if code(&answer) != ErrorCode::NOT_CONTROLLER {
-                return Ok(answer);
+            let response = connection.send(request).await?;
+            if code(&response) != ErrorCode::NOT_CONTROLLER {
+                return Ok(response);
             }
             let failure = ClientError::check(R::NAME, ErrorCode::NOT_CONTROLLER, None);
             if let Err(failure) = failure {
@@ -184,30 +184,30 @@ impl Cluster {
 
     /// Returns a connection to the group's coordinator, retrying on retriable errors.
     pub async fn coordinator(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
-        self.coordinator_of(group_id, GROUPS).await
+        self.connect_coordinator(group_id, GROUP_KEY_TYPE).await
     }
 
     /// Returns a connection to the transaction coordinator of `transactional_id`, retrying on retriable errors.
     pub async fn transaction_coordinator(&self, transactional_id: &str) -> Result<Arc<Connection>, ClientError> {
-        self.coordinator_of(transactional_id, TRANSACTIONS).await
+        self.connect_coordinator(transactional_id, TRANSACTION_KEY_TYPE).await
     }
 
     /// Returns the broker id of the transaction coordinator, retrying on retriable errors.
     pub async fn transaction_coordinator_id(&self, transactional_id: &str) -> Result<i32, ClientError> {
         let mut retries = Retries::default();
         loop {
-            match self.find_coordinator(transactional_id, TRANSACTIONS).await {
+            match self.find_coordinator(transactional_id, TRANSACTION_KEY_TYPE).await {
                 Ok((id, _)) => return Ok(id),
                 Err(failure) => retries.after(failure).await?,
             }
         }
     }
 
-    async fn coordinator_of(&self, key: &str, key_type: i8) -> Result<Arc<Connection>, ClientError> {
+    async fn connect_coordinator(&self, key: &str, key_type: i8) -> Result<Arc<Connection>, ClientError> {
         let mut retries = Retries::default();
         loop {
             let connection = match self.find_coordinator(key, key_type).await {
-                Ok((_, address)) => self.connection(&address, Lane::Main).await,
+                Ok((_, address)) => self.connection(&address, ConnectionKind::Main).await,
                 Err(failure) => Err(failure),
             };
             match connection {
@@ -220,20 +220,23 @@ impl Cluster {
     /// Opens a dedicated coordinator connection for a group member. A pending JoinGroup blocks all later responses on
     /// its connection, including those that tell other members to rejoin. Does not retry; the member does.
     pub(crate) async fn member_connection(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
-        let (_, address) = self.find_coordinator(group_id, GROUPS).await?;
+        let (_, address) = self.find_coordinator(group_id, GROUP_KEY_TYPE).await?;
         Ok(Arc::new(self.open(&address).await?))
     }
 
     /// Returns the coordinator's broker id and address.
     async fn find_coordinator(&self, key: &str, key_type: i8) -> Result<(i32, String), ClientError> {
         let request = FindCoordinatorRequest { key: key.into(), key_type, coordinator_keys: vec![key.into()] };
-        let answer = self.any().await?.send(&request).await?;
-        let (code, message, id, host, port) = match answer.coordinators.into_iter().next() {
+        let response = self.any().await?.send(&request).await?;
+        let (code, message, id, host, port) = match response.coordinators.into_iter().next() {
             Some(found) => (found.error_code, found.error_message, found.node_id, found.host, found.port),
-            None => (answer.error_code, answer.error_message, answer.node_id, answer.host, answer.port),
+            None => (response.error_code, response.error_message, response.node_id, response.host, response.port),
         };
         ClientError::check(
-            format!("the coordinator of {} {key}", if key_type == GROUPS { "group" } else { "transactional id" }),
+            format!(
+                "the coordinator of {} {key}",
+                if key_type == GROUP_KEY_TYPE { "group" } else { "transactional id" }
+            ),
             code,
             message,
         )?;
@@ -276,7 +279,7 @@ impl Cluster {
     }
 
     /// Returns the topic's cached metadata, fetching it on a cache miss.
-    pub(crate) async fn known_topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
+    pub(crate) async fn cached_topic(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
         let known = self.state().topics.get(name).cloned();
         match known {
             Some(topic) => Ok(topic),
@@ -285,10 +288,10 @@ impl Cluster {
     }
 
     /// Drops a topic's stale metadata, so that the next use fetches it again.
-    pub(crate) fn forget_topic(&self, name: &str) {
+    pub(crate) fn invalidate_topic(&self, name: &str) {
         let mut state = self.state();
         state.topics.remove(name);
-        state.errors = state.errors.wrapping_add(1);
+        state.stale_metadata_count = state.stale_metadata_count.wrapping_add(1);
     }
 
     async fn refresh(
@@ -302,18 +305,18 @@ impl Cluster {
             allow_auto_topic_creation: create,
             ..Default::default()
         };
-        let answer = self.any().await?.send(&request).await?;
-        let topics: Vec<_> = answer.topics.into_iter().map(|t| TopicMetadata::from_wire(t).map(Arc::new)).collect();
+        let response = self.any().await?.send(&request).await?;
+        let topics: Vec<_> = response.topics.into_iter().map(|t| TopicMetadata::from_wire(t).map(Arc::new)).collect();
         let mut state = self.state();
-        state.addresses = answer.brokers.iter().map(|b| (b.node_id, join_address(&b.host, b.port))).collect();
-        state.controller = Some(answer.controller_id).filter(|id| state.addresses.contains_key(id));
+        state.addresses = response.brokers.iter().map(|b| (b.node_id, join_address(&b.host, b.port))).collect();
+        state.controller = Some(response.controller_id).filter(|id| state.addresses.contains_key(id));
         let known = topics.iter().flatten().map(|topic| (Arc::clone(&topic.name), Arc::clone(topic)));
         state.topics.extend(known);
         Ok(topics)
     }
 
-    async fn connection(&self, address: &str, lane: Lane) -> Result<Arc<Connection>, ClientError> {
-        let key = (address.to_string(), lane);
+    async fn connection(&self, address: &str, kind: ConnectionKind) -> Result<Arc<Connection>, ClientError> {
+        let key = (address.to_string(), kind);
         if let Some(connection) = self.state().connections.get(&key)
             && connection.is_open()
         {

@@ -39,7 +39,7 @@ pub async fn fetch_committed(
     let request = request(group_id, partitions, false);
     let mut retries = Retries::default();
     loop {
-        match ask(cluster, group_id, &request).await {
+        match fetch_once(cluster, group_id, &request).await {
             Ok(found) => return Ok(found),
             Err(failure) => retries.after(failure).await?,
         }
@@ -53,10 +53,10 @@ pub(crate) async fn fetch_stable(
     group_id: &str,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-    ask(cluster, group_id, &request(group_id, Some(partitions), true)).await
+    fetch_once(cluster, group_id, &request(group_id, Some(partitions), true)).await
 }
 
-async fn ask(
+async fn fetch_once(
     cluster: &Cluster,
     group_id: &str,
     request: &OffsetFetchRequest,
@@ -66,14 +66,16 @@ async fn ask(
     if version < FIRST_VERSION {
         return Err(ClientError::Unsupported { address: connection.address().into(), api: "OffsetFetch v2" });
     }
-    read(group_id, connection.send_version(request, version).await?)
+    parse_response(group_id, connection.send_version(request, version).await?)
 }
 
 /// Fills in the fields of all versions; the encoder omits those that the chosen version lacks.
 fn request(group_id: &str, partitions: Option<&[TopicPartition]>, require_stable: bool) -> OffsetFetchRequest {
     let by_topic = partitions.map(|partitions| {
         let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        partitions.iter().for_each(|place| by_topic.entry(&place.topic).or_default().push(place.partition));
+        partitions.iter().for_each(|topic_partition| {
+            by_topic.entry(&topic_partition.topic).or_default().push(topic_partition.partition)
+        });
         by_topic
     });
     let single = by_topic.as_ref().map(|topics| {
@@ -95,26 +97,32 @@ fn request(group_id: &str, partitions: Option<&[TopicPartition]>, require_stable
     OffsetFetchRequest { group_id: group_id.into(), topics: single, groups: vec![group], require_stable }
 }
 
-fn read(group_id: &str, answer: OffsetFetchResponse) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-    let what = || format!("the offsets of group {group_id}");
-    ClientError::check(what(), answer.error_code, None)?;
+fn parse_response(
+    group_id: &str,
+    response: OffsetFetchResponse,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+    let context = || format!("the offsets of group {group_id}");
+    ClientError::check(context(), response.error_code, None)?;
     let mut found = BTreeMap::new();
     let mut add = |topic: &Arc<str>, partition, code, offset, leader_epoch, metadata: Option<String>| {
-        let place = TopicPartition::new(Arc::clone(topic), partition);
-        ClientError::check(format!("{} of {place}", what()), code, None)?;
+        let topic_partition = TopicPartition::new(Arc::clone(topic), partition);
+        ClientError::check(format!("{} of {topic_partition}", context()), code, None)?;
         if offset >= 0 {
-            found.insert(place, CommittedOffset { offset, leader_epoch, metadata: metadata.unwrap_or_default() });
+            found.insert(
+                topic_partition,
+                CommittedOffset { offset, leader_epoch, metadata: metadata.unwrap_or_default() },
+            );
         }
         Ok::<(), ClientError>(())
     };
-    for topic in answer.topics {
+    for topic in response.topics {
         let name: Arc<str> = topic.name.into();
         for p in topic.partitions {
             add(&name, p.partition_index, p.error_code, p.committed_offset, p.committed_leader_epoch, p.metadata)?;
         }
     }
-    for group in answer.groups {
-        ClientError::check(what(), group.error_code, None)?;
+    for group in response.groups {
+        ClientError::check(context(), group.error_code, None)?;
         for topic in group.topics {
             let name: Arc<str> = topic.name.into();
             for p in topic.partitions {

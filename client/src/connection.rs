@@ -13,53 +13,53 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::ClientError;
-use crate::login::{self, Asks, Opening};
-use crate::socket::{Incoming, Outgoing, Socket, broken};
+use crate::authn::{self, ConnectionSetup, RoundTrip};
+use crate::socket::{Socket, SocketReader, SocketWriter, socket_error};
 use crate::versions::Versions;
 
 /// The response timeout, in addition to the time that the broker may hold the request.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum response size in bytes, as in Kafka's clients.
-const ANSWER_MAX_BYTES: usize = 100 << 20;
+const RESPONSE_MAX_BYTES: usize = 100 << 20;
 /// The broker rejects clients that re-authenticate more than once per second.
-const RENEWAL_MIN: Duration = Duration::from_secs(1);
+const REAUTH_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open connection. Several tasks may send requests concurrently; responses are matched by correlation id.
 pub struct Connection {
-    line: Arc<Line>,
+    send_half: Arc<SendHalf>,
     versions: Versions,
     security: Arc<ClientSecurity>,
     reader: tokio::task::JoinHandle<()>,
 }
 
 /// The sending side of a connection, shared with the re-authentication task.
-struct Line {
+struct SendHalf {
     address: String,
     client_id: String,
     writer: AsyncMutex<Writer>,
-    waiting: Arc<Waiting>,
+    pending: Arc<PendingRequests>,
 }
 
 struct Writer {
-    stream: Outgoing,
+    stream: SocketWriter,
     next_id: i32,
-    session: Option<Session>,
+    session: Option<SaslSession>,
 }
 
 /// A SASL session with a limited lifetime.
-struct Session {
+struct SaslSession {
     /// The first request after this time re-authenticates. Once the session expires, the broker accepts no other
     /// requests.
-    renew_at: Instant,
+    reauth_at: Instant,
     /// The latest time until which the broker may hold a pending request, delaying all later responses.
-    parked_until: Instant,
+    long_poll_until: Instant,
 }
 
-impl Session {
+impl SaslSession {
     /// Creates a session that starts now.
-    fn lasting(lifetime: Duration) -> Session {
+    fn with_lifetime(lifetime: Duration) -> SaslSession {
         let now = Instant::now();
-        Session { renew_at: now + (lifetime / 100 * 85).max(RENEWAL_MIN), parked_until: now }
+        SaslSession { reauth_at: now + (lifetime / 100 * 85).max(REAUTH_MIN_INTERVAL), long_poll_until: now }
     }
 }
 
@@ -87,30 +87,30 @@ impl Connection {
         security: &Arc<ClientSecurity>,
     ) -> Result<Connection, ClientError> {
         let socket = Socket::connect(address, security).await?;
-        let mut opening = Opening::new(socket, address, client_id);
-        let versions = opening.negotiate().await?;
-        let lifetime = opening.log_in(security, &versions).await?;
-        let (socket, next_id) = opening.into_socket();
+        let mut setup = ConnectionSetup::new(socket, address, client_id);
+        let versions = setup.negotiate().await?;
+        let lifetime = setup.authenticate(security, &versions).await?;
+        let (socket, next_id) = setup.into_socket();
         let (read, stream) = socket.into_halves();
-        let waiting = Arc::new(Waiting::new());
+        let pending = Arc::new(PendingRequests::new());
         let reader = match read {
-            Incoming::Plain(read) => tokio::spawn(read_answers(read, Arc::clone(&waiting))),
-            Incoming::Tls(read) => tokio::spawn(read_answers(read, Arc::clone(&waiting))),
+            SocketReader::Plain(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
+            SocketReader::Tls(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
         };
-        let writer = Writer { stream, next_id, session: lifetime.map(Session::lasting) };
-        let line =
-            Line { address: address.into(), client_id: client_id.into(), writer: AsyncMutex::new(writer), waiting };
-        Ok(Connection { line: Arc::new(line), versions, security: Arc::clone(security), reader })
+        let writer = Writer { stream, next_id, session: lifetime.map(SaslSession::with_lifetime) };
+        let send_half =
+            SendHalf { address: address.into(), client_id: client_id.into(), writer: AsyncMutex::new(writer), pending };
+        Ok(Connection { send_half: Arc::new(send_half), versions, security: Arc::clone(security), reader })
     }
 
     /// The broker's address.
     pub fn address(&self) -> &str {
-        &self.line.address
+        &self.send_half.address
     }
 
     /// Whether requests can still be sent. A closed connection never reconnects.
     pub fn is_open(&self) -> bool {
-        self.line.waiting.is_open()
+        self.send_half.pending.is_open()
     }
 
     /// Returns the highest version of an API that both sides support.
@@ -123,7 +123,7 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unsupported`] if there is no such version.
     pub fn version_up_to<R: Request>(&self, newest: i16) -> Result<i16, ClientError> {
-        let unsupported = || ClientError::Unsupported { address: self.line.address.clone(), api: R::NAME };
+        let unsupported = || ClientError::Unsupported { address: self.send_half.address.clone(), api: R::NAME };
         self.versions.up_to::<R>(newest).ok_or_else(unsupported)
     }
 
@@ -135,48 +135,49 @@ impl Connection {
 
     /// Sends a request in the given version, even if the broker does not advertise that version.
     pub async fn send_version<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, ClientError> {
-        self.send_parked(request, version, Duration::ZERO).await
+        self.send_long_poll(request, version, Duration::ZERO).await
     }
 
-    /// Sends a request, such as Fetch or JoinGroup, that the broker may hold for up to `parked` before responding.
-    pub async fn send_parked<R: Request>(
+    /// Sends a request, such as Fetch or JoinGroup, that the broker may hold for up to `max_wait` before responding.
+    pub async fn send_long_poll<R: Request>(
         &self,
         request: &R,
         version: i16,
-        parked: Duration,
+        max_wait: Duration,
     ) -> Result<R::Response, ClientError> {
-        self.ask(request, version, parked).await?.await
+        self.send_pipelined(request, version, max_wait).await?.await
     }
 
     /// Writes a request and returns a future for the response, so that the caller can pipeline requests.
-    pub async fn ask<R: Request>(
+    pub async fn send_pipelined<R: Request>(
         &self,
         request: &R,
         version: i16,
-        parked: Duration,
+        max_wait: Duration,
     ) -> Result<impl Future<Output = Result<R::Response, ClientError>> + Send + use<'_, R>, ClientError> {
         let (sender, receiver) = oneshot::channel();
-        self.write(request, version, (parked, Some(sender))).await?;
-        Ok(self.answer::<R>(receiver, version, parked))
+        self.write(request, version, (max_wait, Some(sender))).await?;
+        Ok(self.await_response::<R>(receiver, version, max_wait))
     }
 
-    async fn answer<R: Request>(
+    async fn await_response<R: Request>(
         &self,
         receiver: oneshot::Receiver<Bytes>,
         version: i16,
-        parked: Duration,
+        max_wait: Duration,
     ) -> Result<R::Response, ClientError> {
-        let Ok(answer) = timeout(ANSWER_TIMEOUT.saturating_add(parked), receiver).await else {
+        let Ok(response) = timeout(RESPONSE_TIMEOUT.saturating_add(max_wait), receiver).await else {
             // Responses arrive in order, so all later requests are blocked too.
             self.close();
-            return Err(self.line.no_answer("the request timed out"));
+            return Err(self.send_half.no_response("the request timed out"));
         };
-        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; check the broker log"))?;
-        login::decode::<R>(&self.line.address, version, body)
+        let body =
+            response.map_err(|_| self.send_half.no_response("it closed the connection; check the broker log"))?;
+        authn::decode::<R>(&self.send_half.address, version, body)
     }
 
     /// Sends a request that has no response (Produce with acks=0).
-    pub async fn send_silent<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+    pub async fn send_without_response<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
         self.write(request, version, (Duration::ZERO, None)).await
     }
 
@@ -184,48 +185,53 @@ impl Connection {
         &self,
         request: &R,
         version: i16,
-        (parked, sender): (Duration, Option<oneshot::Sender<Bytes>>),
+        (max_wait, sender): (Duration, Option<oneshot::Sender<Bytes>>),
     ) -> Result<(), ClientError> {
-        let mut writer = self.line.writer.lock().await;
-        if writer.session.as_ref().is_some_and(|session| Instant::now() >= session.renew_at) {
+        let mut writer = self.send_half.writer.lock().await;
+        if writer.session.as_ref().is_some_and(|session| Instant::now() >= session.reauth_at) {
             drop(writer);
-            self.renew().await?;
-            writer = self.line.writer.lock().await;
+            self.reauthenticate().await?;
+            writer = self.send_half.writer.lock().await;
         }
         if let Some(session) = &mut writer.session {
-            session.parked_until = session.parked_until.max(Instant::now() + parked);
+            session.long_poll_until = session.long_poll_until.max(Instant::now() + max_wait);
         }
-        self.line.write(&mut writer, request, version, sender).await
+        self.send_half.write(&mut writer, request, version, sender).await
     }
 
     /// Re-authenticates. In-flight requests continue; new requests wait.
-    async fn renew(&self) -> Result<(), ClientError> {
-        let (line, security) = (Arc::clone(&self.line), Arc::clone(&self.security));
-        let version = login::version(&line.address, &self.versions)?;
+    async fn reauthenticate(&self) -> Result<(), ClientError> {
+        let (send_half, security) = (Arc::clone(&self.send_half), Arc::clone(&self.security));
+        let version = authn::version(&send_half.address, &self.versions)?;
         // A separate task, so that cancelling the caller cannot interrupt the SASL exchange.
-        let renewal = tokio::spawn(async move {
-            let mut writer = line.writer.lock().await;
-            let is_due = writer.session.as_ref().is_some_and(|session| Instant::now() >= session.renew_at);
+        let task = tokio::spawn(async move {
+            let mut writer = send_half.writer.lock().await;
+            let is_due = writer.session.as_ref().is_some_and(|session| Instant::now() >= session.reauth_at);
             if !is_due {
                 return Ok::<(), ClientError>(());
             }
-            let result = login::log_in(&mut Held { line: &line, writer: &mut writer }, &security, version).await;
+            let result = authn::authenticate(
+                &mut ReauthTransport { send_half: &send_half, writer: &mut writer },
+                &security,
+                version,
+            )
+            .await;
             if result.is_err() {
-                line.waiting.close();
+                send_half.pending.close();
             }
-            writer.session = result?.map(Session::lasting);
+            writer.session = result?.map(SaslSession::with_lifetime);
             Ok(())
         });
-        renewal.await.unwrap_or_else(|_| Err(self.line.no_answer("the connection is closed")))
+        task.await.unwrap_or_else(|_| Err(self.send_half.no_response("the connection is closed")))
     }
 
     fn close(&self) {
-        self.line.waiting.close();
+        self.send_half.pending.close();
         self.reader.abort();
     }
 }
 
-impl Line {
+impl SendHalf {
     async fn write<R: Request>(
         &self,
         writer: &mut Writer,
@@ -235,67 +241,68 @@ impl Line {
     ) -> Result<(), ClientError> {
         let id = writer.next_id;
         writer.next_id = id.wrapping_add(1);
-        if !self.waiting.register(id, sender) {
-            return Err(self.no_answer("the connection is closed"));
+        if !self.pending.register(id, sender) {
+            return Err(self.no_response("the connection is closed"));
         }
-        let mut whole = WholeOrClosed { waiting: &self.waiting, is_whole: false };
+        let mut guard = PartialWriteGuard { pending: &self.pending, is_complete: false };
         for chunk in frame::encode_request(request, version, id, Some(&self.client_id)) {
-            writer.stream.write_all(&chunk).await.map_err(|error| broken(&self.address, error))?;
+            writer.stream.write_all(&chunk).await.map_err(|error| socket_error(&self.address, error))?;
         }
-        writer.stream.flush().await.map_err(|error| broken(&self.address, error))?;
-        whole.is_whole = true;
+        writer.stream.flush().await.map_err(|error| socket_error(&self.address, error))?;
+        guard.is_complete = true;
         Ok(())
     }
 
-    fn no_answer(&self, reason: &'static str) -> ClientError {
+    fn no_response(&self, reason: &'static str) -> ClientError {
         ClientError::NoAnswer { address: self.address.clone(), reason }
     }
 }
 
 /// An established connection whose write lock is held for re-authentication.
-struct Held<'a> {
-    line: &'a Line,
+struct ReauthTransport<'a> {
+    send_half: &'a SendHalf,
     writer: &'a mut Writer,
 }
 
-impl Asks for Held<'_> {
+impl RoundTrip for ReauthTransport<'_> {
     fn address(&self) -> &str {
-        &self.line.address
+        &self.send_half.address
     }
 
-    async fn ask<R: Request + Sync>(&mut self, request: &R, version: i16) -> Result<R::Response, ClientError> {
+    async fn round_trip<R: Request + Sync>(&mut self, request: &R, version: i16) -> Result<R::Response, ClientError> {
         let (sender, receiver) = oneshot::channel();
-        self.line.write(self.writer, request, version, Some(sender)).await?;
-        let parked = self.writer.session.as_ref().map(|session| session.parked_until);
-        let parked = parked.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
-        let answer = timeout(ANSWER_TIMEOUT.saturating_add(parked), receiver).await;
-        let answer = answer.map_err(|_| self.line.no_answer("the request timed out"))?;
-        let body = answer.map_err(|_| self.line.no_answer("it closed the connection; check the broker log"))?;
-        login::decode::<R>(&self.line.address, version, body)
+        self.send_half.write(self.writer, request, version, Some(sender)).await?;
+        let max_wait = self.writer.session.as_ref().map(|session| session.long_poll_until);
+        let max_wait = max_wait.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
+        let response = timeout(RESPONSE_TIMEOUT.saturating_add(max_wait), receiver).await;
+        let response = response.map_err(|_| self.send_half.no_response("the request timed out"))?;
+        let body =
+            response.map_err(|_| self.send_half.no_response("it closed the connection; check the broker log"))?;
+        authn::decode::<R>(&self.send_half.address, version, body)
     }
 }
 
 /// Closes the connection if an error or cancellation leaves a request partly written, because a partial frame corrupts
 /// the stream.
-struct WholeOrClosed<'a> {
-    waiting: &'a Waiting,
-    is_whole: bool,
+struct PartialWriteGuard<'a> {
+    pending: &'a PendingRequests,
+    is_complete: bool,
 }
 
-impl Drop for WholeOrClosed<'_> {
+impl Drop for PartialWriteGuard<'_> {
     fn drop(&mut self) {
-        if !self.is_whole {
-            self.waiting.close();
+        if !self.is_complete {
+            self.pending.close();
         }
     }
 }
 
 /// Pending requests by correlation id; `None` once the connection is closed.
-struct Waiting(Mutex<Option<HashMap<i32, oneshot::Sender<Bytes>>>>);
+struct PendingRequests(Mutex<Option<HashMap<i32, oneshot::Sender<Bytes>>>>);
 
-impl Waiting {
-    fn new() -> Waiting {
-        Waiting(Mutex::new(Some(HashMap::new())))
+impl PendingRequests {
+    fn new() -> PendingRequests {
+        PendingRequests(Mutex::new(Some(HashMap::new())))
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Option<HashMap<i32, oneshot::Sender<Bytes>>>) -> T) -> T {
@@ -303,21 +310,21 @@ impl Waiting {
     }
 
     fn is_open(&self) -> bool {
-        self.with(|waiting| waiting.is_some())
+        self.with(|pending| pending.is_some())
     }
 
     /// Registers a pending request. Returns false if the connection is closed; otherwise the sender is eventually used
     /// or dropped.
     fn register(&self, id: i32, sender: Option<oneshot::Sender<Bytes>>) -> bool {
-        self.with(|waiting| {
-            let Some(waiting) = waiting else { return false };
-            waiting.extend(sender.map(|sender| (id, sender)));
+        self.with(|pending| {
+            let Some(pending) = pending else { return false };
+            pending.extend(sender.map(|sender| (id, sender)));
             true
         })
     }
 
-    fn answer(&self, id: i32, frame: Bytes) {
-        let sender = self.with(|waiting| waiting.as_mut().and_then(|waiting| waiting.remove(&id)));
+    fn complete(&self, id: i32, frame: Bytes) {
+        let sender = self.with(|pending| pending.as_mut().and_then(|pending| pending.remove(&id)));
         if let Some(sender) = sender {
             // The caller may have been cancelled.
             let _ = sender.send(frame);
@@ -326,15 +333,15 @@ impl Waiting {
 
     /// Fails all pending requests by dropping their senders.
     fn close(&self) {
-        self.with(|waiting| *waiting = None);
+        self.with(|pending| *pending = None);
     }
 }
 
 /// Dispatches responses to the pending requests until the connection closes.
-async fn read_answers(mut stream: impl AsyncRead + Unpin, waiting: Arc<Waiting>) {
+async fn read_responses(mut stream: impl AsyncRead + Unpin, pending: Arc<PendingRequests>) {
     while let Ok(size) = stream.read_i32().await {
         let Ok(size) = usize::try_from(size) else { break };
-        if !(4..=ANSWER_MAX_BYTES).contains(&size) {
+        if !(4..=RESPONSE_MAX_BYTES).contains(&size) {
             break;
         }
         let mut buffer = vec![0; size];
@@ -342,7 +349,7 @@ async fn read_answers(mut stream: impl AsyncRead + Unpin, waiting: Arc<Waiting>)
             break;
         }
         let id = i32::from_be_bytes([buffer[0], buffer[1], buffer[2], buffer[3]]);
-        waiting.answer(id, Bytes::from(buffer));
+        pending.complete(id, Bytes::from(buffer));
     }
-    waiting.close();
+    pending.close();
 }

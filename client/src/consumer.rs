@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::fetch::{Answer, Isolation, Wanted, fetch};
+use crate::fetch::{FetchTarget, Isolation, PartitionFetchResult, fetch};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, FetchedRecord, StartOffset, TopicPartition, list_offsets};
 
@@ -23,10 +23,10 @@ pub struct Consumer {
     isolation: Isolation,
     /// The reset policy for out-of-range offsets.
     reset: Option<StartOffset>,
-    ready: VecDeque<FetchedRecord>,
-    fetches: JoinSet<Outcome>,
+    buffered: VecDeque<FetchedRecord>,
+    fetches: JoinSet<FetchOutcome>,
     /// The leaders with a fetch in flight.
-    asked: BTreeSet<i32>,
+    in_flight: BTreeSet<i32>,
     retries: Retries,
 }
 
@@ -39,10 +39,10 @@ struct Position {
 }
 
 /// The result of a fetch task.
-struct Outcome {
+struct FetchOutcome {
     leader: i32,
-    wanted: Vec<Wanted>,
-    result: Result<Vec<Answer>, ClientError>,
+    targets: Vec<FetchTarget>,
+    result: Result<Vec<PartitionFetchResult>, ClientError>,
 }
 
 impl Consumer {
@@ -53,9 +53,9 @@ impl Consumer {
             positions: BTreeMap::new(),
             isolation: Isolation::ReadUncommitted,
             reset: None,
-            ready: VecDeque::new(),
+            buffered: VecDeque::new(),
             fetches: JoinSet::new(),
-            asked: BTreeSet::new(),
+            in_flight: BTreeSet::new(),
             retries: Retries::default(),
         }
     }
@@ -80,9 +80,13 @@ impl Consumer {
     /// Adds partitions to the assignment, positioned at `start`. Partitions that are already assigned keep their
     /// positions.
     pub async fn add(&mut self, partitions: &[TopicPartition], start: StartOffset) -> Result<(), ClientError> {
-        let new: Vec<_> = partitions.iter().filter(|place| !self.positions.contains_key(*place)).cloned().collect();
+        let new: Vec<_> = partitions
+            .iter()
+            .filter(|topic_partition| !self.positions.contains_key(*topic_partition))
+            .cloned()
+            .collect();
         let offsets = list_offsets(&self.cluster, &new, start).await?;
-        let at = |(place, fetch_offset)| (place, Position { fetch_offset, end_offset: None });
+        let at = |(topic_partition, fetch_offset)| (topic_partition, Position { fetch_offset, end_offset: None });
         self.positions.extend(offsets.into_iter().map(at));
         Ok(())
     }
@@ -91,11 +95,11 @@ impl Consumer {
     /// error if `reset` is `None`.
     pub fn assign_at(&mut self, offsets: BTreeMap<TopicPartition, i64>, reset: Option<StartOffset>) {
         let at = |fetch_offset| Position { fetch_offset, end_offset: None };
-        self.positions = offsets.into_iter().map(|(place, offset)| (place, at(offset))).collect();
+        self.positions = offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, at(offset))).collect();
         self.reset = reset;
-        self.ready.clear();
+        self.buffered.clear();
         self.fetches = JoinSet::new();
-        self.asked.clear();
+        self.in_flight.clear();
         self.retries.reset();
     }
 
@@ -107,9 +111,10 @@ impl Consumer {
     /// Returns, per partition, the offset of the next record that [`Consumer::next`] will return. This is the offset
     /// to commit.
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
-        let fetched = self.positions.iter().map(|(place, position)| (place.clone(), position.fetch_offset));
+        let fetched =
+            self.positions.iter().map(|(topic_partition, position)| (topic_partition.clone(), position.fetch_offset));
         let mut positions: BTreeMap<_, _> = fetched.collect();
-        for record in self.ready.iter().rev() {
+        for record in self.buffered.iter().rev() {
             positions.insert(TopicPartition::new(record.topic.clone(), record.partition), record.offset);
         }
         positions
@@ -118,70 +123,74 @@ impl Consumer {
     /// Whether all records up to each partition's last known end offset have been returned.
     pub fn is_caught_up(&self) -> bool {
         let at_end = |position: &Position| position.end_offset.is_some_and(|end| position.fetch_offset >= end);
-        self.ready.is_empty() && self.positions.values().all(at_end)
+        self.buffered.is_empty() && self.positions.values().all(at_end)
     }
 
     /// Returns the next record, or `None` if none arrives within `wait`. Retriable errors are retried with fresh
     /// metadata. Cancel safe: no record is lost.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<FetchedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
-        while self.ready.is_empty() {
-            if let Err(failure) = self.ask().await {
+        while self.buffered.is_empty() {
+            if let Err(failure) = self.send_fetches().await {
                 self.recover(failure).await?;
                 continue;
             }
             match timeout_at(deadline, self.fetches.join_next()).await {
-                Ok(Some(Ok(outcome))) => self.take(outcome).await?,
+                Ok(Some(Ok(outcome))) => self.handle_fetch(outcome).await?,
                 // No partitions are assigned.
                 Ok(None) => {
                     tokio::time::sleep_until(deadline).await;
                     return Ok(None);
                 }
                 // A fetch task panicked; the next iteration sends a new fetch.
-                Ok(Some(Err(_))) => self.asked.clear(),
+                Ok(Some(Err(_))) => self.in_flight.clear(),
                 Err(_) => return Ok(None),
             }
         }
-        Ok(self.ready.pop_front())
+        Ok(self.buffered.pop_front())
     }
 
     /// Sends a fetch to every leader that has none in flight.
-    async fn ask(&mut self) -> Result<(), ClientError> {
-        let mut by_leader: BTreeMap<i32, Vec<Wanted>> = BTreeMap::new();
-        for (place, position) in &self.positions {
-            let topic = self.cluster.known_topic(&place.topic).await?;
-            let leader = topic.leader(place.partition)?;
-            let wanted = Wanted { topic, partition: place.partition, offset: position.fetch_offset };
-            by_leader.entry(leader).or_default().push(wanted);
+    async fn send_fetches(&mut self) -> Result<(), ClientError> {
+        let mut by_leader: BTreeMap<i32, Vec<FetchTarget>> = BTreeMap::new();
+        for (topic_partition, position) in &self.positions {
+            let topic = self.cluster.cached_topic(&topic_partition.topic).await?;
+            let leader = topic.leader(topic_partition.partition)?;
+            let targets = FetchTarget { topic, partition: topic_partition.partition, offset: position.fetch_offset };
+            by_leader.entry(leader).or_default().push(targets);
         }
-        for (leader, wanted) in by_leader {
-            if self.asked.insert(leader) {
+        for (leader, targets) in by_leader {
+            if self.in_flight.insert(leader) {
                 let (cluster, isolation) = (self.cluster.clone(), self.isolation);
                 self.fetches.spawn(async move {
-                    let result = fetch(&cluster, leader, &wanted, isolation, FETCH_WAIT).await;
-                    Outcome { leader, wanted, result }
+                    let result = fetch(&cluster, leader, &targets, isolation, FETCH_WAIT).await;
+                    FetchOutcome { leader, targets, result }
                 });
             }
         }
         Ok(())
     }
 
-    async fn take(&mut self, outcome: Outcome) -> Result<(), ClientError> {
-        self.asked.remove(&outcome.leader);
-        let answers = match outcome.result {
-            Ok(answers) => answers,
+    async fn handle_fetch(&mut self, outcome: FetchOutcome) -> Result<(), ClientError> {
+        self.in_flight.remove(&outcome.leader);
+        let results = match outcome.result {
+            Ok(results) => results,
             Err(failure) => return self.recover(failure).await,
         };
         let mut failures = Vec::new();
-        for (place, result) in answers {
-            let asked = outcome.wanted.iter().find(|wanted| wanted.place() == place).map(|wanted| wanted.offset);
-            match (self.positions.get_mut(&place), result) {
-                (Some(position), Ok(fetched)) if Some(position.fetch_offset) == asked => {
+        for (topic_partition, result) in results {
+            let requested_offset = outcome
+                .targets
+                .iter()
+                .find(|targets| targets.topic_partition() == topic_partition)
+                .map(|targets| targets.offset);
+            match (self.positions.get_mut(&topic_partition), result) {
+                (Some(position), Ok(fetched)) if Some(position.fetch_offset) == requested_offset => {
                     position.fetch_offset = fetched.next_offset;
                     position.end_offset = Some(fetched.end_offset);
-                    self.ready.extend(fetched.records);
+                    self.buffered.extend(fetched.records);
                 }
-                (Some(_), Err(failure)) => failures.push((place, failure)),
+                (Some(_), Err(failure)) => failures.push((topic_partition, failure)),
                 // The partition was unassigned or repositioned after the fetch was sent.
                 _ => {}
             }
@@ -189,10 +198,10 @@ impl Consumer {
         if failures.is_empty() {
             self.retries.reset();
         }
-        for (place, failure) in failures {
+        for (topic_partition, failure) in failures {
             match self.reset {
                 Some(start) if failure.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
-                    self.restart(place, start).await?;
+                    self.reset_position(topic_partition, start).await?;
                 }
                 _ => self.recover(failure).await?,
             }
@@ -200,10 +209,11 @@ impl Consumer {
         Ok(())
     }
 
-    async fn restart(&mut self, place: TopicPartition, start: StartOffset) -> Result<(), ClientError> {
-        let found = list_offsets(&self.cluster, std::slice::from_ref(&place), start).await?;
-        if let (Some(position), Some(offset)) = (self.positions.get_mut(&place), found.get(&place)) {
-            tracing::warn!(%place, from = position.fetch_offset, to = offset, "offset out of range; resetting position");
+    async fn reset_position(&mut self, topic_partition: TopicPartition, start: StartOffset) -> Result<(), ClientError> {
+        let found = list_offsets(&self.cluster, std::slice::from_ref(&topic_partition), start).await?;
+        if let (Some(position), Some(offset)) = (self.positions.get_mut(&topic_partition), found.get(&topic_partition))
+        {
+            tracing::warn!(place = %topic_partition, from = position.fetch_offset, to = offset, "offset out of range; resetting position");
             *position = Position { fetch_offset: *offset, end_offset: None };
         }
         Ok(())
@@ -212,7 +222,7 @@ impl Consumer {
     /// Invalidates the cached metadata and backs off. Returns the error if it is not retriable.
     async fn recover(&mut self, failure: ClientError) -> Result<(), ClientError> {
         // Invalidate first: the caller may be cancelled during the backoff and call again.
-        self.positions.keys().for_each(|place| self.cluster.forget_topic(&place.topic));
+        self.positions.keys().for_each(|topic_partition| self.cluster.invalidate_topic(&topic_partition.topic));
         self.retries.after(failure).await
     }
 }

@@ -107,15 +107,15 @@ impl ClientError {
     }
 
     /// The error for a response that omits a requested partition.
-    pub(crate) fn silent_about(place: &TopicPartition) -> ClientError {
+    pub(crate) fn missing_partition(partition: &TopicPartition) -> ClientError {
         ClientError::Corrupt {
-            what: format!("the response for {place}"),
+            what: format!("the response for {partition}"),
             reason: "the partition is missing from it".into(),
         }
     }
 
     /// Returns the message that Kafka's tools would print: the broker's message, or the code's default message.
-    pub fn sentence(&self) -> String {
+    pub fn kafka_message(&self) -> String {
         match self {
             ClientError::Kafka { message: Some(message), .. } => message.clone(),
             ClientError::Kafka { code, .. } => code.default_message().into(),
@@ -134,7 +134,7 @@ impl ClientError {
     }
 
     /// Whether this is a TLS or SASL failure, which trying another broker will not fix.
-    pub fn is_distrust(&self) -> bool {
+    pub fn is_authentication_error(&self) -> bool {
         matches!(self, ClientError::Tls { .. } | ClientError::Login { .. })
     }
 
@@ -163,14 +163,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_read_as_one_sentence() {
-        let refused = ClientError::check("topic t", ErrorCode::INVALID_PARTITIONS, Some("at least 1".into()));
-        assert_eq!(refused.unwrap_err().to_string(), "topic t: INVALID_PARTITIONS (at least 1)");
-        let refused = ClientError::check("t-0", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
+    fn errors_display_context_code_and_message() {
+        let rejected = ClientError::check("topic t", ErrorCode::INVALID_PARTITIONS, Some("at least 1".into()));
+        assert_eq!(rejected.unwrap_err().to_string(), "topic t: INVALID_PARTITIONS (at least 1)");
+        let rejected = ClientError::check("t-0", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
         let sentence = "This server does not host this topic-partition.";
-        assert_eq!(refused.to_string(), format!("t-0: UNKNOWN_TOPIC_OR_PARTITION ({sentence})"));
-        assert_eq!(refused.default_message(), sentence);
-        assert!(refused.is_retriable());
+        assert_eq!(rejected.to_string(), format!("t-0: UNKNOWN_TOPIC_OR_PARTITION ({sentence})"));
+        assert_eq!(rejected.kafka_message(), sentence);
+        assert!(rejected.is_retriable());
         assert!(ClientError::check("t-0", ErrorCode::NONE, None).is_ok());
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::messages::fetch::{AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::{Batch, BatchError, TimestampType, batches};
 
-use crate::cluster::Lane;
+use crate::cluster::ConnectionKind;
 use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
 /// Byte limits per response and per partition. A larger batch is returned alone and in full (KIP-74).
@@ -45,7 +45,7 @@ pub struct FetchedRecord {
 
 /// The fetch result for one partition.
 #[derive(Debug)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedPartition {
     pub(crate) records: Vec<FetchedRecord>,
     /// The next fetch offset. It also skips invisible records, such as transaction markers.
     pub(crate) next_offset: i64,
@@ -64,18 +64,18 @@ pub enum Isolation {
 }
 
 /// A partition and its fetch result.
-pub(crate) type Answer = (TopicPartition, Result<Fetched, ClientError>);
+pub(crate) type PartitionFetchResult = (TopicPartition, Result<FetchedPartition, ClientError>);
 
 /// A partition to fetch, with its topic metadata and fetch offset.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct FetchTarget {
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
 }
 
-impl Wanted {
-    pub(crate) fn place(&self) -> TopicPartition {
+impl FetchTarget {
+    pub(crate) fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(Arc::clone(&self.topic.name), self.partition)
     }
 }
@@ -87,40 +87,40 @@ impl Wanted {
 pub(crate) async fn fetch(
     cluster: &Cluster,
     leader: i32,
-    wanted: &[Wanted],
+    targets: &[FetchTarget],
     isolation: Isolation,
     wait: Duration,
-) -> Result<Vec<Answer>, ClientError> {
-    let connection = cluster.broker_on(leader, Lane::Fetch).await?;
-    let has_ids = wanted.iter().all(|wanted| !wanted.topic.id.is_zero());
+) -> Result<Vec<PartitionFetchResult>, ClientError> {
+    let connection = cluster.broker_on(leader, ConnectionKind::Fetch).await?;
+    let has_ids = targets.iter().all(|targets| !targets.topic.id.is_zero());
     let version = connection.version_up_to::<FetchRequest>(if has_ids { i16::MAX } else { LAST_NAME_VERSION })?;
     if isolation == Isolation::ReadCommitted && version < FIRST_ISOLATION_VERSION {
         return Err(ClientError::Unsupported { address: connection.address().into(), api: "Fetch v4" });
     }
-    let answer = connection.send_parked(&request(wanted, isolation, wait), version, wait).await?;
-    ClientError::check("fetch", answer.error_code, None)?;
-    let mut found = Vec::with_capacity(wanted.len());
-    for topic in answer.responses {
+    let response = connection.send_long_poll(&request(targets, isolation, wait), version, wait).await?;
+    ClientError::check("fetch", response.error_code, None)?;
+    let mut found = Vec::with_capacity(targets.len());
+    for topic in response.responses {
         for data in topic.partitions {
-            let is_asked = |wanted: &&Wanted| {
+            let is_requested = |targets: &&FetchTarget| {
                 let name_or_id = if version > LAST_NAME_VERSION {
-                    wanted.topic.id == topic.topic_id
+                    targets.topic.id == topic.topic_id
                 } else {
-                    *wanted.topic.name == *topic.topic
+                    *targets.topic.name == *topic.topic
                 };
-                name_or_id && wanted.partition == data.partition_index
+                name_or_id && targets.partition == data.partition_index
             };
-            if let Some(wanted) = wanted.iter().find(is_asked) {
-                found.push((wanted.place(), unpack(wanted, isolation, data)));
+            if let Some(targets) = targets.iter().find(is_requested) {
+                found.push((targets.topic_partition(), decode_partition(targets, isolation, data)));
             }
         }
     }
     Ok(found)
 }
 
-fn request(wanted: &[Wanted], isolation: Isolation, wait: Duration) -> FetchRequest {
+fn request(targets: &[FetchTarget], isolation: Isolation, wait: Duration) -> FetchRequest {
     let mut topics: BTreeMap<&str, FetchTopic> = BTreeMap::new();
-    for Wanted { topic, partition, offset } in wanted {
+    for FetchTarget { topic, partition, offset } in targets {
         let entry = topics.entry(&topic.name).or_insert_with(|| FetchTopic {
             topic: topic.name.clone(),
             topic_id: topic.id,
@@ -143,18 +143,22 @@ fn request(wanted: &[Wanted], isolation: Isolation, wait: Duration) -> FetchRequ
     }
 }
 
-fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<Fetched, ClientError> {
-    let place = wanted.place();
-    ClientError::check(place.to_string(), data.error_code, None)?;
+fn decode_partition(
+    target: &FetchTarget,
+    isolation: Isolation,
+    data: PartitionData,
+) -> Result<FetchedPartition, ClientError> {
+    let topic_partition = target.topic_partition();
+    ClientError::check(topic_partition.to_string(), data.error_code, None)?;
     let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
     let (end_offset, aborted) = match isolation {
         Isolation::ReadUncommitted => (data.high_watermark, Vec::new()),
         Isolation::ReadCommitted => (data.last_stable_offset, data.aborted_transactions.unwrap_or_default()),
     };
-    let mut aborted = Aborted::new(aborted);
-    let mut fetched = Fetched { records: Vec::new(), next_offset: wanted.offset, end_offset };
+    let mut aborted = AbortedTransactions::new(aborted);
+    let mut fetched = FetchedPartition { records: Vec::new(), next_offset: target.offset, end_offset };
     let corrupt = |error: BatchError| ClientError::Corrupt {
-        what: format!("{place} at offset {}", wanted.offset),
+        what: format!("{topic_partition} at offset {}", target.offset),
         reason: error.to_string(),
     };
     for batch in batches(&bytes) {
@@ -162,10 +166,10 @@ fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<
             Ok(batch) => batch,
             // The broker may truncate the last batch. The next fetch returns it again, so this is an error only if no
             // progress was made.
-            Err(BatchError::Truncated { .. }) if fetched.next_offset > wanted.offset => break,
+            Err(BatchError::Truncated { .. }) if fetched.next_offset > target.offset => break,
             Err(error) => return Err(corrupt(error)),
         };
-        if !aborted.hides(&batch) && !batch.is_control() {
+        if !aborted.is_aborted(&batch) && !batch.is_control() {
             for record in batch.records(BATCH_MAX_BYTES).map_err(corrupt)?.iter() {
                 let record = record.map_err(corrupt)?;
                 // Batches are returned whole, even if the fetch offset is in the middle of one.
@@ -176,8 +180,8 @@ fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<
                     (String::from_utf8_lossy(header.key).into_owned(), header.value.map(Bytes::copy_from_slice))
                 };
                 fetched.records.push(FetchedRecord {
-                    topic: Arc::clone(&place.topic),
-                    partition: place.partition,
+                    topic: Arc::clone(&topic_partition.topic),
+                    partition: topic_partition.partition,
                     offset: record.offset,
                     timestamp_ms: record.timestamp,
                     timestamp_type: batch.timestamp_type(),
@@ -194,24 +198,24 @@ fn unpack(wanted: &Wanted, isolation: Isolation, data: PartitionData) -> Result<
 
 /// Tracks aborted transactions while a consumer iterates over fetched batches.
 #[derive(Debug)]
-pub struct Aborted {
+pub struct AbortedTransactions {
     /// Aborted transactions that have not been reached yet, in descending offset order.
-    ahead: Vec<AbortedTransaction>,
+    upcoming: Vec<AbortedTransaction>,
     /// Producers whose batches are aborted, up to their next transaction marker.
     open: BTreeSet<i64>,
 }
 
-impl Aborted {
+impl AbortedTransactions {
     /// Creates a tracker from the aborted transactions of a Fetch response.
-    pub fn new(mut aborted: Vec<AbortedTransaction>) -> Aborted {
+    pub fn new(mut aborted: Vec<AbortedTransaction>) -> AbortedTransactions {
         aborted.sort_by_key(|transaction| Reverse(transaction.first_offset));
-        Aborted { ahead: aborted, open: BTreeSet::new() }
+        AbortedTransactions { upcoming: aborted, open: BTreeSet::new() }
     }
 
     /// Whether the batch belongs to an aborted transaction. Must be called for every batch, in log order.
-    pub fn hides(&mut self, batch: &Batch<'_>) -> bool {
-        while let Some(begun) = self.ahead.pop_if(|transaction| transaction.first_offset <= batch.last_offset()) {
-            self.open.insert(begun.producer_id);
+    pub fn is_aborted(&mut self, batch: &Batch<'_>) -> bool {
+        while let Some(started) = self.upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset()) {
+            self.open.insert(started.producer_id);
         }
         if !batch.is_transactional() {
             return false;
@@ -232,10 +236,10 @@ mod tests {
 
     use super::*;
 
-    fn wanted(offset: i64) -> Wanted {
+    fn target(offset: i64) -> FetchTarget {
         let topic =
             TopicMetadata { name: "t".into(), id: protocol::Uuid::ZERO, is_internal: false, partitions: vec![] };
-        Wanted { topic: Arc::new(topic), partition: 0, offset }
+        FetchTarget { topic: Arc::new(topic), partition: 0, offset }
     }
 
     fn data(bytes: Vec<u8>) -> PartitionData {
@@ -249,28 +253,28 @@ mod tests {
     }
 
     #[test]
-    fn begins_in_the_middle_of_a_batch_and_leaves_a_cut_tail() {
+    fn fetch_starts_mid_batch_and_ignores_truncated_tail() {
         let mut bytes = batch(3, &["a", "b", "c"]);
         let second = batch(6, &["d"]);
         bytes.extend_from_slice(&second[..second.len() - 1]);
-        let fetched = unpack(&wanted(4), Isolation::ReadUncommitted, data(bytes)).unwrap();
+        let fetched = decode_partition(&target(4), Isolation::ReadUncommitted, data(bytes)).unwrap();
         let offsets: Vec<i64> = fetched.records.iter().map(|record| record.offset).collect();
         assert_eq!((offsets, fetched.next_offset, fetched.end_offset), (vec![4, 5], 6, 9));
     }
 
     #[test]
-    fn what_cannot_be_read_is_an_error_that_names_the_place() {
+    fn corrupt_batch_error_names_partition_and_offset() {
         let mut bytes = batch(0, &["a"]);
         bytes.truncate(bytes.len() - 1);
-        let error = unpack(&wanted(0), Isolation::ReadUncommitted, data(bytes)).unwrap_err();
+        let error = decode_partition(&target(0), Isolation::ReadUncommitted, data(bytes)).unwrap_err();
         assert!(matches!(error, ClientError::Corrupt { ref what, .. } if what == "t-0 at offset 0"), "{error}");
-        let refused = PartitionData { error_code: ErrorCode::OFFSET_OUT_OF_RANGE, ..Default::default() };
-        let refused = unpack(&wanted(0), Isolation::ReadUncommitted, refused).unwrap_err();
-        assert_eq!(refused.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
+        let rejected = PartitionData { error_code: ErrorCode::OFFSET_OUT_OF_RANGE, ..Default::default() };
+        let rejected = decode_partition(&target(0), Isolation::ReadUncommitted, rejected).unwrap_err();
+        assert_eq!(rejected.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
     }
 
     /// Builds a transactional batch with one record.
-    fn of_producer(base: i64, producer_id: i64, value: &str) -> Vec<u8> {
+    fn transactional_batch(base: i64, producer_id: i64, value: &str) -> Vec<u8> {
         let mut builder = BatchBuilder::new(base).producer(producer_id, 0, 0).transactional();
         builder.append(7, None, Some(value.as_bytes()), &[]);
         builder.build().to_vec()
@@ -282,28 +286,28 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_committed_records_sees_no_aborted_ones() {
+    fn read_committed_skips_aborted_records() {
         let log = [
-            of_producer(0, 1, "aborted"),
-            of_producer(1, 2, "committed"),
+            transactional_batch(0, 1, "aborted"),
+            transactional_batch(1, 2, "committed"),
             batch(2, &["of no transaction"]),
             marker(3, 1, false),
-            of_producer(4, 1, "the next transaction"),
+            transactional_batch(4, 1, "the next transaction"),
             marker(5, 2, true),
             marker(6, 1, true),
-            of_producer(7, 2, "aborted too"),
+            transactional_batch(7, 2, "aborted too"),
             marker(8, 2, false),
         ];
         let transaction = |producer_id, first_offset| AbortedTransaction { producer_id, first_offset };
         let read = |isolation, from: usize| {
-            let answer = PartitionData {
+            let response = PartitionData {
                 last_stable_offset: 9,
                 high_watermark: 12,
                 // A broker may list them in any order.
                 aborted_transactions: Some(vec![transaction(2, 7), transaction(1, 0)]),
                 ..data(log[from..].concat())
             };
-            let fetched = unpack(&wanted(from as i64), isolation, answer).unwrap();
+            let fetched = decode_partition(&target(from as i64), isolation, response).unwrap();
             let text = |record: &FetchedRecord| String::from_utf8(record.value.clone().unwrap().to_vec()).unwrap();
             let values: Vec<String> = fetched.records.iter().map(text).collect();
             (values.join("; "), fetched.next_offset, fetched.end_offset)

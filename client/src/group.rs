@@ -14,14 +14,14 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::committed::fetch_stable;
-use crate::membership::{Coordinator, Identity, Synced};
+use crate::membership::{GroupCoordinatorClient, Membership, SyncResult};
 use crate::retry::Retries;
 use crate::{
     Assignor, ClientError, Cluster, Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition, list_offsets,
 };
 
 /// The retry interval while an open transaction has pending offsets for the assigned partitions.
-const UNSTABLE_PAUSE: Duration = Duration::from_millis(100);
+const UNSTABLE_OFFSET_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The rebalance protocol (group.protocol).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,12 +101,12 @@ pub enum GroupEvent {
 /// A member of a consumer group.
 pub struct GroupConsumer {
     cluster: Cluster,
-    coordinator: Arc<Coordinator>,
-    identity: Identity,
+    coordinator: Arc<GroupCoordinatorClient>,
+    identity: Membership,
     consumer: Consumer,
-    heart: Option<Heart>,
+    heartbeat: Option<HeartbeatTask>,
     /// Newly assigned partitions whose start positions are not resolved yet.
-    unplaced: Option<Vec<TopicPartition>>,
+    unpositioned: Option<Vec<TopicPartition>>,
     /// Retries of resolving those positions.
     retries: Retries,
     /// The last committed offsets.
@@ -115,13 +115,13 @@ pub struct GroupConsumer {
 }
 
 /// The heartbeat task, aborted on drop.
-struct Heart {
+struct HeartbeatTask {
     task: JoinHandle<()>,
     /// The reason that the task stopped; `None` while it runs.
     stopped: watch::Receiver<Option<ErrorCode>>,
 }
 
-impl Drop for Heart {
+impl Drop for HeartbeatTask {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -133,10 +133,10 @@ impl GroupConsumer {
         GroupConsumer {
             cluster: cluster.clone(),
             consumer: Consumer::new(cluster).isolation(config.isolation),
-            coordinator: Arc::new(Coordinator::new(cluster, config)),
-            identity: Identity::default(),
-            heart: None,
-            unplaced: None,
+            coordinator: Arc::new(GroupCoordinatorClient::new(cluster, config)),
+            identity: Membership::default(),
+            heartbeat: None,
+            unpositioned: None,
             retries: Retries::default(),
             committed: BTreeMap::new(),
             next_commit: None,
@@ -160,7 +160,7 @@ impl GroupConsumer {
 
     /// Whether the member is in a generation and has returned all available records.
     pub fn is_caught_up(&self) -> bool {
-        self.heart.is_some() && self.unplaced.is_none() && self.consumer.is_caught_up()
+        self.heartbeat.is_some() && self.unpositioned.is_none() && self.consumer.is_caught_up()
     }
 
     /// Returns the next record, or `None` if none arrives within `wait`. Joins or rejoins the group as needed, which
@@ -183,27 +183,27 @@ impl GroupConsumer {
     pub async fn next_event(&mut self, wait: Duration) -> Result<Option<GroupEvent>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
-            if let Some(heart) = &self.heart
-                && heart.has_stopped()
+            if let Some(heartbeat) = &self.heartbeat
+                && heartbeat.has_stopped()
             {
-                return Ok(Some(GroupEvent::Revoked(self.give_up_partitions().await)));
+                return Ok(Some(GroupEvent::Revoked(self.revoke_partitions().await)));
             }
-            if self.heart.is_none() {
-                self.become_member().await?;
+            if self.heartbeat.is_none() {
+                self.join_with_retries().await?;
             }
-            let Some(heart) = &self.heart else { continue };
-            let mut stopped = heart.stopped.clone();
-            if let Some(assigned) = self.unplaced.clone() {
-                let is_placed = tokio::select! {
+            let Some(heartbeat) = &self.heartbeat else { continue };
+            let mut stopped = heartbeat.stopped.clone();
+            if let Some(assigned) = self.unpositioned.clone() {
+                let is_positioned = tokio::select! {
                     biased;
                     _ = stopped.wait_for(Option::is_some) => continue,
-                    is_placed = self.find_positions(&assigned, deadline) => is_placed,
+                    is_positioned = self.resolve_positions(&assigned, deadline) => is_positioned,
                 };
-                match is_placed {
-                    Ok(is_placed) => return Ok(is_placed.then_some(GroupEvent::Assigned(assigned))),
+                match is_positioned {
+                    Ok(is_positioned) => return Ok(is_positioned.then_some(GroupEvent::Assigned(assigned))),
                     // The assigned partitions may no longer exist, so rejoin for a new assignment.
                     Err(failure) => {
-                        (self.heart, self.unplaced) = (None, None);
+                        (self.heartbeat, self.unpositioned) = (None, None);
                         self.retries.after(failure).await?;
                         continue;
                     }
@@ -228,7 +228,8 @@ impl GroupConsumer {
     /// member, so the records will be redelivered.
     pub async fn commit(&mut self) -> Result<(), ClientError> {
         let positions = self.consumer.positions();
-        let changed = |(place, offset): &(TopicPartition, i64)| self.committed.get(place) != Some(offset);
+        let changed =
+            |(topic_partition, offset): &(TopicPartition, i64)| self.committed.get(topic_partition) != Some(offset);
         let changed: BTreeMap<_, _> = positions.into_iter().filter(changed).collect();
         self.commit_at(changed).await
     }
@@ -266,11 +267,11 @@ impl GroupConsumer {
         {
             tracing::warn!(%error, "offset commit before rebalance failed");
         }
-        self.heart = None;
-        self.unplaced = None;
+        self.heartbeat = None;
+        self.unpositioned = None;
         self.consumer.assign_at(BTreeMap::new(), None);
         let epoch = self.coordinator.epoch.load(Ordering::Relaxed);
-        self.coordinator = Arc::new(Coordinator::new(&self.cluster, config));
+        self.coordinator = Arc::new(GroupCoordinatorClient::new(&self.cluster, config));
         self.coordinator.epoch.store(epoch, Ordering::Relaxed);
     }
 
@@ -281,11 +282,11 @@ impl GroupConsumer {
             Some(_) => self.commit().await,
             None => Ok(()),
         };
-        self.heart = None;
+        self.heartbeat = None;
         let is_static = self.coordinator.config.group_instance_id.is_some();
         let left = match self.coordinator.config.protocol {
             _ if self.identity.member_id.is_empty() => Ok(()),
-            GroupProtocol::Consumer => self.coordinator.say_goodbye(&self.identity).await,
+            GroupProtocol::Consumer => self.coordinator.send_leave_heartbeat(&self.identity).await,
             GroupProtocol::Classic if is_static => Ok(()),
             GroupProtocol::Classic => self.coordinator.leave(&self.identity).await,
         };
@@ -304,27 +305,27 @@ impl GroupConsumer {
     }
 
     /// Revokes the assignment after the heartbeat task has stopped. Returns the revoked partitions.
-    async fn give_up_partitions(&mut self) -> Vec<TopicPartition> {
-        let stopped = self.heart.as_ref().and_then(|heart| *heart.stopped.borrow());
+    async fn revoke_partitions(&mut self) -> Vec<TopicPartition> {
+        let stopped = self.heartbeat.as_ref().and_then(|heartbeat| *heartbeat.stopped.borrow());
         if stopped == Some(ErrorCode::REBALANCE_IN_PROGRESS) && self.coordinator.config.commit_interval.is_some() {
             // This is the last chance to commit before the partitions are reassigned.
             if let Err(error) = self.commit().await {
                 tracing::warn!(%error, "offset commit before rebalance failed");
             }
         }
-        self.heart = None;
+        self.heartbeat = None;
         if let Some(code) = stopped {
-            self.note_loss(code);
+            self.reset_membership(code);
         }
         // Partitions that were never reported as assigned are not reported as revoked.
-        self.unplaced = None;
+        self.unpositioned = None;
         let lost = self.assignment().cloned().collect();
         self.consumer.assign_at(BTreeMap::new(), None);
         lost
     }
 
     /// Joins the group, with retries.
-    async fn become_member(&mut self) -> Result<(), ClientError> {
+    async fn join_with_retries(&mut self) -> Result<(), ClientError> {
         let mut retries = Retries::default();
         loop {
             let failure = match self.join().await {
@@ -338,7 +339,7 @@ impl GroupConsumer {
                     | ErrorCode::ILLEGAL_GENERATION
                     | ErrorCode::FENCED_MEMBER_EPOCH),
                 ) => {
-                    self.note_loss(code);
+                    self.reset_membership(code);
                     retries.after_any(failure).await?;
                 }
                 Some(ErrorCode::REBALANCE_IN_PROGRESS) => retries.after_any(failure).await?,
@@ -347,7 +348,7 @@ impl GroupConsumer {
         }
     }
 
-    fn note_loss(&mut self, code: ErrorCode) {
+    fn reset_membership(&mut self, code: ErrorCode) {
         if code == ErrorCode::REBALANCE_IN_PROGRESS && self.coordinator.config.protocol == GroupProtocol::Consumer {
             // Only the assignment changed; the member epoch is still valid.
             return;
@@ -361,10 +362,12 @@ impl GroupConsumer {
     /// Makes one attempt to join and sync, then starts the heartbeat task.
     async fn join(&mut self) -> Result<(), ClientError> {
         if self.coordinator.config.protocol == GroupProtocol::Consumer {
-            let taken = self.coordinator.take(&mut self.identity).await?;
-            self.unplaced = Some(taken.assigned.clone());
+            let accepted = self.coordinator.reconcile(&mut self.identity).await?;
+            self.unpositioned = Some(accepted.assigned.clone());
             let (coordinator, identity) = (Arc::clone(&self.coordinator), self.identity.clone());
-            self.heart = Some(Heart::start(async move { coordinator.beat_until_dealt(&identity, &taken).await }));
+            self.heartbeat = Some(HeartbeatTask::start(async move {
+                coordinator.heartbeat_until_reassigned(&identity, &accepted).await
+            }));
             return Ok(());
         }
         let joined: JoinGroupResponse = self.coordinator.join(&self.identity.member_id).await?;
@@ -373,21 +376,21 @@ impl GroupConsumer {
         }
         self.coordinator.check("JoinGroup", joined.error_code)?;
         self.identity.generation_id = joined.generation_id;
-        let Synced { assigned, dealt } = self.coordinator.sync(&joined).await?;
+        let SyncResult { assigned, assigned_counts } = self.coordinator.sync(&joined).await?;
         let (coordinator, identity) = (Arc::clone(&self.coordinator), self.identity.clone());
-        self.heart = Some(Heart::start(async move {
+        self.heartbeat = Some(HeartbeatTask::start(async move {
             tokio::select! {
-                code = beat(&coordinator, &identity) => code,
-                code = watch_topics(&coordinator, dealt) => code,
+                code = heartbeat_until_rebalance(&coordinator, &identity) => code,
+                code = watch_topics(&coordinator, assigned_counts) => code,
             }
         }));
-        self.unplaced = Some(assigned);
+        self.unpositioned = Some(assigned);
         Ok(())
     }
 
     /// Resolves the start positions of the assigned partitions. Returns false if an open transaction still has pending
     /// offsets for them at `deadline`.
-    async fn find_positions(&mut self, assigned: &[TopicPartition], deadline: Instant) -> Result<bool, ClientError> {
+    async fn resolve_positions(&mut self, assigned: &[TopicPartition], deadline: Instant) -> Result<bool, ClientError> {
         let mut retries = Retries::default();
         let group_id = &self.coordinator.config.group_id;
         let mut committed = BTreeMap::new();
@@ -398,7 +401,7 @@ impl GroupConsumer {
                     break;
                 }
                 Err(failure) if failure.code() == Some(ErrorCode::UNSTABLE_OFFSET_COMMIT) => {
-                    let next = Instant::now() + UNSTABLE_PAUSE;
+                    let next = Instant::now() + UNSTABLE_OFFSET_BACKOFF;
                     tokio::time::sleep_until(next.min(deadline)).await;
                     if next >= deadline {
                         return Ok(false);
@@ -407,42 +410,44 @@ impl GroupConsumer {
                 Err(failure) => retries.after(failure).await?,
             }
         }
-        let committed = committed.into_iter().map(|(place, committed)| (place, committed.offset)).collect();
-        self.begin_at(assigned, committed).await?;
+        let committed =
+            committed.into_iter().map(|(topic_partition, committed)| (topic_partition, committed.offset)).collect();
+        self.start_consuming(assigned, committed).await?;
         Ok(true)
     }
 
     /// Starts consuming from the committed offsets, or from the configured start where there are none.
-    async fn begin_at(
+    async fn start_consuming(
         &mut self,
         assigned: &[TopicPartition],
         committed: BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let GroupConfig { start, needs_position, ref group_id, commit_interval, .. } = self.coordinator.config;
-        let fresh: Vec<_> = assigned.iter().filter(|place| !committed.contains_key(*place)).cloned().collect();
-        if needs_position && let Some(place) = fresh.first() {
-            return Err(ClientError::NoPosition { group_id: group_id.clone(), place: place.clone() });
+        let fresh: Vec<_> =
+            assigned.iter().filter(|topic_partition| !committed.contains_key(*topic_partition)).cloned().collect();
+        if needs_position && let Some(topic_partition) = fresh.first() {
+            return Err(ClientError::NoPosition { group_id: group_id.clone(), place: topic_partition.clone() });
         }
         let mut positions = list_offsets(&self.cluster, &fresh, start).await?;
-        positions.extend(committed.iter().map(|(place, offset)| (place.clone(), *offset)));
+        positions.extend(committed.iter().map(|(topic_partition, offset)| (topic_partition.clone(), *offset)));
         let can_reset = matches!(start, StartOffset::Earliest | StartOffset::Latest) && !needs_position;
         self.consumer.assign_at(positions, can_reset.then_some(start));
         self.committed = committed;
         self.next_commit = commit_interval.map(|interval| Instant::now() + interval);
-        self.unplaced = None;
+        self.unpositioned = None;
         self.retries.reset();
         Ok(())
     }
 }
 
-impl Heart {
-    /// Spawns `beating`, which resolves to the reason that heartbeats stopped.
-    fn start(beating: impl Future<Output = ErrorCode> + Send + 'static) -> Heart {
+impl HeartbeatTask {
+    /// Spawns `heartbeat_loop`, which resolves to the reason that heartbeats stopped.
+    fn start(heartbeat_loop: impl Future<Output = ErrorCode> + Send + 'static) -> HeartbeatTask {
         let (stop, stopped) = watch::channel(None);
         let task = tokio::spawn(async move {
-            let _ = stop.send(Some(beating.await));
+            let _ = stop.send(Some(heartbeat_loop.await));
         });
-        Heart { task, stopped }
+        HeartbeatTask { task, stopped }
     }
 
     fn has_stopped(&self) -> bool {
@@ -451,7 +456,7 @@ impl Heart {
 }
 
 /// Sends heartbeats until the group rebalances or a heartbeat fails for good. Returns the reason.
-async fn beat(coordinator: &Coordinator, identity: &Identity) -> ErrorCode {
+async fn heartbeat_until_rebalance(coordinator: &GroupCoordinatorClient, identity: &Membership) -> ErrorCode {
     let mut retries = Retries::default();
     loop {
         tokio::time::sleep(coordinator.config.heartbeat_interval).await;
@@ -468,15 +473,18 @@ async fn beat(coordinator: &Coordinator, identity: &Identity) -> ErrorCode {
 
 /// On the group leader, returns when the partition counts differ from those used for the assignment, so that the group
 /// rebalances.
-async fn watch_topics(coordinator: &Coordinator, dealt: Option<BTreeMap<String, i32>>) -> ErrorCode {
-    let Some(dealt) = dealt else { return std::future::pending().await };
+async fn watch_topics(
+    coordinator: &GroupCoordinatorClient,
+    assigned_counts: Option<BTreeMap<String, i32>>,
+) -> ErrorCode {
+    let Some(assigned_counts) = assigned_counts else { return std::future::pending().await };
     loop {
         tokio::time::sleep(coordinator.config.metadata_interval).await;
-        // `dealt` omits topics that did not exist. Check this member's own topics anyway; other members' missing
+        // `assigned_counts` omits topics that did not exist. Check this member's own topics anyway; other members' missing
         // topics are not tracked.
-        let names = dealt.keys().chain(&coordinator.config.topics);
+        let names = assigned_counts.keys().chain(&coordinator.config.topics);
         match coordinator.partition_counts(names).await {
-            Ok(now) if now != dealt => return ErrorCode::REBALANCE_IN_PROGRESS,
+            Ok(now) if now != assigned_counts => return ErrorCode::REBALANCE_IN_PROGRESS,
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "topic metadata refresh failed"),
         }

@@ -6,49 +6,51 @@
 //!
 //! The crate depends on the protocol, not on broker internals. Start at `cluster.rs`. The producers are in
 //! `producer.rs` and `transactional.rs`, the consumers in `consumer.rs` and `group.rs`, and the cluster health checks
-//! in `condition/`.
+//! in `health/`.
 
 mod assignor;
+mod authn;
+mod certificate_probe;
 mod cluster;
+mod commit_history;
 mod committed;
-pub mod condition;
 mod connection;
 mod consumer;
-mod dealt;
+mod consumer_protocol;
+mod deprecated;
 mod error;
 mod fetch;
 mod group;
-mod login;
+pub mod health;
 mod membership;
 mod metadata;
 mod offsets;
 mod partitioner;
-mod past_commits;
 mod producer;
 mod retry;
 mod socket;
 mod target;
+mod timestamp_lookup;
 mod transactional;
-mod unread;
 mod versions;
-mod witness;
 
 pub use assignor::Assignor;
+pub use certificate_probe::fetch_server_certificates;
 pub use cluster::Cluster;
+pub use commit_history::CommitHistory;
 pub use committed::{CommittedOffset, fetch_committed};
 pub use connection::Connection;
 pub use consumer::Consumer;
+pub use deprecated::*;
 pub use error::ClientError;
-pub use fetch::{Aborted, FetchedRecord, Isolation};
+pub use fetch::{AbortedTransactions, FetchedRecord, Isolation};
 pub use group::{GroupConfig, GroupConsumer, GroupEvent, GroupProtocol};
 pub use metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
 pub use offsets::{StartOffset, list_offsets};
 pub use partitioner::{partition_for_id, partition_for_key};
-pub use past_commits::PastCommits;
-pub use producer::{Acks, OutgoingRecord, Producer, Written};
+pub use producer::{Acks, OutgoingRecord, ProduceAck, Producer};
 pub use retry::Retries;
 pub use socket::Socket;
 pub use target::Target;
+pub use timestamp_lookup::{TimestampLookup, fetch_timestamps};
 pub use transactional::TransactionalProducer;
-pub use unread::{Unread, written_at};
-pub use witness::shown_certificates;

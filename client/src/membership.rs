@@ -30,7 +30,7 @@ const LAST_NAME_VERSION: i16 = 9;
 const FIRST_BATCHED_LEAVE: i16 = 3;
 
 /// A member's handle to its group coordinator.
-pub(crate) struct Coordinator {
+pub(crate) struct GroupCoordinatorClient {
     pub(crate) cluster: Cluster,
     pub(crate) config: GroupConfig,
     /// The member epoch in the consumer protocol. It can also increase between rebalances.
@@ -40,7 +40,7 @@ pub(crate) struct Coordinator {
 
 /// The member id and generation. A rebalance can change both.
 #[derive(Clone, Debug)]
-pub(crate) struct Identity {
+pub(crate) struct Membership {
     /// Empty until the coordinator assigns an id.
     pub(crate) member_id: String,
     /// −1 outside a generation.
@@ -48,22 +48,27 @@ pub(crate) struct Identity {
 }
 
 /// The result of SyncGroup.
-pub(crate) struct Synced {
+pub(crate) struct SyncResult {
     /// This member's partitions.
     pub(crate) assigned: Vec<TopicPartition>,
     /// On the group leader, the partition count per topic that the assignment was based on.
-    pub(crate) dealt: Option<BTreeMap<String, i32>>,
+    pub(crate) assigned_counts: Option<BTreeMap<String, i32>>,
 }
 
-impl Default for Identity {
-    fn default() -> Identity {
-        Identity { member_id: String::new(), generation_id: -1 }
+impl Default for Membership {
+    fn default() -> Membership {
+        Membership { member_id: String::new(), generation_id: -1 }
     }
 }
 
-impl Coordinator {
-    pub(crate) fn new(cluster: &Cluster, config: GroupConfig) -> Coordinator {
-        Coordinator { cluster: cluster.clone(), config, epoch: AtomicI32::new(-1), connection: Mutex::default() }
+impl GroupCoordinatorClient {
+    pub(crate) fn new(cluster: &Cluster, config: GroupConfig) -> GroupCoordinatorClient {
+        GroupCoordinatorClient {
+            cluster: cluster.clone(),
+            config,
+            epoch: AtomicI32::new(-1),
+            connection: Mutex::default(),
+        }
     }
 
     /// Sends JoinGroup, which waits for the other members.
@@ -84,24 +89,24 @@ impl Coordinator {
             reason: None,
         };
         // The coordinator waits for the slowest member, and for the initial rebalance delay.
-        let parked = self.config.rebalance_timeout.saturating_add(self.config.session_timeout);
-        self.send(&request, i16::MAX, parked).await
+        let max_wait = self.config.rebalance_timeout.saturating_add(self.config.session_timeout);
+        self.send(&request, i16::MAX, max_wait).await
     }
 
     /// Sends SyncGroup, including the computed assignment if this member is the leader, and returns this member's
     /// partitions.
-    pub(crate) async fn sync(&self, joined: &JoinGroupResponse) -> Result<Synced, ClientError> {
+    pub(crate) async fn sync(&self, joined: &JoinGroupResponse) -> Result<SyncResult, ClientError> {
         let is_leader = joined.leader == joined.member_id && !joined.skip_assignment;
         let mut members = Vec::new();
-        let mut dealt = None;
+        let mut assigned_counts = None;
         if is_leader {
             members = subscribers(joined)?;
             let topics = members.iter().flat_map(|member| &member.topics);
-            dealt = Some(self.partition_counts(topics).await?);
+            assigned_counts = Some(self.partition_counts(topics).await?);
         }
-        let assignments = self.config.assignor.assign(members, dealt.as_ref().unwrap_or(&BTreeMap::new()));
+        let assignments = self.config.assignor.assign(members, assigned_counts.as_ref().unwrap_or(&BTreeMap::new()));
         let assignment =
-            |(member_id, places)| SyncGroupRequestAssignment { member_id, assignment: write_assignment(places) };
+            |(member_id, assigned)| SyncGroupRequestAssignment { member_id, assignment: write_assignment(assigned) };
         let request = SyncGroupRequest {
             group_id: self.config.group_id.clone(),
             generation_id: joined.generation_id,
@@ -111,9 +116,9 @@ impl Coordinator {
             protocol_name: Some(self.config.assignor.name().into()),
             assignments: assignments.into_iter().map(assignment).collect(),
         };
-        let answer = self.send(&request, i16::MAX, self.config.rebalance_timeout).await?;
-        self.check("SyncGroup", answer.error_code)?;
-        Ok(Synced { assigned: self.read_assignment(answer.assignment)?, dealt })
+        let response = self.send(&request, i16::MAX, self.config.rebalance_timeout).await?;
+        self.check("SyncGroup", response.error_code)?;
+        Ok(SyncResult { assigned: self.read_assignment(response.assignment)?, assigned_counts })
     }
 
     /// Returns the partition count of each topic, omitting topics that do not exist yet.
@@ -146,38 +151,39 @@ impl Coordinator {
                 what: format!("the assignment of a member of group {}", self.config.group_id),
                 reason: error.to_string(),
             })?;
-        let mut places = Vec::new();
+        let mut assigned = Vec::new();
         for topic in assignment.assigned_partitions {
             let name: Arc<str> = topic.topic.into();
-            places.extend(topic.partitions.into_iter().map(|index| TopicPartition::new(Arc::clone(&name), index)));
+            assigned.extend(topic.partitions.into_iter().map(|index| TopicPartition::new(Arc::clone(&name), index)));
         }
-        Ok(places)
+        Ok(assigned)
     }
 
-    pub(crate) async fn heartbeat(&self, identity: &Identity) -> Result<(), ClientError> {
+    pub(crate) async fn heartbeat(&self, identity: &Membership) -> Result<(), ClientError> {
         let request = HeartbeatRequest {
             group_id: self.config.group_id.clone(),
             generation_id: identity.generation_id,
             member_id: identity.member_id.clone(),
             group_instance_id: self.config.group_instance_id.clone(),
         };
-        let answer = self.send(&request, i16::MAX, Duration::ZERO).await?;
-        self.check("Heartbeat", answer.error_code)
+        let response = self.send(&request, i16::MAX, Duration::ZERO).await?;
+        self.check("Heartbeat", response.error_code)
     }
 
     /// Commits the offsets of the next records to read.
     pub(crate) async fn commit(
         &self,
-        identity: &Identity,
+        identity: &Membership,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let mut topics: BTreeMap<&str, OffsetCommitRequestTopic> = BTreeMap::new();
-        for (place, offset) in offsets {
-            let topic = topics
-                .entry(&place.topic)
-                .or_insert_with(|| OffsetCommitRequestTopic { name: place.topic.to_string(), ..Default::default() });
+        for (topic_partition, offset) in offsets {
+            let topic = topics.entry(&topic_partition.topic).or_insert_with(|| OffsetCommitRequestTopic {
+                name: topic_partition.topic.to_string(),
+                ..Default::default()
+            });
             topic.partitions.push(OffsetCommitRequestPartition {
-                partition_index: place.partition,
+                partition_index: topic_partition.partition,
                 committed_offset: *offset,
                 committed_metadata: Some(String::new()),
                 ..Default::default()
@@ -195,18 +201,18 @@ impl Coordinator {
             topics: topics.into_values().collect(),
             ..Default::default()
         };
-        let answer: OffsetCommitResponse = self.send(&request, LAST_NAME_VERSION, Duration::ZERO).await?;
-        for topic in answer.topics {
+        let response: OffsetCommitResponse = self.send(&request, LAST_NAME_VERSION, Duration::ZERO).await?;
+        for topic in response.topics {
             for partition in topic.partitions {
-                let what = format!("OffsetCommit of {}-{}", topic.name, partition.partition_index);
-                self.check(&what, partition.error_code)?;
+                let operation = format!("OffsetCommit of {}-{}", topic.name, partition.partition_index);
+                self.check(&operation, partition.error_code)?;
             }
         }
         Ok(())
     }
 
     /// Leaves the group, so that the other members need not wait for the session timeout.
-    pub(crate) async fn leave(&self, identity: &Identity) -> Result<(), ClientError> {
+    pub(crate) async fn leave(&self, identity: &Membership) -> Result<(), ClientError> {
         let member = MemberIdentity {
             member_id: identity.member_id.clone(),
             group_instance_id: self.config.group_instance_id.clone(),
@@ -219,10 +225,10 @@ impl Coordinator {
         };
         let connection = self.connection().await?;
         let version = connection.version_up_to::<LeaveGroupRequest>(i16::MAX)?;
-        let answer = connection.send_version(&request, version).await?;
-        self.check("LeaveGroup", answer.error_code)?;
+        let response = connection.send_version(&request, version).await?;
+        self.check("LeaveGroup", response.error_code)?;
         if version >= FIRST_BATCHED_LEAVE {
-            answer.members.iter().try_for_each(|member| self.check("LeaveGroup", member.error_code))?;
+            response.members.iter().try_for_each(|member| self.check("LeaveGroup", member.error_code))?;
         }
         Ok(())
     }
@@ -230,36 +236,41 @@ impl Coordinator {
     pub(crate) async fn send<R: Request>(
         &self,
         request: &R,
-        newest: i16,
-        parked: Duration,
+        max_version: i16,
+        max_wait: Duration,
     ) -> Result<R::Response, ClientError> {
         let connection = self.connection().await?;
-        connection.send_parked(request, connection.version_up_to::<R>(newest)?, parked).await
+        connection.send_long_poll(request, connection.version_up_to::<R>(max_version)?, max_wait).await
     }
 
     async fn connection(&self) -> Result<Arc<Connection>, ClientError> {
-        if let Some(connection) = self.slot().as_ref().filter(|connection| connection.is_open()) {
+        if let Some(connection) = self.connection_slot().as_ref().filter(|connection| connection.is_open()) {
             return Ok(Arc::clone(connection));
         }
         let connection = self.cluster.member_connection(&self.config.group_id).await?;
-        *self.slot() = Some(Arc::clone(&connection));
+        *self.connection_slot() = Some(Arc::clone(&connection));
         Ok(connection)
     }
 
     /// Converts an error code to a `Result`. Drops the connection if the broker is no longer the coordinator.
-    pub(crate) fn check(&self, what: &str, code: ErrorCode) -> Result<(), ClientError> {
-        self.check_with(what, code, None)
+    pub(crate) fn check(&self, operation: &str, code: ErrorCode) -> Result<(), ClientError> {
+        self.check_with(operation, code, None)
     }
 
     /// Like `check`, with the broker's error message.
-    pub(crate) fn check_with(&self, what: &str, code: ErrorCode, message: Option<String>) -> Result<(), ClientError> {
+    pub(crate) fn check_with(
+        &self,
+        operation: &str,
+        code: ErrorCode,
+        message: Option<String>,
+    ) -> Result<(), ClientError> {
         if code == ErrorCode::NOT_COORDINATOR || code == ErrorCode::COORDINATOR_NOT_AVAILABLE {
-            *self.slot() = None;
+            *self.connection_slot() = None;
         }
-        ClientError::check(format!("{what} in group {}", self.config.group_id), code, message)
+        ClientError::check(format!("{operation} in group {}", self.config.group_id), code, message)
     }
 
-    fn slot(&self) -> std::sync::MutexGuard<'_, Option<Arc<Connection>>> {
+    fn connection_slot(&self) -> std::sync::MutexGuard<'_, Option<Arc<Connection>>> {
         self.connection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -282,9 +293,11 @@ fn subscribers(joined: &JoinGroupResponse) -> Result<Vec<Subscriber>, ClientErro
     Ok(members)
 }
 
-fn write_assignment(places: Vec<TopicPartition>) -> Bytes {
+fn write_assignment(assigned: Vec<TopicPartition>) -> Bytes {
     let mut topics: BTreeMap<Arc<str>, Vec<i32>> = BTreeMap::new();
-    places.into_iter().for_each(|place| topics.entry(place.topic).or_default().push(place.partition));
+    assigned
+        .into_iter()
+        .for_each(|topic_partition| topics.entry(topic_partition.topic).or_default().push(topic_partition.partition));
     let topics =
         topics.into_iter().map(|(topic, partitions)| internal::TopicPartition { topic: topic.to_string(), partitions });
     let assignment = ConsumerProtocolAssignment { assigned_partitions: topics.collect(), user_data: None };

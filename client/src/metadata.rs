@@ -85,7 +85,7 @@ impl TopicMetadata {
     /// UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist, LEADER_NOT_AVAILABLE if it has no leader.
     pub fn leader(&self, partition: i32) -> Result<i32, ClientError> {
         let found = self.partitions.binary_search_by_key(&partition, |partition| partition.index);
-        let code = match found.map(|place| self.partitions[place].leader) {
+        let code = match found.map(|position| self.partitions[position].leader) {
             Ok(Some(leader)) => return Ok(leader),
             Ok(None) => ErrorCode::LEADER_NOT_AVAILABLE,
             Err(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,

@@ -39,12 +39,12 @@ pub async fn list_offsets(
         StartOffset::At(offset) => return Ok(partitions.iter().cloned().map(|p| (p, offset)).collect()),
         StartOffset::Earliest => EARLIEST,
         StartOffset::Latest => LATEST,
-        StartOffset::Time(moment_ms) => moment_ms.max(0),
+        StartOffset::Time(timestamp_ms) => timestamp_ms.max(0),
     };
     let mut found = at_timestamp(cluster, partitions, timestamp).await?;
-    let later: Vec<_> = found.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
-    if !later.is_empty() {
-        found.extend(at_timestamp(cluster, &later, LATEST).await?);
+    let past_end: Vec<_> = found.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
+    if !past_end.is_empty() {
+        found.extend(at_timestamp(cluster, &past_end, LATEST).await?);
     }
     Ok(found)
 }
@@ -61,17 +61,17 @@ async fn at_timestamp(
         if missing.is_empty() {
             return Ok(found);
         }
-        if let Err(failure) = ask_leaders(cluster, &missing, timestamp, &mut found).await {
+        if let Err(failure) = query_leaders(cluster, &missing, timestamp, &mut found).await {
             retries.after(failure).await?;
-            missing.iter().for_each(|p| cluster.forget_topic(&p.topic));
-        } else if let Some(forgotten) = partitions.iter().find(|p| !found.contains_key(*p)) {
-            return Err(ClientError::silent_about(forgotten));
+            missing.iter().for_each(|p| cluster.invalidate_topic(&p.topic));
+        } else if let Some(omitted) = partitions.iter().find(|p| !found.contains_key(*p)) {
+            return Err(ClientError::missing_partition(omitted));
         }
     }
 }
 
 /// Sends one request to each leader. Offsets already in `found` are kept if another partition fails.
-async fn ask_leaders(
+async fn query_leaders(
     cluster: &Cluster,
     partitions: &[&TopicPartition],
     timestamp: i64,
@@ -79,7 +79,7 @@ async fn ask_leaders(
 ) -> Result<(), ClientError> {
     let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
     for TopicPartition { topic, partition } in partitions {
-        let leader = cluster.known_topic(topic).await?.leader(*partition)?;
+        let leader = cluster.cached_topic(topic).await?.leader(*partition)?;
         by_leader.entry(leader).or_default().entry(topic).or_default().push(*partition);
     }
     for (leader, topics) in by_leader {
@@ -88,13 +88,13 @@ async fn ask_leaders(
         if version < FIRST_VERSION {
             return Err(ClientError::Unsupported { address: connection.address().into(), api: "ListOffsets v1" });
         }
-        let answer = connection.send_version(&request(topics, timestamp), version).await?;
-        for topic in answer.topics {
+        let response = connection.send_version(&request(topics, timestamp), version).await?;
+        for topic in response.topics {
             let name: Arc<str> = topic.name.into();
             for partition in topic.partitions {
-                let place = TopicPartition::new(Arc::clone(&name), partition.partition_index);
-                ClientError::check(place.to_string(), partition.error_code, None)?;
-                found.insert(place, partition.offset);
+                let topic_partition = TopicPartition::new(Arc::clone(&name), partition.partition_index);
+                ClientError::check(topic_partition.to_string(), partition.error_code, None)?;
+                found.insert(topic_partition, partition.offset);
             }
         }
     }

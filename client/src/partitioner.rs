@@ -25,8 +25,8 @@ fn murmur2(data: &[u8]) -> u32 {
         hash = hash.wrapping_mul(M) ^ k.wrapping_mul(M);
     }
     if !rest.is_empty() {
-        for (place, byte) in rest.iter().enumerate() {
-            hash ^= u32::from(*byte) << (8 * place);
+        for (index, byte) in rest.iter().enumerate() {
+            hash ^= u32::from(*byte) << (8 * index);
         }
         hash = hash.wrapping_mul(M);
     }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_javas() {
+    fn murmur2_matches_java() {
         // Values of org.apache.kafka.common.utils.Utils.murmur2.
         for (key, hash) in [("21", -973_932_308), ("foobar", -790_332_482), ("a-little-bit-long-string", -985_981_536)]
         {
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn groups_live_where_java_puts_them() {
+    fn group_id_partition_matches_java() {
         // From java: Math.abs("group".hashCode()) % 50 and so on; "polygenelubricants" hashes to Integer.MIN_VALUE.
         assert_eq!(partition_for_id("group", 50), 98_629_247 % 50);
         assert_eq!(partition_for_id("", 50), 0);

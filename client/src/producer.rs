@@ -57,7 +57,7 @@ pub struct OutgoingRecord {
 
 /// The broker's acknowledgment of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct ProduceAck {
     /// The offset of the first record; −1 with [`Acks::None`], or if a retry was rejected as a duplicate.
     pub base_offset: i64,
     /// The log append time if the topic uses it, otherwise −1.
@@ -69,39 +69,39 @@ pub struct Producer {
     cluster: Cluster,
     acks: Acks,
     codec: Codec,
-    identity: Option<Identity>,
-    transactions: Option<InTransactions>,
+    identity: Option<IdempotenceState>,
+    transactions: Option<TransactionSettings>,
     /// Errors for the oversized records skipped by the last `send_all`.
-    refused: Vec<ClientError>,
+    rejected: Vec<ClientError>,
 }
 
 /// The transaction settings of a transactional producer.
-pub(crate) struct InTransactions {
+pub(crate) struct TransactionSettings {
     pub(crate) id: String,
     /// Whether Produce adds partitions to the transaction implicitly. If not, the caller must add them first.
-    pub(crate) adds_by_writing: bool,
+    pub(crate) adds_partitions_implicitly: bool,
 }
 
 /// The idempotent producer state (KIP-98): producer id, epoch and next sequence numbers.
-pub(crate) struct Identity {
+pub(crate) struct IdempotenceState {
     producer_id: i64,
     epoch: i16,
     next_sequence: BTreeMap<TopicPartition, i32>,
 }
 
-impl Identity {
-    pub(crate) fn new(producer_id: i64, epoch: i16) -> Identity {
-        Identity { producer_id, epoch, next_sequence: BTreeMap::new() }
+impl IdempotenceState {
+    pub(crate) fn new(producer_id: i64, epoch: i16) -> IdempotenceState {
+        IdempotenceState { producer_id, epoch, next_sequence: BTreeMap::new() }
     }
 }
 
 /// Unsent records by partition. A partition has several slices after an oversized batch was split.
-type Pending<'r> = BTreeMap<i32, VecDeque<&'r [OutgoingRecord]>>;
+type UnsentRecords<'r> = BTreeMap<i32, VecDeque<&'r [OutgoingRecord]>>;
 
 impl Producer {
     /// Creates a non-idempotent producer. It resends after a connection error, so a batch may be written twice.
     pub fn new(cluster: &Cluster, acks: Acks, codec: Codec) -> Producer {
-        Producer { cluster: cluster.clone(), acks, codec, identity: None, transactions: None, refused: Vec::new() }
+        Producer { cluster: cluster.clone(), acks, codec, identity: None, transactions: None, rejected: Vec::new() }
     }
 
     /// Creates an idempotent producer with acks=all, whose retries do not write duplicates.
@@ -113,13 +113,13 @@ impl Producer {
                 Ok(connection) => connection.send(&request).await,
                 Err(failure) => Err(failure),
             };
-            let result = result.and_then(|answer| {
-                ClientError::check("a producer id", answer.error_code, None)?;
-                Ok(answer)
+            let result = result.and_then(|response| {
+                ClientError::check("a producer id", response.error_code, None)?;
+                Ok(response)
             });
             match result {
-                Ok(answer) => {
-                    let identity = Identity::new(answer.producer_id, answer.producer_epoch);
+                Ok(response) => {
+                    let identity = IdempotenceState::new(response.producer_id, response.producer_epoch);
                     return Ok(Producer { identity: Some(identity), ..Producer::new(cluster, Acks::All, codec) });
                 }
                 Err(failure) => retries.after(failure).await?,
@@ -127,18 +127,18 @@ impl Producer {
         }
     }
 
-    pub(crate) fn in_transactions(
+    pub(crate) fn transactional(
         cluster: &Cluster,
         codec: Codec,
-        identity: Identity,
-        transactions: InTransactions,
+        identity: IdempotenceState,
+        transactions: TransactionSettings,
     ) -> Producer {
         let plain = Producer::new(cluster, Acks::All, codec);
         Producer { identity: Some(identity), transactions: Some(transactions), ..plain }
     }
 
-    pub(crate) fn adds_by_writing(&self) -> bool {
-        self.transactions.as_ref().is_some_and(|transactions| transactions.adds_by_writing)
+    pub(crate) fn adds_partitions_implicitly(&self) -> bool {
+        self.transactions.as_ref().is_some_and(|transactions| transactions.adds_partitions_implicitly)
     }
 
     /// The producer id and epoch; both −1 if the producer is not idempotent.
@@ -147,7 +147,7 @@ impl Producer {
     }
 
     /// Switches to a new producer id or epoch, whose sequence numbers start at 0.
-    pub(crate) fn identify(&mut self, identity: Identity) {
+    pub(crate) fn set_identity(&mut self, identity: IdempotenceState) {
         self.identity = Some(identity);
     }
 
@@ -160,10 +160,10 @@ impl Producer {
         topic: &str,
         partition: i32,
         records: &[OutgoingRecord],
-    ) -> Result<Written, ClientError> {
-        let nothing = Written { base_offset: -1, log_append_time_ms: -1 };
+    ) -> Result<ProduceAck, ClientError> {
+        let empty_ack = ProduceAck { base_offset: -1, log_append_time_ms: -1 };
         let written = self.send_all(topic, &[(partition, records)]).await?;
-        Ok(written.get(&partition).copied().unwrap_or(nothing))
+        Ok(written.get(&partition).copied().unwrap_or(empty_ack))
     }
 
     /// Sends records to several distinct partitions. Returns the acknowledgment of each partition's first batch.
@@ -174,62 +174,62 @@ impl Producer {
         &mut self,
         topic: &str,
         records: &[(i32, &[OutgoingRecord])],
-    ) -> Result<BTreeMap<i32, Written>, ClientError> {
-        let mut pending: Pending<'_> = records
+    ) -> Result<BTreeMap<i32, ProduceAck>, ClientError> {
+        let mut pending: UnsentRecords<'_> = records
             .iter()
             .filter(|(_, records)| !records.is_empty())
             .map(|(partition, records)| (*partition, VecDeque::from([*records])))
             .collect();
         let mut written = BTreeMap::new();
         let mut retries = Retries::default();
-        self.refused.clear();
+        self.rejected.clear();
         while !pending.is_empty() {
             match self.send_round(topic, &mut pending, &mut written).await {
                 Ok(()) => retries.reset(),
                 Err(failure) => {
                     retries.after(failure).await?;
-                    self.cluster.forget_topic(topic);
+                    self.cluster.invalidate_topic(topic);
                 }
             }
         }
-        if self.refused.is_empty() { Ok(written) } else { Err(self.refused.remove(0)) }
+        if self.rejected.is_empty() { Ok(written) } else { Err(self.rejected.remove(0)) }
     }
 
     /// Drains the errors for records that [`Producer::send_all`] skipped, other than the error that it returned.
-    pub fn further_refusals(&mut self) -> impl Iterator<Item = ClientError> {
-        self.refused.drain(..)
+    pub fn drain_rejections(&mut self) -> impl Iterator<Item = ClientError> {
+        self.rejected.drain(..)
     }
 
     /// Sends an already encoded batch without retrying.
     ///
     /// # Errors
     /// After a connection error, the batch may or may not have been written.
-    pub async fn send_batch(&self, topic: &str, partition: i32, batch: Bytes) -> Result<Written, ClientError> {
-        let topic = self.cluster.known_topic(topic).await?;
-        let mut answers = self.exchange(&topic, topic.leader(partition)?, vec![(partition, batch)]).await?;
-        let silent = || Err(ClientError::silent_about(&TopicPartition::new(Arc::clone(&topic.name), partition)));
-        answers.remove(&partition).unwrap_or_else(silent)
+    pub async fn send_batch(&self, topic: &str, partition: i32, batch: Bytes) -> Result<ProduceAck, ClientError> {
+        let topic = self.cluster.cached_topic(topic).await?;
+        let mut responses = self.send_request(&topic, topic.leader(partition)?, vec![(partition, batch)]).await?;
+        let missing = || Err(ClientError::missing_partition(&TopicPartition::new(Arc::clone(&topic.name), partition)));
+        responses.remove(&partition).unwrap_or_else(missing)
     }
 
     /// Sends the next batch of each partition to its leader and removes acknowledged batches from `pending`.
     async fn send_round(
         &mut self,
         topic: &str,
-        pending: &mut Pending<'_>,
-        written: &mut BTreeMap<i32, Written>,
+        pending: &mut UnsentRecords<'_>,
+        written: &mut BTreeMap<i32, ProduceAck>,
     ) -> Result<(), ClientError> {
-        let topic = self.cluster.known_topic(topic).await?;
+        let topic = self.cluster.cached_topic(topic).await?;
         let mut by_leader: BTreeMap<i32, Vec<(i32, Bytes)>> = BTreeMap::new();
         for (partition, slices) in pending.iter() {
-            let place = TopicPartition::new(Arc::clone(&topic.name), *partition);
-            let batch = self.build(&place, slices.front().copied().unwrap_or_default());
+            let topic_partition = TopicPartition::new(Arc::clone(&topic.name), *partition);
+            let batch = self.build(&topic_partition, slices.front().copied().unwrap_or_default());
             by_leader.entry(topic.leader(*partition)?).or_default().push((*partition, batch));
         }
         let mut failure = None;
         for (leader, batches) in by_leader {
-            for (partition, result) in self.exchange(&topic, leader, batches).await? {
-                let place = TopicPartition::new(Arc::clone(&topic.name), partition);
-                if let Err(error) = self.settle(&place, result, pending, written) {
+            for (partition, result) in self.send_request(&topic, leader, batches).await? {
+                let topic_partition = TopicPartition::new(Arc::clone(&topic.name), partition);
+                if let Err(error) = self.handle_result(&topic_partition, result, pending, written) {
                     // A fatal error takes precedence over a retriable one.
                     if failure.as_ref().is_none_or(ClientError::is_retriable) {
                         failure = Some(error);
@@ -240,20 +240,20 @@ impl Producer {
         failure.map_or(Ok(()), Err)
     }
 
-    fn settle(
+    fn handle_result(
         &mut self,
-        place: &TopicPartition,
-        result: Result<Written, ClientError>,
-        pending: &mut Pending<'_>,
-        written: &mut BTreeMap<i32, Written>,
+        topic_partition: &TopicPartition,
+        result: Result<ProduceAck, ClientError>,
+        pending: &mut UnsentRecords<'_>,
+        written: &mut BTreeMap<i32, ProduceAck>,
     ) -> Result<(), ClientError> {
-        let Some(slices) = pending.get_mut(&place.partition) else { return Ok(()) };
+        let Some(slices) = pending.get_mut(&topic_partition.partition) else { return Ok(()) };
         let Some(records) = slices.pop_front() else { return Ok(()) };
         let code = result.as_ref().err().and_then(ClientError::code);
         let done = match result {
             Ok(done) => done,
             Err(_) if code == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) && self.identity.is_some() => {
-                Written { base_offset: -1, log_append_time_ms: -1 }
+                ProduceAck { base_offset: -1, log_append_time_ms: -1 }
             }
             Err(_) if code == Some(ErrorCode::MESSAGE_TOO_LARGE) && records.len() > 1 => {
                 let (first, second) = records.split_at(records.len() / 2);
@@ -263,9 +263,9 @@ impl Producer {
             }
             // Skip a single oversized record, so that the remaining records are still written.
             Err(error) if code == Some(ErrorCode::MESSAGE_TOO_LARGE) && self.transactions.is_none() => {
-                self.refused.push(error);
+                self.rejected.push(error);
                 if slices.is_empty() {
-                    pending.remove(&place.partition);
+                    pending.remove(&topic_partition.partition);
                 }
                 return Ok(());
             }
@@ -274,21 +274,21 @@ impl Producer {
                 return Err(error);
             }
         };
-        written.entry(place.partition).or_insert(done);
+        written.entry(topic_partition.partition).or_insert(done);
         if slices.is_empty() {
-            pending.remove(&place.partition);
+            pending.remove(&topic_partition.partition);
         }
         if let Some(identity) = &mut self.identity {
-            let next = identity.next_sequence.entry(place.clone()).or_default();
+            let next = identity.next_sequence.entry(topic_partition.clone()).or_default();
             *next = sequence_after(*next, records.len());
         }
         Ok(())
     }
 
-    fn build(&self, place: &TopicPartition, records: &[OutgoingRecord]) -> Bytes {
+    fn build(&self, topic_partition: &TopicPartition, records: &[OutgoingRecord]) -> Bytes {
         let mut builder = BatchBuilder::new(0).codec(self.codec, None);
         if let Some(identity) = &self.identity {
-            let sequence = identity.next_sequence.get(place).copied().unwrap_or(0);
+            let sequence = identity.next_sequence.get(topic_partition).copied().unwrap_or(0);
             builder = builder.producer(identity.producer_id, identity.epoch, sequence);
         }
         if self.transactions.is_some() {
@@ -305,19 +305,19 @@ impl Producer {
     }
 
     /// Sends one Produce request to a broker and returns the result for each partition.
-    async fn exchange(
+    async fn send_request(
         &self,
         topic: &TopicMetadata,
         leader: i32,
         batches: Vec<(i32, Bytes)>,
-    ) -> Result<BTreeMap<i32, Result<Written, ClientError>>, ClientError> {
+    ) -> Result<BTreeMap<i32, Result<ProduceAck, ClientError>>, ClientError> {
         let connection = self.cluster.broker(leader).await?;
-        let newest = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
-        let newest = match &self.transactions {
-            Some(transactions) if !transactions.adds_by_writing => LAST_VERIFIED_VERSION,
-            _ => newest,
+        let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
+        let max_version = match &self.transactions {
+            Some(transactions) if !transactions.adds_partitions_implicitly => LAST_VERIFIED_VERSION,
+            _ => max_version,
         };
-        let version = connection.version_up_to::<ProduceRequest>(newest)?;
+        let version = connection.version_up_to::<ProduceRequest>(max_version)?;
         let partitions: Vec<i32> = batches.iter().map(|(partition, _)| *partition).collect();
         let data = batches
             .into_iter()
@@ -333,23 +333,27 @@ impl Producer {
             }],
         };
         if self.acks == Acks::None {
-            connection.send_silent(&request, version).await?;
-            let sent = Written { base_offset: -1, log_append_time_ms: -1 };
+            connection.send_without_response(&request, version).await?;
+            let sent = ProduceAck { base_offset: -1, log_append_time_ms: -1 };
             return Ok(partitions.into_iter().map(|partition| (partition, Ok(sent))).collect());
         }
-        let answer = connection.send_version(&request, version).await?;
-        let answers = answer.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        let mut results: BTreeMap<i32, Result<Written, ClientError>> = answers
-            .map(|answer| {
+        let response = connection.send_version(&request, version).await?;
+        let responses = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+        let mut results: BTreeMap<i32, Result<ProduceAck, ClientError>> = responses
+            .map(|response| {
                 let written =
-                    Written { base_offset: answer.base_offset, log_append_time_ms: answer.log_append_time_ms };
-                let what = format!("{}-{}", topic.name, answer.index);
-                (answer.index, ClientError::check(what, answer.error_code, answer.error_message).map(|()| written))
+                    ProduceAck { base_offset: response.base_offset, log_append_time_ms: response.log_append_time_ms };
+                let context = format!("{}-{}", topic.name, response.index);
+                (
+                    response.index,
+                    ClientError::check(context, response.error_code, response.error_message).map(|()| written),
+                )
             })
             .collect();
         for partition in partitions {
-            let silent = || Err(ClientError::silent_about(&TopicPartition::new(Arc::clone(&topic.name), partition)));
-            results.entry(partition).or_insert_with(silent);
+            let missing =
+                || Err(ClientError::missing_partition(&TopicPartition::new(Arc::clone(&topic.name), partition)));
+            results.entry(partition).or_insert_with(missing);
         }
         Ok(results)
     }

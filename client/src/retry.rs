@@ -6,8 +6,8 @@ use crate::ClientError;
 
 /// The maximum number of retries. The backoffs add up to about seven seconds, enough for a broker restart.
 const RETRIES_MAX: u32 = 10;
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Counts consecutive failures.
 #[derive(Debug, Default)]
@@ -38,17 +38,17 @@ impl Retries {
             return Err(failure);
         }
         tracing::debug!(error = %failure, attempt = self.failures + 1, "request failed; retrying");
-        let pause = pause(self.failures);
+        let backoff = backoff(self.failures);
         // Count first: the caller may be cancelled during the backoff and call again.
         self.failures += 1;
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(backoff).await;
         Ok(())
     }
 }
 
 /// Returns the backoff, which doubles with each failure up to a limit.
-fn pause(failures: u32) -> Duration {
-    FIRST_PAUSE.saturating_mul(1 << failures.min(16)).min(LONGEST_PAUSE)
+fn backoff(failures: u32) -> Duration {
+    INITIAL_BACKOFF.saturating_mul(1 << failures.min(16)).min(MAX_BACKOFF)
 }
 
 #[cfg(test)]
@@ -58,14 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_to_a_limit_and_add_up_to_seconds() {
-        assert_eq!([0, 1, 4].map(pause), [50, 100, 800].map(Duration::from_millis));
-        let total: Duration = (0..RETRIES_MAX).map(pause).sum();
+    fn backoff_grows_to_a_limit_and_totals_seconds() {
+        assert_eq!([0, 1, 4].map(backoff), [50, 100, 800].map(Duration::from_millis));
+        let total: Duration = (0..RETRIES_MAX).map(backoff).sum();
         assert!(total > Duration::from_secs(5) && total < Duration::from_secs(10), "{total:?}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn gives_up_after_enough_failures_and_at_once_on_final_ones() {
+    async fn gives_up_after_max_retries_or_on_non_retriable_error() {
         let failure = |code| ClientError::check("x", code, None).unwrap_err();
         let mut retries = Retries::default();
         for _ in 0..RETRIES_MAX {

@@ -17,7 +17,7 @@ use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::ClientError;
-use crate::login::Opening;
+use crate::authn::ConnectionSetup;
 
 /// The timeout for the TCP connection, and separately for the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,13 +33,13 @@ enum Stream {
 }
 
 /// The write half of a connection.
-pub(crate) enum Outgoing {
+pub(crate) enum SocketWriter {
     Plain(OwnedWriteHalf),
     Tls(WriteHalf<Tls>),
 }
 
 /// The read half of a connection.
-pub(crate) enum Incoming {
+pub(crate) enum SocketReader {
     Plain(OwnedReadHalf),
     Tls(ReadHalf<Tls>),
 }
@@ -56,28 +56,30 @@ impl Socket {
         if security.tls.is_none() && security.sasl.is_none() {
             return Ok((socket, None));
         }
-        let mut opening = Opening::new(socket, address, client_id);
+        let mut setup = ConnectionSetup::new(socket, address, client_id);
         // Only the first response confirms that the broker accepted the client certificate.
-        let versions = opening.negotiate().await?;
-        let session = opening.log_in(security, &versions).await?;
-        Ok((opening.into_socket().0, session))
+        let versions = setup.negotiate().await?;
+        let session = setup.authenticate(security, &versions).await?;
+        Ok((setup.into_socket().0, session))
     }
 
     /// Connects and performs the TLS handshake if configured, but not SASL.
     pub(crate) async fn connect(address: &str, security: &ClientSecurity) -> Result<Socket, ClientError> {
-        let late = |reason| ClientError::NoAnswer { address: address.into(), reason };
+        let timed_out = |reason| ClientError::NoAnswer { address: address.into(), reason };
         let tcp = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-        let tcp = tcp.map_err(|_| late("the connection attempt timed out"))?.map_err(|error| broken(address, error))?;
-        tcp.set_nodelay(true).map_err(|error| broken(address, error))?;
+        let tcp = tcp
+            .map_err(|_| timed_out("the connection attempt timed out"))?
+            .map_err(|error| socket_error(address, error))?;
+        tcp.set_nodelay(true).map_err(|error| socket_error(address, error))?;
         let Some(tls) = &security.tls else { return Ok(Socket(Stream::Plain(tcp))) };
-        let host = host_of(address);
+        let host = tls_host(address);
         let name = ServerName::try_from(host.to_owned()).map_err(|_| ClientError::Tls {
             address: address.into(),
             reason: format!("{host} is not a valid TLS server name"),
         })?;
         let stream = timeout(CONNECT_TIMEOUT, TlsConnector::from(tls.config()).connect(name, tcp)).await;
-        let stream = stream.map_err(|_| late("the TLS handshake timed out"))?;
-        Ok(Socket(Stream::Tls(Box::new(stream.map_err(|error| broken(address, error))?))))
+        let stream = stream.map_err(|_| timed_out("the TLS handshake timed out"))?;
+        Ok(Socket(Stream::Tls(Box::new(stream.map_err(|error| socket_error(address, error))?))))
     }
 
     /// The broker's certificate in DER; `None` without TLS.
@@ -88,15 +90,15 @@ impl Socket {
         }
     }
 
-    pub(crate) fn into_halves(self) -> (Incoming, Outgoing) {
+    pub(crate) fn into_halves(self) -> (SocketReader, SocketWriter) {
         match self.0 {
             Stream::Plain(stream) => {
                 let (read, write) = stream.into_split();
-                (Incoming::Plain(read), Outgoing::Plain(write))
+                (SocketReader::Plain(read), SocketWriter::Plain(write))
             }
             Stream::Tls(stream) => {
                 let (read, write) = tokio::io::split(stream);
-                (Incoming::Tls(read), Outgoing::Tls(write))
+                (SocketReader::Tls(read), SocketWriter::Tls(write))
             }
         }
     }
@@ -125,7 +127,7 @@ impl Socket {
     pub fn poll_writable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while let Stream::Tls(stream) = &mut self.0 {
             let (tcp, session) = stream.get_mut();
-            if push(tcp, session)? {
+            if flush_tls(tcp, session)? {
                 break;
             }
             ready!(tcp.poll_write_ready(context))?;
@@ -143,12 +145,12 @@ impl Socket {
             Stream::Tls(stream) => stream,
         };
         let (tcp, session) = stream.get_mut();
-        if !push(tcp, session)? {
+        if !flush_tls(tcp, session)? {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let taken = session.writer().write(bytes)?;
-        push(tcp, session)?;
-        Ok(taken)
+        let count = session.writer().write(bytes)?;
+        flush_tls(tcp, session)?;
+        Ok(count)
     }
 
     /// Reads without blocking and returns the number of bytes read, or 0 at end of stream.
@@ -162,15 +164,15 @@ impl Socket {
         };
         let (tcp, session) = stream.get_mut();
         loop {
-            match take(session, buffer) {
+            match drain_plaintext(session, buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                taken => return taken,
+                count => return count,
             }
             // On end of stream, the next iteration's read from the session reports it.
-            session.read_tls(&mut Ready(tcp))?;
+            session.read_tls(&mut NonBlockingIo(tcp))?;
             if let Err(error) = session.process_new_packets() {
                 // Try to send the fatal alert, but report the original error.
-                let _ = push(tcp, session);
+                let _ = flush_tls(tcp, session);
                 return Err(io::Error::other(error));
             }
         }
@@ -184,33 +186,33 @@ impl Socket {
     }
 }
 
-impl Outgoing {
+impl SocketWriter {
     pub(crate) async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
-            Outgoing::Plain(stream) => stream.write_all(bytes).await,
-            Outgoing::Tls(stream) => stream.write_all(bytes).await,
+            SocketWriter::Plain(stream) => stream.write_all(bytes).await,
+            SocketWriter::Tls(stream) => stream.write_all(bytes).await,
         }
     }
 
     /// Flushes buffered TLS data.
     pub(crate) async fn flush(&mut self) -> io::Result<()> {
         match self {
-            Outgoing::Plain(_) => Ok(()),
-            Outgoing::Tls(stream) => stream.flush().await,
+            SocketWriter::Plain(_) => Ok(()),
+            SocketWriter::Tls(stream) => stream.flush().await,
         }
     }
 }
 
 /// Adapts a socket to `Read` and `Write` without blocking.
-struct Ready<'a>(&'a TcpStream);
+struct NonBlockingIo<'a>(&'a TcpStream);
 
-impl Read for Ready<'_> {
+impl Read for NonBlockingIo<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.try_read(buffer)
     }
 }
 
-impl Write for Ready<'_> {
+impl Write for NonBlockingIo<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.try_write(bytes)
     }
@@ -221,9 +223,9 @@ impl Write for Ready<'_> {
 }
 
 /// Writes buffered TLS data. Returns whether all of it was written.
-fn push(tcp: &TcpStream, session: &mut rustls::ClientConnection) -> io::Result<bool> {
+fn flush_tls(tcp: &TcpStream, session: &mut rustls::ClientConnection) -> io::Result<bool> {
     while session.wants_write() {
-        match session.write_tls(&mut Ready(tcp)) {
+        match session.write_tls(&mut NonBlockingIo(tcp)) {
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
             Err(error) => return Err(error),
@@ -233,11 +235,11 @@ fn push(tcp: &TcpStream, session: &mut rustls::ClientConnection) -> io::Result<b
 }
 
 /// Moves all decrypted data into `buffer`. Returns the byte count, or 0 at end of stream.
-fn take(session: &mut rustls::ClientConnection, buffer: &mut BytesMut) -> io::Result<usize> {
+fn drain_plaintext(session: &mut rustls::ClientConnection, buffer: &mut BytesMut) -> io::Result<usize> {
     let before = buffer.len();
     let mut reader = session.reader();
     loop {
-        let taken = match reader.fill_buf() {
+        let count = match reader.fill_buf() {
             Ok(chunk) => {
                 buffer.extend_from_slice(chunk);
                 chunk.len()
@@ -246,10 +248,10 @@ fn take(session: &mut rustls::ClientConnection, buffer: &mut BytesMut) -> io::Re
             Err(_) if buffer.len() > before => 0,
             Err(error) => return Err(error),
         };
-        if taken == 0 {
+        if count == 0 {
             return Ok(buffer.len() - before);
         }
-        reader.consume(taken);
+        reader.consume(count);
     }
 }
 
@@ -264,13 +266,13 @@ async fn exchange(
     if size > max_bytes {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "invalid Kafka frame size"));
     }
-    let mut answer = vec![0; size];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer)
+    let mut response = vec![0; size];
+    stream.read_exact(&mut response).await?;
+    Ok(response)
 }
 
 /// Converts a socket error to a `ClientError`.
-pub(crate) fn broken(address: &str, source: io::Error) -> ClientError {
+pub(crate) fn socket_error(address: &str, source: io::Error) -> ClientError {
     match source.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(error) => ClientError::Tls { address: address.into(), reason: explain_tls(error) },
         // The standard library's "invalid socket address" message is not helpful.
@@ -283,7 +285,7 @@ pub(crate) fn broken(address: &str, source: io::Error) -> ClientError {
 }
 
 /// Returns the host of `host:port` as it appears in a certificate, without brackets or IPv6 zone.
-pub(crate) fn host_of(address: &str) -> &str {
+pub(crate) fn tls_host(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     host.split_once('%').map_or(host, |(host, _zone)| host)
@@ -294,14 +296,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_asked_for_the_host_alone() {
+    fn tls_host_excludes_port_brackets_and_zone() {
         for (address, host) in [
             ("broker.example.com:9093", "broker.example.com"),
             ("10.0.0.1:9093", "10.0.0.1"),
             ("[::1]:9093", "::1"),
             ("[fe80::1%eth0]:9093", "fe80::1"),
         ] {
-            assert_eq!(host_of(address), host);
+            assert_eq!(tls_host(address), host);
             assert!(ServerName::try_from(host).is_ok(), "{host}");
         }
     }

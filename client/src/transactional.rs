@@ -9,26 +9,26 @@ use protocol::messages::{EndTxnRequest, InitProducerIdRequest, ProduceRequest};
 use protocol::records::Codec;
 use protocol::{ErrorCode, api::Request};
 
-use crate::producer::{Identity, InTransactions};
+use crate::producer::{IdempotenceState, TransactionSettings};
 use crate::retry::Retries;
-use crate::{ClientError, Cluster, Connection, OutgoingRecord, Producer, TopicPartition, Written};
+use crate::{ClientError, Cluster, Connection, OutgoingRecord, ProduceAck, Producer, TopicPartition};
 
 /// The Produce and EndTxn versions from which Produce adds partitions implicitly and each transaction bumps the epoch
 /// (KIP-890).
-const ADDS_BY_WRITING: (i16, i16) = (12, 5);
+const IMPLICIT_ADD_VERSIONS: (i16, i16) = (12, 5);
 /// The last AddPartitionsToTxn version for clients; later versions are inter-broker only.
 const LAST_ADD_VERSION: i16 = 3;
 
 /// Writes one transaction at a time. A transaction begins with the first record sent after the previous one ends.
 pub struct TransactionalProducer {
-    coordinator: Coordinator,
+    coordinator: TxnCoordinatorClient,
     producer: Producer,
     /// The partitions in the current transaction; empty if none is open.
     partitions: BTreeSet<TopicPartition>,
 }
 
 /// A handle to the transaction coordinator of a transactional id.
-struct Coordinator {
+struct TxnCoordinatorClient {
     cluster: Cluster,
     id: String,
     /// `None` until the coordinator is discovered, and after a failure.
@@ -49,17 +49,18 @@ impl TransactionalProducer {
             transaction_timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             ..Default::default()
         };
-        let what = format!("transactional id {id}");
-        let mut coordinator = Coordinator { cluster: cluster.clone(), id: id.to_owned(), connection: None };
-        let (connection, answer) =
-            coordinator.ask(&request, i16::MAX, |answer| (what.clone(), answer.error_code)).await?;
-        let (produce, end) = ADDS_BY_WRITING;
-        let serves = |version: Option<i16>, wanted| version.is_some_and(|version| version >= wanted);
-        let adds_by_writing = serves(connection.version_of::<ProduceRequest>(), produce)
-            && serves(connection.version_of::<EndTxnRequest>(), end);
-        let identity = Identity::new(answer.producer_id, answer.producer_epoch);
-        let transactions = InTransactions { id: id.to_owned(), adds_by_writing };
-        let producer = Producer::in_transactions(cluster, codec, identity, transactions);
+        let context = format!("transactional id {id}");
+        let mut coordinator = TxnCoordinatorClient { cluster: cluster.clone(), id: id.to_owned(), connection: None };
+        let (connection, response) = coordinator
+            .send_with_retries(&request, i16::MAX, |response| (context.clone(), response.error_code))
+            .await?;
+        let (produce, end) = IMPLICIT_ADD_VERSIONS;
+        let supports = |version: Option<i16>, wanted| version.is_some_and(|version| version >= wanted);
+        let adds_partitions_implicitly = supports(connection.version_of::<ProduceRequest>(), produce)
+            && supports(connection.version_of::<EndTxnRequest>(), end);
+        let identity = IdempotenceState::new(response.producer_id, response.producer_epoch);
+        let transactions = TransactionSettings { id: id.to_owned(), adds_partitions_implicitly };
+        let producer = Producer::transactional(cluster, codec, identity, transactions);
         Ok(TransactionalProducer { coordinator, producer, partitions: BTreeSet::new() })
     }
 
@@ -72,13 +73,13 @@ impl TransactionalProducer {
         topic: &str,
         partition: i32,
         records: &[OutgoingRecord],
-    ) -> Result<Written, ClientError> {
-        let place = TopicPartition::new(Arc::from(topic), partition);
-        if !self.partitions.contains(&place) {
-            if !self.producer.adds_by_writing() {
-                self.add(topic, partition).await?;
+    ) -> Result<ProduceAck, ClientError> {
+        let topic_partition = TopicPartition::new(Arc::from(topic), partition);
+        if !self.partitions.contains(&topic_partition) {
+            if !self.producer.adds_partitions_implicitly() {
+                self.add_partition(topic, partition).await?;
             }
-            self.partitions.insert(place);
+            self.partitions.insert(topic_partition);
         }
         self.producer.send(topic, partition, records).await
     }
@@ -94,18 +95,19 @@ impl TransactionalProducer {
         let (producer_id, producer_epoch) = self.producer.identity();
         let request =
             EndTxnRequest { transactional_id: self.coordinator.id.clone(), producer_id, producer_epoch, committed };
-        let newest = if self.producer.adds_by_writing() { i16::MAX } else { ADDS_BY_WRITING.1 - 1 };
+        let max_version =
+            if self.producer.adds_partitions_implicitly() { i16::MAX } else { IMPLICIT_ADD_VERSIONS.1 - 1 };
         let code =
-            |answer: &<EndTxnRequest as Request>::Response| ("the end of a transaction".into(), answer.error_code);
-        let (_, answer) = self.coordinator.ask(&request, newest, code).await?;
-        if self.producer.adds_by_writing() {
-            self.producer.identify(Identity::new(answer.producer_id, answer.producer_epoch));
+            |response: &<EndTxnRequest as Request>::Response| ("the end of a transaction".into(), response.error_code);
+        let (_, response) = self.coordinator.send_with_retries(&request, max_version, code).await?;
+        if self.producer.adds_partitions_implicitly() {
+            self.producer.set_identity(IdempotenceState::new(response.producer_id, response.producer_epoch));
         }
         self.partitions.clear();
         Ok(())
     }
 
-    async fn add(&mut self, topic: &str, partition: i32) -> Result<(), ClientError> {
+    async fn add_partition(&mut self, topic: &str, partition: i32) -> Result<(), ClientError> {
         let (producer_id, producer_epoch) = self.producer.identity();
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.coordinator.id.clone(),
@@ -114,27 +116,27 @@ impl TransactionalProducer {
             v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: topic.into(), partitions: vec![partition] }],
             ..Default::default()
         };
-        let code = |answer: &<AddPartitionsToTxnRequest as Request>::Response| {
-            let results = answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
+        let code = |response: &<AddPartitionsToTxnRequest as Request>::Response| {
+            let results = response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
             let code = results.map(|result| result.partition_error_code).find(|code| code.is_error());
             (format!("{topic}-{partition} in a transaction"), code.unwrap_or(ErrorCode::NONE))
         };
-        self.coordinator.ask(&request, LAST_ADD_VERSION, code).await.map(drop)
+        self.coordinator.send_with_retries(&request, LAST_ADD_VERSION, code).await.map(drop)
     }
 }
 
-impl Coordinator {
+impl TxnCoordinatorClient {
     /// Sends a request, retrying if the coordinator is busy or has moved.
-    async fn ask<R: Request>(
+    async fn send_with_retries<R: Request>(
         &mut self,
         request: &R,
-        newest: i16,
+        max_version: i16,
         code: impl Fn(&R::Response) -> (String, ErrorCode),
     ) -> Result<(Arc<Connection>, R::Response), ClientError> {
         let mut retries = Retries::default();
         loop {
-            match self.ask_once(request, newest, &code).await {
-                Ok(answer) => return Ok(answer),
+            match self.send_once(request, max_version, &code).await {
+                Ok(response) => return Ok(response),
                 Err(failure) => {
                     self.connection = None;
                     retries.after(failure).await?;
@@ -143,21 +145,21 @@ impl Coordinator {
         }
     }
 
-    async fn ask_once<R: Request>(
+    async fn send_once<R: Request>(
         &mut self,
         request: &R,
-        newest: i16,
+        max_version: i16,
         code: impl Fn(&R::Response) -> (String, ErrorCode),
     ) -> Result<(Arc<Connection>, R::Response), ClientError> {
         let connection = match &self.connection {
             Some(connection) => Arc::clone(connection),
             None => self.cluster.transaction_coordinator(&self.id).await?,
         };
-        let version = connection.version_up_to::<R>(newest)?;
-        let answer = connection.send_version(request, version).await?;
-        let (what, code) = code(&answer);
-        ClientError::check(what, code, None)?;
+        let version = connection.version_up_to::<R>(max_version)?;
+        let response = connection.send_version(request, version).await?;
+        let (context, code) = code(&response);
+        ClientError::check(context, code, None)?;
         self.connection = Some(Arc::clone(&connection));
-        Ok((connection, answer))
+        Ok((connection, response))
     }
 }

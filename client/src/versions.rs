@@ -10,14 +10,14 @@ use protocol::messages::ApiVersionsResponse;
 pub(crate) struct Versions(BTreeMap<i16, (i16, i16)>);
 
 impl Versions {
-    pub(crate) fn of(answer: &ApiVersionsResponse) -> Versions {
-        Versions(answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect())
+    pub(crate) fn from_response(response: &ApiVersionsResponse) -> Versions {
+        Versions(response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect())
     }
 
-    /// Returns the highest version of an API, up to `newest`, that both sides support.
-    pub(crate) fn up_to<R: Request>(&self, newest: i16) -> Option<i16> {
+    /// Returns the highest version of an API, up to `max_version`, that both sides support.
+    pub(crate) fn up_to<R: Request>(&self, max_version: i16) -> Option<i16> {
         let (min, max) = *self.0.get(&R::KEY)?;
-        let version = max.min(*R::VERSIONS.end()).min(newest);
+        let version = max.min(*R::VERSIONS.end()).min(max_version);
         (version >= min && version >= *R::VERSIONS.start()).then_some(version)
     }
 }

@@ -29,9 +29,9 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// The mock broker's reaction to a request.
 enum Reply {
-    Answer(Vec<Bytes>),
+    Respond(Vec<Bytes>),
     /// Sends no response, as for a delayed request.
-    Silence,
+    NoResponse,
     Hangup,
 }
 
@@ -48,17 +48,17 @@ impl Call {
         R::decode(&mut Decoder::new(self.body.clone()), self.header.api_version).unwrap()
     }
 
-    fn answer<M: Message>(&self, message: &M) -> Reply {
+    fn respond<M: Message>(&self, message: &M) -> Reply {
         let RequestHeader { api_key, api_version, correlation_id, .. } = self.header;
-        Reply::Answer(encode_response(api_key, api_version, correlation_id, message))
+        Reply::Respond(encode_response(api_key, api_version, correlation_id, message))
     }
 
     /// Responds to ApiVersions and Metadata as a broker with a single-partition topic `t`, and passes other requests
     /// to `others`.
-    fn answer_or(&self, others: impl FnOnce(&Call) -> Reply) -> Reply {
+    fn respond_or(&self, others: impl FnOnce(&Call) -> Reply) -> Reply {
         match self.header.api_key {
-            ApiVersionsRequest::KEY => self.answer(&versions()),
-            MetadataRequest::KEY => self.answer(&metadata(self.port)),
+            ApiVersionsRequest::KEY => self.respond(&versions()),
+            MetadataRequest::KEY => self.respond(&metadata(self.port)),
             _ => others(self),
         }
     }
@@ -84,8 +84,8 @@ async fn serve(mut stream: TcpStream, port: u16, script: impl Fn(&Call) -> Reply
         stream.read_exact(&mut frame).await.unwrap();
         let (header, body) = RequestHeader::decode(frame.into()).unwrap();
         match script(&Call { header, body, port }) {
-            Reply::Answer(chunks) => stream.write_all(&chunks.concat()).await.unwrap(),
-            Reply::Silence => {}
+            Reply::Respond(chunks) => stream.write_all(&chunks.concat()).await.unwrap(),
+            Reply::NoResponse => {}
             Reply::Hangup => return,
         }
     }
@@ -131,54 +131,54 @@ fn batch_of(call: &Call) -> (i32, i32) {
 }
 
 #[tokio::test]
-async fn an_old_broker_is_asked_for_its_versions_in_version_0() {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&asked);
+async fn api_versions_falls_back_to_v0_for_old_broker() {
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&requested);
     let address = broker(move |call| {
         seen.lock().unwrap().push(call.header.api_version);
         let code = if call.header.api_version > 0 { ErrorCode::UNSUPPORTED_VERSION } else { ErrorCode::NONE };
-        let answer = ApiVersionsResponse { error_code: code, ..versions() };
+        let response = ApiVersionsResponse { error_code: code, ..versions() };
         // Always respond in version 0.
         let id = call.header.correlation_id;
-        Reply::Answer(encode_response(ApiVersionsRequest::KEY, 0, id, &answer))
+        Reply::Respond(encode_response(ApiVersionsRequest::KEY, 0, id, &response))
     })
     .await;
     let connection = Connection::connect(&address, "test").await.unwrap();
-    assert_eq!(*asked.lock().unwrap(), [3, 0]);
+    assert_eq!(*requested.lock().unwrap(), [3, 0]);
     assert_eq!(connection.version_of::<MetadataRequest>(), Some(9));
     assert_eq!(connection.version_of::<protocol::messages::FetchRequest>(), None);
-    let refused = connection.send(&protocol::messages::FetchRequest::default()).await;
-    assert!(matches!(refused, Err(ClientError::Unsupported { api: "Fetch", .. })), "{refused:?}");
+    let rejected = connection.send(&protocol::messages::FetchRequest::default()).await;
+    assert!(matches!(rejected, Err(ClientError::Unsupported { api: "Fetch", .. })), "{rejected:?}");
 }
 
 #[tokio::test]
-async fn answers_find_whoever_asked() {
+async fn responses_are_matched_by_correlation_id() {
     let mut waiting = VecDeque::new();
     let address = broker(move |call| {
-        call.answer_or(|call| {
+        call.respond_or(|call| {
             // Hold the first response, then send both in reverse order when the second request arrives.
-            let asked: ListOffsetsRequest = call.decode();
-            let answer = ListOffsetsResponse { throttle_time_ms: asked.replica_id, ..Default::default() };
-            let Reply::Answer(chunks) = call.answer(&answer) else { unreachable!() };
+            let requested: ListOffsetsRequest = call.decode();
+            let response = ListOffsetsResponse { throttle_time_ms: requested.replica_id, ..Default::default() };
+            let Reply::Respond(chunks) = call.respond(&response) else { unreachable!() };
             waiting.push_front(chunks);
-            if waiting.len() < 2 { Reply::Silence } else { Reply::Answer(waiting.drain(..).flatten().collect()) }
+            if waiting.len() < 2 { Reply::NoResponse } else { Reply::Respond(waiting.drain(..).flatten().collect()) }
         })
     })
     .await;
     let connection = Connection::connect(&address, "test").await.unwrap();
-    let ask = |replica_id| ListOffsetsRequest { replica_id, ..Default::default() };
-    let (seven, eight) = (ask(7), ask(8));
+    let request = |replica_id| ListOffsetsRequest { replica_id, ..Default::default() };
+    let (seven, eight) = (request(7), request(8));
     let (first, second) = tokio::join!(connection.send(&seven), connection.send(&eight));
     assert_eq!((first.unwrap().throttle_time_ms, second.unwrap().throttle_time_ms), (7, 8));
 }
 
 #[tokio::test]
-async fn a_lost_connection_ends_every_wait_and_never_mends() {
+async fn lost_connection_fails_pending_requests_and_stays_closed() {
     let mut count = 0;
     let address = broker(move |call| {
-        call.answer_or(|_| {
+        call.respond_or(|_| {
             count += 1;
-            if count == 2 { Reply::Hangup } else { Reply::Silence }
+            if count == 2 { Reply::Hangup } else { Reply::NoResponse }
         })
     })
     .await;
@@ -197,17 +197,17 @@ async fn a_batch_is_sent_again_with_the_same_sequence_after_a_lost_connection() 
     let batches = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&batches);
     let address = broker(move |call| {
-        call.answer_or(|call| match call.header.api_key {
+        call.respond_or(|call| match call.header.api_key {
             InitProducerIdRequest::KEY => {
-                call.answer(&InitProducerIdResponse { producer_id: 5, producer_epoch: 0, ..Default::default() })
+                call.respond(&InitProducerIdResponse { producer_id: 5, producer_epoch: 0, ..Default::default() })
             }
             _ => {
                 let mut seen = seen.lock().unwrap();
                 seen.push(batch_of(call));
                 match seen.len() {
                     1 => Reply::Hangup,
-                    2 => call.answer(&produced(ErrorCode::NOT_LEADER_OR_FOLLOWER, -1)),
-                    count => call.answer(&produced(ErrorCode::NONE, count as i64)),
+                    2 => call.respond(&produced(ErrorCode::NOT_LEADER_OR_FOLLOWER, -1)),
+                    count => call.respond(&produced(ErrorCode::NONE, count as i64)),
                 }
             }
         })
@@ -222,15 +222,15 @@ async fn a_batch_is_sent_again_with_the_same_sequence_after_a_lost_connection() 
 }
 
 #[tokio::test]
-async fn a_batch_that_is_too_large_is_halved_and_one_record_is_not() {
+async fn oversized_batch_is_split_down_to_single_records() {
     let batches = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&batches);
     let address = broker(move |call| {
-        call.answer_or(|call| {
+        call.respond_or(|call| {
             let (count, _) = batch_of(call);
             seen.lock().unwrap().push(count);
             let code = if count > 1 { ErrorCode::MESSAGE_TOO_LARGE } else { ErrorCode::NONE };
-            call.answer(&produced(code, 0))
+            call.respond(&produced(code, 0))
         })
     })
     .await;
@@ -241,11 +241,11 @@ async fn a_batch_that_is_too_large_is_halved_and_one_record_is_not() {
 }
 
 #[tokio::test]
-async fn silence_about_a_partition_is_an_error_and_no_endless_loop() {
+async fn partition_missing_from_response_is_an_error() {
     let address = broker(|call| {
-        call.answer_or(|call| match call.header.api_key {
-            ProduceRequest::KEY => call.answer(&ProduceResponse::default()),
-            _ => call.answer(&ListOffsetsResponse::default()),
+        call.respond_or(|call| match call.header.api_key {
+            ProduceRequest::KEY => call.respond(&ProduceResponse::default()),
+            _ => call.respond(&ListOffsetsResponse::default()),
         })
     })
     .await;
@@ -258,93 +258,93 @@ async fn silence_about_a_partition_is_an_error_and_no_endless_loop() {
 }
 
 #[tokio::test]
-async fn the_bootstrap_list_is_tried_to_its_end() {
-    let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let address = broker(|call| call.answer_or(|_| Reply::Hangup)).await;
-    let cluster = Cluster::connect(&format!("{gone}, {address}"), "test").await.unwrap();
+async fn every_bootstrap_address_is_tried() {
+    let closed_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let address = broker(|call| call.respond_or(|_| Reply::Hangup)).await;
+    let cluster = Cluster::connect(&format!("{closed_address}, {address}"), "test").await.unwrap();
     assert_eq!(cluster.topic("t").await.unwrap().partition_count(), 1);
-    assert!(matches!(Cluster::connect(&gone.to_string(), "test").await, Err(ClientError::NoBroker { .. })));
+    assert!(matches!(Cluster::connect(&closed_address.to_string(), "test").await, Err(ClientError::NoBroker { .. })));
     assert!(matches!(Cluster::connect(" , ", "test").await, Err(ClientError::NoBroker { .. })));
 }
 
 /// SASL/PLAIN settings, as in a client properties file for Kafka's tools.
 fn alice() -> Arc<ClientSecurity> {
-    let login =
+    let jaas =
         "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"secret\";";
     let get = |key: &str| match key {
         "security.protocol" => Some("SASL_PLAINTEXT".to_owned()),
         "sasl.mechanism" => Some("PLAIN".to_owned()),
-        "sasl.jaas.config" => Some(login.to_owned()),
+        "sasl.jaas.config" => Some(jaas.to_owned()),
         _ => None,
     };
     ClientSecurity::read(&get).unwrap()
 }
 
 #[tokio::test]
-async fn a_login_is_renewed_before_its_end_and_what_is_under_way_goes_on() {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&asked);
-    let mut kept = Vec::new();
+async fn reauthenticates_before_expiry_without_failing_in_flight_requests() {
+    let requested = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&requested);
+    let mut held = Vec::new();
     let address = broker(move |call| {
         let key = call.header.api_key;
         seen.lock().unwrap().push(key);
         let reply = match key {
             SaslHandshakeRequest::KEY => {
                 assert_eq!(call.decode::<SaslHandshakeRequest>().mechanism, "PLAIN");
-                call.answer(&SaslHandshakeResponse::default())
+                call.respond(&SaslHandshakeResponse::default())
             }
             SaslAuthenticateRequest::KEY => {
                 assert_eq!(call.decode::<SaslAuthenticateRequest>().auth_bytes, "\0alice\0secret");
-                call.answer(&SaslAuthenticateResponse { session_lifetime_ms: 10_000, ..Default::default() })
+                call.respond(&SaslAuthenticateResponse { session_lifetime_ms: 10_000, ..Default::default() })
             }
-            _ => call.answer_or(|call| call.answer(&ListOffsetsResponse::default())),
+            _ => call.respond_or(|call| call.respond(&ListOffsetsResponse::default())),
         };
-        let Reply::Answer(chunks) = reply else { unreachable!() };
+        let Reply::Respond(chunks) = reply else { unreachable!() };
         // Hold the ListOffsets response until the next request arrives.
-        kept.extend(chunks);
-        if key == ListOffsetsRequest::KEY { Reply::Silence } else { Reply::Answer(std::mem::take(&mut kept)) }
+        held.extend(chunks);
+        if key == ListOffsetsRequest::KEY { Reply::NoResponse } else { Reply::Respond(std::mem::take(&mut held)) }
     })
     .await;
     let connection = Connection::connect_as(&address, "test", &alice()).await.unwrap();
-    let login = [SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY];
-    assert_eq!(asked.lock().unwrap().split_off(1), login);
-    let parked = ListOffsetsRequest::default();
+    let sasl_keys = [SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY];
+    assert_eq!(requested.lock().unwrap().split_off(1), sasl_keys);
+    let delayed = ListOffsetsRequest::default();
     let version = connection.version_of::<ListOffsetsRequest>().unwrap();
-    let parked = connection.ask(&parked, version, std::time::Duration::ZERO).await.unwrap();
+    let delayed = connection.send_pipelined(&delayed, version, std::time::Duration::ZERO).await.unwrap();
     tokio::time::pause();
     tokio::time::advance(std::time::Duration::from_secs(9)).await;
     tokio::time::resume();
     let metadata = MetadataRequest::default();
     let (one, other) = tokio::join!(connection.send(&metadata), connection.send(&metadata));
-    assert!(parked.await.is_ok() && one.is_ok() && other.is_ok());
-    let after = [&[ListOffsetsRequest::KEY][..], &login, &[MetadataRequest::KEY; 2]].concat();
-    assert_eq!(asked.lock().unwrap()[1..], after);
+    assert!(delayed.await.is_ok() && one.is_ok() && other.is_ok());
+    let after = [&[ListOffsetsRequest::KEY][..], &sasl_keys, &[MetadataRequest::KEY; 2]].concat();
+    assert_eq!(requested.lock().unwrap()[1..], after);
 }
 
 #[tokio::test]
-async fn a_refused_login_is_said_as_the_broker_says_it_and_not_tried_again() {
+async fn rejected_authentication_reports_broker_message_and_is_not_retried() {
     let address = broker(|call| match call.header.api_key {
-        SaslHandshakeRequest::KEY => call.answer(&SaslHandshakeResponse::default()),
-        SaslAuthenticateRequest::KEY => call.answer(&SaslAuthenticateResponse {
+        SaslHandshakeRequest::KEY => call.respond(&SaslHandshakeResponse::default()),
+        SaslAuthenticateRequest::KEY => call.respond(&SaslAuthenticateResponse {
             error_code: ErrorCode::SASL_AUTHENTICATION_FAILED,
             error_message: Some("Authentication failed: Invalid username or password".into()),
             ..Default::default()
         }),
-        _ => call.answer_or(|_| Reply::Hangup),
+        _ => call.respond_or(|_| Reply::Hangup),
     })
     .await;
-    let refused = Cluster::connect_as(&address, "test", alice()).await.err().unwrap();
-    assert!(matches!(refused, ClientError::Login { .. }) && !refused.is_retriable(), "{refused:?}");
-    assert_eq!(refused.default_message(), "Authentication failed: Invalid username or password");
+    let rejected = Cluster::connect_as(&address, "test", alice()).await.err().unwrap();
+    assert!(matches!(rejected, ClientError::Login { .. }) && !rejected.is_retriable(), "{rejected:?}");
+    assert_eq!(rejected.kafka_message(), "Authentication failed: Invalid username or password");
 
     let address = broker(|call| match call.header.api_key {
-        SaslHandshakeRequest::KEY => call.answer(&SaslHandshakeResponse {
+        SaslHandshakeRequest::KEY => call.respond(&SaslHandshakeResponse {
             error_code: ErrorCode::UNSUPPORTED_SASL_MECHANISM,
             mechanisms: vec!["SCRAM-SHA-512".into()],
         }),
-        _ => call.answer_or(|_| Reply::Hangup),
+        _ => call.respond_or(|_| Reply::Hangup),
     })
     .await;
-    let refused = Connection::connect_as(&address, "test", &alice()).await.err().unwrap();
-    assert!(refused.to_string().contains("enabled mechanisms are [SCRAM-SHA-512]"), "{refused}");
+    let rejected = Connection::connect_as(&address, "test", &alice()).await.err().unwrap();
+    assert!(rejected.to_string().contains("enabled mechanisms are [SCRAM-SHA-512]"), "{rejected}");
 }

@@ -17,12 +17,12 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 /// Larger than any buffer along the path.
-const MUCH: usize = 5 << 20;
+const PAYLOAD_BYTES: usize = 5 << 20;
 
 /// Starts an echo server with a certificate for `name`. Returns its address and the CA certificate.
-async fn echo(name: &str) -> (String, String) {
-    let authority = CertificateAuthority::create("test", 1).unwrap();
-    let issued = authority.issue("server", &[name.to_owned()], 1).unwrap();
+async fn start_echo_server(name: &str) -> (String, String) {
+    let ca = CertificateAuthority::create("test", 1).unwrap();
+    let issued = ca.issue("server", &[name.to_owned()], 1).unwrap();
     let get = |key: &str| match key {
         "ssl.keystore.type" => Some("PEM".to_owned()),
         "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
@@ -37,7 +37,7 @@ async fn echo(name: &str) -> (String, String) {
             let acceptor = TlsAcceptor::from(tls.config());
             tokio::spawn(async move {
                 let Ok(mut stream) = acceptor.accept(stream).await else { return };
-                if greet(&mut stream).await.is_err() {
+                if respond_to_api_versions(&mut stream).await.is_err() {
                     return;
                 }
                 let (mut read, mut write) = tokio::io::split(stream);
@@ -46,11 +46,11 @@ async fn echo(name: &str) -> (String, String) {
             });
         }
     });
-    (address, authority.certificate_pem().to_owned())
+    (address, ca.certificate_pem().to_owned())
 }
 
 /// Responds to the client's initial ApiVersions request.
-async fn greet(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
+async fn respond_to_api_versions(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
     let mut request = vec![0; usize::try_from(stream.read_i32().await?).unwrap()];
     stream.read_exact(&mut request).await?;
     let (version, id) = ([request[2], request[3]], [request[4], request[5], request[6], request[7]]);
@@ -72,21 +72,21 @@ fn trusting(certificate: &str) -> Arc<ClientSecurity> {
 }
 
 #[tokio::test]
-async fn everything_that_is_written_leaves_although_nobody_asks_for_room() {
-    let (address, certificate) = echo("127.0.0.1").await;
+async fn buffered_tls_writes_are_flushed_while_polling_for_reads() {
+    let (address, certificate) = start_echo_server("127.0.0.1").await;
     let (mut socket, session) = Socket::open(&address, "test", &trusting(&certificate)).await.unwrap();
     assert_eq!(session, None);
-    let sent: Vec<u8> = (0..MUCH).map(|place| (place / 7) as u8).collect();
+    let sent: Vec<u8> = (0..PAYLOAD_BYTES).map(|index| (index / 7) as u8).collect();
     let (mut written, mut read) = (0, BytesMut::new());
-    while read.len() < MUCH {
-        let wants_room = written < MUCH;
+    while read.len() < PAYLOAD_BYTES {
+        let wants_write = written < PAYLOAD_BYTES;
         poll_fn(|context| {
             let readable = socket.poll_readable(context);
-            if readable.is_pending() && wants_room { socket.poll_writable(context) } else { readable }
+            if readable.is_pending() && wants_write { socket.poll_writable(context) } else { readable }
         })
         .await
         .unwrap();
-        if wants_room {
+        if wants_write {
             match socket.try_write(&sent[written..]) {
                 Ok(count) => written += count,
                 Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
@@ -101,14 +101,14 @@ async fn everything_that_is_written_leaves_although_nobody_asks_for_room() {
 }
 
 #[tokio::test]
-async fn a_stranger_and_a_wrong_name_are_refused_for_good() {
-    let (address, certificate) = echo("somewhere.else").await;
-    let (_, another) = echo("127.0.0.1").await;
+async fn untrusted_or_misnamed_certificate_is_a_non_retriable_error() {
+    let (address, certificate) = start_echo_server("somewhere.else").await;
+    let (_, other_ca) = start_echo_server("127.0.0.1").await;
     for (certificate, reason) in
-        [(certificate, "is for somewhere.else, not for 127.0.0.1"), (another, "is not signed with")]
+        [(certificate, "is for somewhere.else, not for 127.0.0.1"), (other_ca, "is not signed with")]
     {
-        let refused = Connection::connect_as(&address, "test", &trusting(&certificate)).await.err().unwrap();
-        assert!(matches!(refused, ClientError::Tls { .. }) && !refused.is_retriable(), "{refused:?}");
-        assert!(refused.to_string().contains(reason), "{refused}");
+        let rejected = Connection::connect_as(&address, "test", &trusting(&certificate)).await.err().unwrap();
+        assert!(matches!(rejected, ClientError::Tls { .. }) && !rejected.is_retriable(), "{rejected:?}");
+        assert!(rejected.to_string().contains(reason), "{rejected}");
     }
 }

@@ -54,7 +54,7 @@ impl Reader {
             ..Default::default()
         };
         let version = self.connection.version_of::<FetchRequest>().unwrap();
-        let mut answer = self.connection.send_parked(&request, version, wait).await.unwrap();
+        let mut answer = self.connection.send_long_poll(&request, version, wait).await.unwrap();
         answer.responses.remove(0).partitions.remove(0)
     }
 

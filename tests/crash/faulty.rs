@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, Written};
+use client::{Acks, ClientError, Cluster, OutgoingRecord, ProduceAck, Producer};
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use protocol::records::{BatchBuilder, Codec};
@@ -102,7 +102,7 @@ pub(crate) fn record(bytes: usize) -> OutgoingRecord {
 }
 
 /// Sends one record with acks=all, without retries.
-pub(crate) async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<Written, ClientError> {
+pub(crate) async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<ProduceAck, ClientError> {
     let mut batch = BatchBuilder::new(0).codec(Codec::None, None);
     batch.append(1, None, Some(value), &[]);
     Producer::new(cluster, Acks::All, Codec::None).send_batch(topic, 0, batch.build().freeze()).await

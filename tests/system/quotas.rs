@@ -129,7 +129,7 @@ async fn a_producer_without_acks_waits_too() {
     set(&cluster, &[("user", None)], "producer_byte_rate", 10_000.0).await;
     let slow = connect(&broker, "any").await;
     let since = Instant::now();
-    slow.send_silent(&produce_request("t", 110_000, 0), BY_NAME).await.unwrap();
+    slow.send_without_response(&produce_request("t", 110_000, 0), BY_NAME).await.unwrap();
     // 110 KB at 10 KB/s, with a burst allowance of 100 KB.
     is_silent(&slow, since, 1_000).await;
 }

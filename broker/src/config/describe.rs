@@ -121,7 +121,7 @@ fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
 /// Not a setting: `ottla doctor` reads it.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {
-        name: client::condition::NODE_AUTHENTICATION_KEY.into(),
+        name: client::health::NODE_AUTHENTICATION_KEY.into(),
         value: Some("address".to_owned()),
         read_only: true,
         is_default: true,

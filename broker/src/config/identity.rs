@@ -4,7 +4,7 @@
 use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 
-use client::condition::is_own_machine as is_loopback;
+use client::health::is_loopback_host as is_loopback;
 use declared::properties;
 use raft::MemberAddress;
 use state::cluster::Image;

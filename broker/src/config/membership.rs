@@ -8,7 +8,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use client::condition::is_own_machine as is_loopback;
+use client::health::is_loopback_host as is_loopback;
 use raft::MemberAddress;
 use security::Secret;
 use state::cluster::SecurityProtocol::Plaintext;

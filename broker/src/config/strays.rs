@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use client::condition::is_own_machine;
+use client::health::is_loopback_host;
 use security::Mechanism;
 use state::cluster::SecurityProtocol::{self, Plaintext, SaslPlaintext, SaslSsl, Ssl};
 
@@ -158,7 +158,7 @@ impl BrokerConfig {
     /// Returns warnings for security settings that are valid but probably unintended.
     fn doubts_of_security(&self) -> Vec<String> {
         let (source, mut doubts) = (self.layers.source(), Vec::new());
-        let is_seen = |host: &str| !is_own_machine(host);
+        let is_seen = |host: &str| !is_loopback_host(host);
         let in_clear = self.listeners.iter().filter(|listener| listener.security.protocol == SaslPlaintext);
         for listener in in_clear.filter(|listener| is_seen(&listener.host)) {
             doubts.push(format!(

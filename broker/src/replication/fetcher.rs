@@ -180,7 +180,7 @@ impl Fetcher {
                 number += 1;
                 let request = self.request(&mut session, number).await;
                 let parked = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-                waiting.push_back((number, Box::pin(connection.ask(&request, version, parked).await?)));
+                waiting.push_back((number, Box::pin(connection.send_pipelined(&request, version, parked).await?)));
             }
             let Some((asked_in, coming)) = waiting.front_mut() else { continue };
             let rested = self.resting.iter().map(|(end, _)| *end).min();

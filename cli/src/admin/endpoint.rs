@@ -90,7 +90,7 @@ async fn first(target: &Target, client_id: &str) -> Result<Connection, ClientErr
         let address = address.split_once("://").map_or(address, |(_, address)| address);
         match Connection::connect_as(address, client_id, &target.security).await {
             Ok(connection) => return Ok(connection),
-            Err(error) if error.is_distrust() => return Err(error),
+            Err(error) if error.is_authentication_error() => return Err(error),
             Err(error) => reason = error.to_string(),
         }
     }

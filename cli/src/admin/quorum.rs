@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{ClientError, Connection, condition};
+use client::{ClientError, Connection, health};
 use protocol::messages::DescribeQuorumRequest;
 use protocol::messages::describe_quorum::{DescribeQuorumResponse, RequestedPartitionData, RequestedTopicData};
 pub(crate) use protocol::messages::describe_quorum::{Node, PartitionData, ReplicaState};
@@ -23,7 +23,7 @@ pub(crate) struct Described {
 impl Described {
     /// Returns the milliseconds since the leader last heard from each other member, where reported.
     pub(crate) fn silences(&self) -> BTreeMap<i32, i64> {
-        condition::silences(&self.state)
+        health::time_since_contact(&self.state)
     }
 
     /// Returns the leader's entry in the voter list.

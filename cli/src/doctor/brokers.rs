@@ -155,7 +155,7 @@ async fn visit_one(
             Ok(Visited { node_id: broker.node_id, connection })
         }
         Ok(Ok(_)) => Err(fail("but the broker at that address belongs to another cluster")),
-        Ok(Err(error)) if error.is_distrust() => {
+        Ok(Err(error)) if error.is_authentication_error() => {
             let what = format!("{sends}, but TLS or SASL authentication fails at that address");
             Err(Unusable::Misconfigured(Finding::fail("advertised", what, entry::cure(&error))))
         }

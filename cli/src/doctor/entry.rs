@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::condition::{certificate, describe_certificate};
-use client::{ClientError, Socket, shown_certificates};
+use client::health::{certificate, describe_certificate};
+use client::{ClientError, Socket, fetch_server_certificates};
 use security::{CertificateInfo, ClientSecurity};
 use tokio::time::timeout;
 
@@ -41,7 +41,7 @@ pub(super) async fn enter(address: &str, security: &Arc<ClientSecurity>, limit: 
             )
         }
         Err(error @ ClientError::Tls { .. }) => {
-            let shown = shown_certificates(address, limit).await;
+            let shown = fetch_server_certificates(address, limit).await;
             let facts = shown.first().and_then(|shown| CertificateInfo::read(shown).ok());
             let shown =
                 facts.map(|facts| format!("; {}", describe_certificate(&facts, now_ms() / 1000))).unwrap_or_default();

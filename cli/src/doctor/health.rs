@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::condition::Topology;
-use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, condition, fetch_committed};
+use client::health::Topology;
+use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, fetch_committed, health};
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
 use security::escape::ShellOperand;
@@ -27,7 +27,7 @@ pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Fi
     let ill = |what: String| vec![Finding::warn(CLUSTER, what, "check the broker log")];
     match timeout(limit, Members::ask(connection)).await {
         Ok(Ok(members)) => {
-            (condition::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
+            (health::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
         }
         // The broker is too old to support DescribeCluster.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
@@ -70,7 +70,7 @@ pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &M
         let remedy = "this check requires an active controller and the Describe permission on the cluster";
         vec![Finding::warn("quorum", "the metadata quorum could not be described", remedy)]
     } else {
-        condition::quorum(voters, &listed)
+        health::quorum(voters, &listed)
     };
     findings.extend(topology.failures());
     findings

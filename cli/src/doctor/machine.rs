@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use client::condition::size;
-use client::{ClientError, condition};
+use client::health::size;
+use client::{ClientError, health};
 use protocol::ErrorCode;
 use protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use tokio::time::timeout;
@@ -75,7 +75,7 @@ pub(super) async fn disk(broker: &Visited, limit: Duration) -> Vec<Finding> {
     let whose = format!("broker {}", broker.node_id);
     match timeout(limit, broker.connection.send(&request)).await {
         Ok(Ok(answer)) if answer.error_code == ErrorCode::NONE => {
-            answer.results.iter().map(|directory| condition::log_dir(broker.node_id, directory)).collect()
+            answer.results.iter().map(|directory| health::log_dir(broker.node_id, directory)).collect()
         }
         Ok(Ok(answer)) => vec![unknown(&whose, &answer.error_code.to_string())],
         Ok(Err(ClientError::Unsupported { .. })) => {

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use client::condition::partitions;
+use client::health::partitions;
 use client::{Cluster, Target};
 use protocol::messages::metadata::MetadataResponse;
 use tokio::time::timeout;

@@ -1,6 +1,6 @@
 //! Checks that the nodes of a secured cluster authenticate each other.
 
-use client::condition::NODE_AUTHENTICATION_KEY;
+use client::health::NODE_AUTHENTICATION_KEY;
 
 use super::brokers::Visited;
 use super::report::Finding;

@@ -1,6 +1,6 @@
 //! Prints the findings of `ottla doctor`, one line each or as JSON.
 
-pub(super) use client::condition::{Finding, Level};
+pub(super) use client::health::{Finding, Level};
 
 use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};

@@ -25,7 +25,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
         let rack = broker.rack.as_deref().unwrap_or("null");
         let what = match nodes::versions(&cluster, broker.broker_id).await {
             Ok(versions) => list(&versions),
-            Err(error) => format!("ERROR: {}", error.default_message()),
+            Err(error) => format!("ERROR: {}", error.kafka_message()),
         };
         let (host, port, id, fenced) = (&broker.host, broker.port, broker.broker_id, broker.is_fenced);
         say(&format!("{host}:{port} (id: {id} rack: {rack} isFenced: {fenced}) -> {what}\n"))?;

@@ -21,7 +21,7 @@ pub(crate) fn explain(failure: &Failure, face: &str) -> String {
 /// Returns the error message in the wording of Kafka's tools.
 pub(crate) fn words(failure: &Failure) -> String {
     match failure {
-        Failure::Client(error) => error.default_message(),
+        Failure::Client(error) => error.kafka_message(),
         Failure::Exception(error) => exception(error),
         other => other.to_string(),
     }
@@ -29,7 +29,7 @@ pub(crate) fn words(failure: &Failure) -> String {
 
 /// Formats an error as a Java exception: the class name, then the message.
 pub(crate) fn exception(error: &ClientError) -> String {
-    let words = error.default_message();
+    let words = error.kafka_message();
     match error.code() {
         Some(code) => format!("{}: {words}", class_of(code)),
         None => words,

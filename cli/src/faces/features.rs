@@ -87,7 +87,7 @@ async fn update(parsed: &Parsed, change: &str) -> Outcome {
     let endpoint = cluster_endpoint(parsed).await?;
     let updated = features::update(&endpoint, &levels, direction, dry_run).await;
     let updated = updated.map_err(|error| match error.code() {
-        Some(_) => error.default_message(),
+        Some(_) => error.kafka_message(),
         None => Failure::Client(error).with_cure(),
     });
     for (name, level) in &levels {

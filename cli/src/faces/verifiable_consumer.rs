@@ -133,7 +133,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     match (read, left) {
         // Like Kafka's tool, report the error on standard error and exit normally.
         (Err(Failure::Client(failure)), _) => {
-            eprintln!("Error during processing, terminating consumer process: {}", failure.default_message());
+            eprintln!("Error during processing, terminating consumer process: {}", failure.kafka_message());
             Ok(())
         }
         (Err(failure), _) => Err(failure),
@@ -262,7 +262,7 @@ async fn commit(consumer: &mut GroupConsumer, offsets: BTreeMap<TopicPartition, 
         offset: *offset,
     });
     let said = said.collect();
-    let error = consumer.commit_at(offsets).await.err().map(|failure| failure.default_message());
+    let error = consumer.commit_at(offsets).await.err().map(|failure| failure.kafka_message());
     say_event("offsets_committed", Committed { offsets: said, success: error.is_none(), error })
 }
 

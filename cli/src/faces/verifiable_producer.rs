@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Acks, ClientError, Cluster, Producer, Written, partition_for_key};
+use client::{Acks, ClientError, Cluster, ProduceAck, Producer, partition_for_key};
 use protocol::records::{BatchBuilder, Codec};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
@@ -215,7 +215,7 @@ impl Writer {
         }
         for (partition, records) in placed {
             match self.producer.send_batch(topic, partition, self.build(&records)).await {
-                Ok(Written { base_offset, .. }) => {
+                Ok(ProduceAck { base_offset, .. }) => {
                     self.acked += records.len() as u64;
                     for (place, record) in (0..).zip(&records) {
                         let offset = if base_offset < 0 { -1 } else { base_offset + place };
@@ -245,7 +245,7 @@ impl Writer {
 
 fn say_failed(topic: &str, record: &Numbered, failure: &ClientError) -> Outcome {
     let exception = format!("class {}", errors::send_exception(failure));
-    let message = failure.default_message();
+    let message = failure.kafka_message();
     let (key, value) = (record.key.as_deref(), record.value.as_str());
     say_event("producer_send_error", Failed { topic, key, value, exception, message })
 }

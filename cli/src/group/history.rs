@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use client::{
-    Cluster, Consumer, Isolation, PastCommits, StartOffset, TopicPartition, fetch_committed, list_offsets,
+    Cluster, CommitHistory, Consumer, Isolation, StartOffset, TopicPartition, fetch_committed, list_offsets,
     partition_for_id,
 };
 use serde::Serialize;
@@ -41,7 +41,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
     let now = committed.into_iter().map(|(place, committed)| (place, committed.offset)).collect();
     let now_ms = now_ms();
     let moments_ms: Vec<i64> = MINUTES.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
-    let mut past = PastCommits::new(&args.group, now, moments_ms.clone());
+    let mut past = CommitHistory::new(&args.group, now, moments_ms.clone());
     // The position at the first sample comes from an earlier commit.
     read(cluster, &args.group, moments_ms[0] - 5 * MINUTE_MS, &mut past).await?;
     let mut ends = Vec::with_capacity(moments_ms.len());
@@ -62,7 +62,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
 }
 
 /// Reads the group's partition of `__consumer_offsets`, starting at `since_ms`.
-async fn read(cluster: &Cluster, group: &str, since_ms: i64, past: &mut PastCommits) -> Outcome {
+async fn read(cluster: &Cluster, group: &str, since_ms: i64, past: &mut CommitHistory) -> Outcome {
     let partitions = cluster.topic(LOG_OF_COMMITS).await?.partition_count();
     let place = TopicPartition::new(LOG_OF_COMMITS, partition_for_id(group, partitions));
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
@@ -78,7 +78,7 @@ async fn read(cluster: &Cluster, group: &str, since_ms: i64, past: &mut PastComm
         };
         heard = Instant::now();
         if let (Some(key), Some(value)) = (&record.key, &record.value) {
-            past.take(record.timestamp_ms, key, value);
+            past.apply_record(record.timestamp_ms, key, value);
         }
     }
     Ok(())

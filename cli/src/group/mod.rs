@@ -8,7 +8,7 @@ mod reset;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
-    ClientError, Cluster, CommittedOffset, StartOffset, TopicPartition, fetch_committed, list_offsets, written_at,
+    ClientError, Cluster, CommittedOffset, StartOffset, TopicPartition, fetch_committed, fetch_timestamps, list_offsets,
 };
 use security::escape;
 use serde::Serialize;
@@ -177,7 +177,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
         available::offsets(cluster, &places, StartOffset::Latest).await?;
     let lag = |place: &TopicPartition| Some((ends.get(place)? - committed.get(place)?.offset).max(0));
     let late = owners.keys().filter(|place| lag(place).is_some_and(|lag| lag > 0)).take(DATED_MAX);
-    let written_ms = written_at(cluster, &next_records(cluster, late, &committed).await?).await?;
+    let written_ms = fetch_timestamps(cluster, &next_records(cluster, late, &committed).await?).await?;
     let now_ms = now_ms();
     let position = |(place, owner): (&TopicPartition, &Option<&str>)| {
         let committed = committed.get(place).map(|committed| committed.offset);

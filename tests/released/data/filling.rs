@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Acks, Cluster, OutgoingRecord, Producer, TopicPartition, TransactionalProducer, Written};
+use client::{Acks, Cluster, OutgoingRecord, ProduceAck, Producer, TopicPartition, TransactionalProducer};
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
@@ -33,7 +33,7 @@ const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4,
 pub(super) struct Ledger(pub(super) Vec<String>);
 
 impl Ledger {
-    fn note(&mut self, topic: &str, partition: i32, written: Written, records: &[OutgoingRecord]) {
+    fn note(&mut self, topic: &str, partition: i32, written: ProduceAck, records: &[OutgoingRecord]) {
         let clock = match written.log_append_time_ms {
             -1 => TimestampType::CreateTime,
             _ => TimestampType::LogAppendTime,
@@ -166,7 +166,7 @@ async fn old_format(cluster: &Cluster, ledger: &mut Ledger, format: MessageForma
     if format == MessageFormat::V0 {
         records.iter_mut().for_each(|record| record.timestamp_ms = -1);
     }
-    ledger.note("formats", 0, Written { base_offset: answer.base_offset, log_append_time_ms: -1 }, &records);
+    ledger.note("formats", 0, ProduceAck { base_offset: answer.base_offset, log_append_time_ms: -1 }, &records);
 }
 
 /// Writes many densely indexed segments and deletes the first records.
@@ -204,7 +204,7 @@ async fn compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut Ledge
         match i {
             11 => ledger.note("compacted", 0, written, &records),
             9 | 10 => {
-                let written = Written { base_offset: written.base_offset + 1, ..written };
+                let written = ProduceAck { base_offset: written.base_offset + 1, ..written };
                 ledger.note("compacted", 0, written, &records[1..]);
             }
             _ => {}

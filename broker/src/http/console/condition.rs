@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::condition::{self, Danger, Finding, Level};
+use client::health::{self, Finding, Level, ProblemGroup};
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::describe_quorum::{PartitionData, RequestedPartitionData, RequestedTopicData};
 use protocol::messages::metadata::{
@@ -45,7 +45,7 @@ impl Members {
         let quorum = answer.and_then(|answer| answer.topics.into_iter().flat_map(|topic| topic.partitions).next());
         // A node that has lost contact with the quorum does not know its leader.
         let quorum = quorum.filter(|quorum: &PartitionData| !quorum.error_code.is_error() && quorum.leader_id >= 0);
-        let silences = quorum.as_ref().map(condition::silences).unwrap_or_default();
+        let silences = quorum.as_ref().map(health::time_since_contact).unwrap_or_default();
         let is_stale = quorum.is_none() || asker.is_stale();
         Members { controller: quorum.as_ref().map(|quorum| quorum.leader_id), silences, is_stale, quorum }
     }
@@ -68,13 +68,13 @@ pub(super) fn findings(
         ..Default::default()
     };
     let brokers: Vec<DescribeClusterBroker> = image.brokers().map(|one| broker(one)).collect();
-    findings.extend(condition::members(&brokers, members.controller, &members.silences));
+    findings.extend(health::members(&brokers, members.controller, &members.silences));
     // A voter that is a broker has been reported as one.
-    let voters = members.quorum.iter().flat_map(|quorum| condition::voters(quorum, &brokers));
+    let voters = members.quorum.iter().flat_map(|quorum| health::voters(quorum, &brokers));
     findings.extend(voters.filter(|voter| !voter.is_broker).filter_map(|voter| voter.finding()));
     let may_know = |name: &str| asker.may_see(Operation::Describe, Resource::topic(name));
     let dangers = dangers(&image, &members.silences, may_know);
-    findings.extend(condition::partitions(dangers, image.topic_count(), image.partition_count()));
+    findings.extend(health::partitions(dangers, image.topic_count(), image.partition_count()));
     let unreachable: Vec<i32> = asker.brokers().into_iter().filter(|id| !disks.contains_key(id)).collect();
     if members.is_stale || !unreachable.is_empty() {
         // These come from the metadata, which does not reflect the failure yet.
@@ -92,7 +92,7 @@ pub(super) fn findings(
         findings.push(Finding::warn("cluster", format!("broker {id} is unreachable from broker {node_id}"), MEND));
     }
     let of_disk = |(id, answer): (&i32, &DescribeLogDirsResponse)| -> Vec<Finding> {
-        answer.results.iter().map(|dir| condition::log_dir(*id, dir)).collect()
+        answer.results.iter().map(|dir| health::log_dir(*id, dir)).collect()
     };
     findings.extend(disks.iter().flat_map(of_disk));
     findings.extend(of_this_broker(asker));
@@ -106,7 +106,7 @@ fn of_this_broker(asker: &Asker) -> Vec<Finding> {
     if let (reserve, true) = partitions.disk_reserve() {
         let what = format!(
             "broker {node_id} is rejecting writes because its disk has less than {} free",
-            condition::size(reserve)
+            health::size(reserve)
         );
         findings.push(Finding::fail("disk", what, MAKE_ROOM));
     }
@@ -118,13 +118,13 @@ fn of_this_broker(asker: &Asker) -> Vec<Finding> {
     for certificates in broker.logins().certificates() {
         let (tls, whose) = (certificates.tls(), format!("listener {}", certificates.listener()));
         let now_seconds = clock::wall_ms() / 1000;
-        findings.extend(tls.certificates().iter().map(|facts| condition::certificate(&whose, facts, now_seconds)));
+        findings.extend(tls.certificates().iter().map(|facts| health::certificate(&whose, facts, now_seconds)));
     }
     findings
 }
 
 /// Returns the partition problems. Names of topics that the user may not describe are replaced with numbers.
-fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str) -> bool) -> Vec<Danger> {
+fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str) -> bool) -> Vec<ProblemGroup> {
     let mut ill: Vec<&Topic> = image.topics().map(|topic| &**topic).filter(|topic| is_ill(image, topic)).collect();
     // A finding names only the first few partitions, and the user's topics matter most.
     ill.sort_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
@@ -134,7 +134,7 @@ fn dangers(image: &Image, silences: &BTreeMap<i32, i64>, may_know: impl Fn(&str)
     };
     let ill: Vec<(String, &Topic)> = (1..).zip(ill).map(shown).collect();
     let min_isrs = ill.iter().map(|(name, topic)| (name.clone(), image.min_insync_replicas(&topic.name))).collect();
-    condition::dangers(&metadata(image, &ill), &min_isrs, silences)
+    health::problem_groups(&metadata(image, &ill), &min_isrs, silences)
 }
 
 /// Builds a Metadata response for the unhealthy topics, under their display names.
@@ -172,7 +172,7 @@ fn is_ill(image: &Image, topic: &Topic) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use client::condition::Trouble;
+    use client::health::PartitionProblem;
     use protocol::Uuid;
     use state::cluster::{BrokerIncarnation, Command, NewTopic, RegisterBroker};
 
@@ -206,7 +206,10 @@ mod tests {
         for (may_know, names) in [(true, ["a-0", "b-0"]), (false, ["(hidden 1)-0", "(hidden 2)-0"])] {
             let found = dangers(&image, &BTreeMap::new(), |_| may_know);
             let told: Vec<_> = found.iter().map(|danger| (danger.trouble, danger.partitions[0].as_str())).collect();
-            assert_eq!(told, [(Trouble::BelowMinIsr, names[0]), (Trouble::UnderReplicated, names[1])]);
+            assert_eq!(
+                told,
+                [(PartitionProblem::BelowMinIsr, names[0]), (PartitionProblem::UnderReplicated, names[1])]
+            );
         }
     }
 }

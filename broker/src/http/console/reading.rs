@@ -4,7 +4,7 @@ use std::io::Write;
 use std::ops::Range;
 
 use bytes::Bytes;
-use client::Aborted;
+use client::AbortedTransactions;
 use protocol::ErrorCode;
 use protocol::records::{Batch, batches};
 use storage::spill::DecompressError;
@@ -33,7 +33,7 @@ pub(super) struct Read {
 /// The result of a fetch.
 struct Fetched {
     chunks: Vec<Bytes>,
-    aborted: Aborted,
+    aborted: AbortedTransactions,
     /// Whether the fetch offset is at or beyond the last stable offset.
     is_pending: bool,
     /// The log start offset if the fetch offset was out of range; otherwise 0.
@@ -93,7 +93,7 @@ impl Search {
             data = self.asker.records(&topic, partition, offset, READ_UNCOMMITTED).await?;
         }
         let chunks = data.records.map(|records| records.chunks().to_vec()).unwrap_or_default();
-        let aborted = Aborted::new(data.aborted_transactions.unwrap_or_default());
+        let aborted = AbortedTransactions::new(data.aborted_transactions.unwrap_or_default());
         Ok(Fetched { chunks, aborted, is_pending, begin })
     }
 }
@@ -105,7 +105,7 @@ impl Sieve<'_> {
             if batch.base_offset() >= self.window.end {
                 return Ok(Read { next: self.window.end, ..self.read });
             }
-            let is_aborted = fetched.aborted.hides(&batch);
+            let is_aborted = fetched.aborted.is_aborted(&batch);
             let transaction = match batch.is_transactional() {
                 _ if is_aborted => Transaction::Aborted,
                 _ if fetched.is_pending => Transaction::Pending,

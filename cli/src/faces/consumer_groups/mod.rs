@@ -66,7 +66,7 @@ pub(crate) async fn run(parsed: &Parsed) -> Outcome {
     match act(parsed, action).await {
         // Kafka's tool writes these errors to standard output and exits with 0.
         Err(Failure::Client(error)) if error.code().is_some() => {
-            let words = if action == "reset-offsets" { error.default_message() } else { exception(&error) };
+            let words = if action == "reset-offsets" { error.kafka_message() } else { exception(&error) };
             complain(&format!("Executing consumer group command failed due to {words}"))?;
             eprint!("{}", Failure::Client(error).cure_line());
             Ok(())

@@ -95,7 +95,7 @@ fn check_log_dirs(placed: &[Placed], dirs: &LogDirs) -> Outcome {
 
 fn check_all(outcomes: &Outcomes, heading: &str) -> Outcome {
     let failed = outcomes.iter().filter_map(|(place, outcome)| outcome.as_ref().err().map(|error| (place, error)));
-    let failed: Vec<String> = failed.map(|(place, error)| format!("{place}: {}\n", error.default_message())).collect();
+    let failed: Vec<String> = failed.map(|(place, error)| format!("{place}: {}\n", error.kafka_message())).collect();
     if failed.is_empty() {
         return Ok(());
     }

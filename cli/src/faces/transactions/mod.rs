@@ -109,7 +109,7 @@ fn place(parsed: &Parsed) -> Result<TopicPartition, Failure> {
 fn failed(what: &str, error: impl Into<Failure>) -> Failure {
     match error.into() {
         Failure::Client(error) if error.code().is_some() => {
-            Failure::Input(format!("{what}: {}.", error.default_message().trim_end_matches('.')))
+            Failure::Input(format!("{what}: {}.", error.kafka_message().trim_end_matches('.')))
         }
         failure => failure,
     }

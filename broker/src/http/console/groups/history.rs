@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Aborted, PastCommits, TopicPartition};
+use client::{AbortedTransactions, CommitHistory, TopicPartition};
 use protocol::ErrorCode;
 use protocol::records::{Batch, BatchError, batches};
 use serde_json::{Value, json};
@@ -59,12 +59,12 @@ async fn work_out(asker: &Asker, id: &str) -> Result<Value, Problem> {
         ends.get(&place.topic)?.get(&place.partition).copied()
     };
     let has_all = |ends: &_| places.iter().all(|place| at(ends, place).is_some());
-    let mut past = PastCommits::new(id, now, moments_ms);
+    let mut past = CommitHistory::new(id, now, moments_ms);
     let known_since_ms = read(asker, id, now_ms - HOUR_MS, &mut past).await?;
     let latest = asker.offsets_of(&topics, LATEST).await?;
     let mut ends = Vec::with_capacity(count);
     let mut is_complete = has_all(&latest) && !asker.is_stale();
-    for moment_ms in &past.moments_ms()[..count - 1] {
+    for moment_ms in &past.sample_times_ms()[..count - 1] {
         if !is_complete {
             break;
         }
@@ -78,13 +78,13 @@ async fn work_out(asker: &Asker, id: &str) -> Result<Value, Problem> {
         let end = ends.get(moment).and_then(|ends| at(ends, place)).filter(|end| *end != AFTER_END);
         end.or_else(|| at(&latest, place)).filter(|_| is_complete)
     });
-    let moments = past.moments_ms().iter().zip(lags).filter(|(moment_ms, _)| **moment_ms >= known_since_ms);
+    let moments = past.sample_times_ms().iter().zip(lags).filter(|(moment_ms, _)| **moment_ms >= known_since_ms);
     let told: Vec<Value> = moments.map(|(time_ms, lag)| json!({ "time_ms": time_ms, "lag": lag })).collect();
     Ok(json!({ "id": id, "complete": is_complete, "moments": told }))
 }
 
 /// Reads the commits in `__consumer_offsets` since `since_ms`. Returns the time from which the history is complete.
-async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) -> Result<i64, Problem> {
+async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut CommitHistory) -> Result<i64, Problem> {
     let topic = asker.topic(OFFSETS_TOPIC)?;
     let partition = asker.broker().groups().partition_index_of(id).await.map_err(|code| Problem::of(code, None))?;
     let at = async |timestamp| {
@@ -99,14 +99,14 @@ async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) ->
     while offset < end {
         let found = asker.records(&topic, partition, offset, READ_COMMITTED).await?;
         checked(found.error_code, None)?;
-        let mut aborted = Aborted::new(found.aborted_transactions.unwrap_or_default());
+        let mut aborted = AbortedTransactions::new(found.aborted_transactions.unwrap_or_default());
         let before = offset;
         for batch in found.records.iter().flat_map(|records| records.chunks()).flat_map(|chunk| batches(chunk)) {
             // The response ends with a partial batch, which the next fetch returns whole.
             let Ok(batch) = batch else { break };
             offset = batch.next_offset();
             known_since_ms.get_or_insert(batch.max_timestamp());
-            if aborted.hides(&batch) || batch.is_control() {
+            if aborted.is_aborted(&batch) || batch.is_control() {
                 continue;
             }
             block_in_place(|| take(&batch, past))
@@ -120,10 +120,10 @@ async fn read(asker: &Asker, id: &str, since_ms: i64, past: &mut PastCommits) ->
 }
 
 /// Adds the commits in a batch to `past`. The batch may be large once decompressed.
-fn take(batch: &Batch<'_>, past: &mut PastCommits) -> Result<(), BatchError> {
+fn take(batch: &Batch<'_>, past: &mut CommitHistory) -> Result<(), BatchError> {
     for record in batch.records(BATCH_MAX_BYTES)?.iter().filter_map(Result::ok) {
         if let (Some(key), Some(value)) = (record.key, record.value) {
-            past.take(record.timestamp, key, value);
+            past.apply_record(record.timestamp, key, value);
         }
     }
     Ok(())

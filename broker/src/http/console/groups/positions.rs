@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{TopicPartition, Unread};
+use client::{TimestampLookup, TopicPartition};
 use protocol::messages::OffsetFetchRequest;
 use protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchResponseGroup};
 use protocol::{ErrorCode, Uuid};
@@ -122,7 +122,7 @@ fn by_topic(group: OffsetFetchResponseGroup) -> Committed {
 pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<(), Problem> {
     let image = asker.image();
     let behind = positions.iter().filter(|position| position.lag.is_some_and(|lag| lag > 0)).take(DATED_MAX);
-    let mut brokers: BTreeMap<i32, Unread> = BTreeMap::new();
+    let mut brokers: BTreeMap<i32, TimestampLookup> = BTreeMap::new();
     for (place, topic, offset) in still_there(asker, &image, behind).await? {
         let leader = topic.partition(place.partition).map_or(NO_LEADER, |partition| partition.leader);
         if leader != NO_LEADER {
@@ -133,9 +133,9 @@ pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<()
     let look = async {
         for (leader, mut unread) in brokers {
             while let Some(request) = unread.request() {
-                unread.take(asker.fetch(leader, &request).await?);
+                unread.handle_response(asker.fetch(leader, &request).await?);
             }
-            written_ms.extend(unread.written_ms());
+            written_ms.extend(unread.timestamps_ms());
         }
         Ok(())
     };

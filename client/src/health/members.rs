@@ -19,7 +19,7 @@ pub const NO_CONTROLLER: (&str, &str) = (
 /// Returns the milliseconds since the quorum leader last heard from each member. Members without a timestamp are
 /// omitted.
 #[must_use]
-pub fn silences(quorum: &PartitionData) -> BTreeMap<i32, i64> {
+pub fn time_since_contact(quorum: &PartitionData) -> BTreeMap<i32, i64> {
     let members = quorum.current_voters.iter().chain(&quorum.observers);
     let leader = quorum.current_voters.iter().find(|voter| voter.replica_id == quorum.leader_id);
     let now_ms = leader.map_or(-1, |leader| leader.last_fetch_timestamp);
@@ -32,7 +32,7 @@ pub fn silences(quorum: &PartitionData) -> BTreeMap<i32, i64> {
 pub fn members(
     brokers: &[DescribeClusterBroker],
     controller: Option<i32>,
-    silences: &BTreeMap<i32, i64>,
+    since_contact_ms: &BTreeMap<i32, i64>,
 ) -> Vec<Finding> {
     let (fenced, serving): (Vec<_>, Vec<_>) = brokers.iter().partition(|broker| broker.is_fenced);
     let mut findings = vec![match controller {
@@ -46,13 +46,13 @@ pub fn members(
     }];
     for broker in fenced {
         let id = broker.broker_id;
-        let silence = silences.get(&id).map(|ms| format!(", last seen {} ago", duration(*ms)));
-        let what = format!("broker {id} is fenced{}", silence.unwrap_or_default());
-        let cure = format!(
+        let last_seen = since_contact_ms.get(&id).map(|ms| format!(", last seen {} ago", duration(*ms)));
+        let description = format!("broker {id} is fenced{}", last_seen.unwrap_or_default());
+        let remedy = format!(
             "restart the broker, or check its log; to remove it permanently, reassign its replicas and run \
              `kafka-cluster unregister --id {id}`"
         );
-        findings.push(Finding::warn(CHECK, what, cure));
+        findings.push(Finding::warn(CHECK, description, remedy));
     }
     findings
 }
@@ -79,25 +79,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_missing_is_told_with_for_how_long() {
-        let heard =
+    fn fenced_broker_is_reported_with_last_seen_time() {
+        let replica =
             |replica_id, last_fetch_timestamp| ReplicaState { replica_id, last_fetch_timestamp, ..Default::default() };
         let quorum = PartitionData {
             leader_id: 1,
-            current_voters: vec![heard(1, 100_000), heard(2, 99_900), heard(3, 10_000), heard(4, -1)],
+            current_voters: vec![replica(1, 100_000), replica(2, 99_900), replica(3, 10_000), replica(4, -1)],
             ..Default::default()
         };
-        let silences = silences(&quorum);
-        assert_eq!(silences, BTreeMap::from([(1, 0), (2, 100), (3, 90_000)]));
+        let since_contact_ms = time_since_contact(&quorum);
+        assert_eq!(since_contact_ms, BTreeMap::from([(1, 0), (2, 100), (3, 90_000)]));
         let broker = |broker_id| DescribeClusterBroker { broker_id, is_fenced: broker_id == 3, ..Default::default() };
-        let found = members(&[1, 2, 3].map(broker), Some(1), &silences);
+        let found = members(&[1, 2, 3].map(broker), Some(1), &since_contact_ms);
         assert_eq!(found[0].what, "broker 1 is the controller; 2 brokers are active");
         assert_eq!(found[1].what, "broker 3 is fenced, last seen 1 min ago");
-        assert_eq!(members(&[1].map(broker), None, &silences)[0].level, Level::Fail);
+        assert_eq!(members(&[1].map(broker), None, &since_contact_ms)[0].level, Level::Fail);
     }
 
     #[test]
-    fn durations_are_short() {
+    fn durations_use_a_single_unit() {
         let shown = [900, 59_999, 60_000, 3_599_999, 90_000_000, 259_200_000].map(duration);
         assert_eq!(shown, ["0 s", "59 s", "1 min", "59 min", "25 h", "3 days"]);
     }

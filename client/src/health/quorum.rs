@@ -4,11 +4,11 @@ use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::describe_quorum::{PartitionData, ReplicaState};
 
 use super::Finding;
-use super::members::{duration, silences};
+use super::members::{duration, time_since_contact};
 
 const CHECK: &str = "quorum";
 /// The leader contacts each member several times a second.
-const SILENCE_MAX_MS: i64 = 2_000;
+const UNRESPONSIVE_AFTER_MS: i64 = 2_000;
 /// A few entries are always in flight.
 const LAG_MAX_ENTRIES: i64 = 64;
 
@@ -65,13 +65,13 @@ impl Voter {
 /// The voters of a quorum. `brokers` includes the fenced ones.
 #[must_use]
 pub fn voters(quorum: &PartitionData, brokers: &[DescribeClusterBroker]) -> Vec<Voter> {
-    let silences = silences(quorum);
+    let since_contact_ms = time_since_contact(quorum);
     let voter = |replica: &ReplicaState| {
         let node_id = replica.replica_id;
         let (broker, silent_ms) =
-            (brokers.iter().find(|one| one.broker_id == node_id), silences.get(&node_id).copied());
-        // A killed broker is fenced immediately, long before `SILENCE_MAX_MS` passes.
-        let is_down = broker.map_or(silent_ms.is_none_or(|ms| ms > SILENCE_MAX_MS), |broker| broker.is_fenced);
+            (brokers.iter().find(|broker| broker.broker_id == node_id), since_contact_ms.get(&node_id).copied());
+        // A killed broker is fenced immediately, long before `UNRESPONSIVE_AFTER_MS` passes.
+        let is_down = broker.map_or(silent_ms.is_none_or(|ms| ms > UNRESPONSIVE_AFTER_MS), |broker| broker.is_fenced);
         let entries = quorum.high_watermark - replica.log_end_offset.max(0);
         let state = match entries {
             _ if node_id == quorum.leader_id => VoterState::CaughtUp,
@@ -100,9 +100,9 @@ pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
     }
     let ids = voters.iter().map(|voter| voter.node_id.to_string()).collect::<Vec<_>>().join(", ");
     if listed_ids.is_empty() && listed.len() > voters.len() {
-        let what =
+        let description =
             format!("a listed controller is not a voter yet: the list is {}, the voters are {ids}", listed.join(","));
-        findings.push(Finding::warn(CHECK, what, remedy));
+        findings.push(Finding::warn(CHECK, description, remedy));
     }
     let too_few = match voters.len() {
         1 => Some(format!("node {ids} is the only voter, so the quorum tolerates no failure")),
@@ -111,7 +111,9 @@ pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
         )),
         _ => None,
     };
-    findings.extend(too_few.map(|what| Finding::warn(CHECK, what, "run three controllers (docs/clusters.md)")));
+    findings.extend(
+        too_few.map(|description| Finding::warn(CHECK, description, "run three controllers (docs/clusters.md)")),
+    );
     if findings.is_empty() {
         let spare = voters.len().saturating_sub(1) / 2;
         findings
@@ -126,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn voters_are_down_when_fenced_or_silent_and_lagging_when_far_behind() {
+    fn voters_are_down_if_fenced_or_unresponsive_and_lagging_if_far_behind() {
         let replica = |(replica_id, log_end_offset, last_fetch_timestamp)| ReplicaState {
             replica_id,
             log_end_offset,
@@ -139,8 +141,8 @@ mod tests {
         let fenced = DescribeClusterBroker { broker_id: 6, is_fenced: true, ..Default::default() };
         let states: Vec<VoterState> = voters(&quorum, &[fenced]).iter().map(|voter| voter.state).collect();
         let down = |silent_ms| VoterState::Down { silent_ms };
-        let (well, lagging) = (VoterState::CaughtUp, VoterState::Lagging { entries: 400 });
-        assert_eq!(states, [well, well, down(Some(8_000)), down(None), lagging, down(Some(10))]);
+        let (caught_up, lagging) = (VoterState::CaughtUp, VoterState::Lagging { entries: 400 });
+        assert_eq!(states, [caught_up, caught_up, down(Some(8_000)), down(None), lagging, down(Some(10))]);
     }
 
     #[test]
@@ -152,14 +154,14 @@ mod tests {
         };
         assert_eq!(found(&[1, 2, 3], "1@a,2@b,3@c").level, Level::Ok);
         assert_eq!(found(&[1, 2, 3], "a").level, Level::Ok, "a broker may list only some controllers");
-        for (ids, listed, words) in [
+        for (ids, listed, expected_text) in [
             (&[1][..], "1@a", "the only voter"),
             (&[1, 2], "a,b", "requires both"),
             (&[1, 2, 3], "1@a,2@b,4@d", "node 4 is listed"),
             (&[1], "a,b,c", "not a voter yet"),
         ] {
             let finding = found(ids, listed);
-            assert!(finding.level == Level::Warn && finding.what.contains(words), "{finding:?}");
+            assert!(finding.level == Level::Warn && finding.what.contains(expected_text), "{finding:?}");
         }
     }
 }

@@ -5,8 +5,8 @@
 
 mod certificate;
 mod disk;
-mod failures;
 mod members;
+mod node_failure;
 mod partitions;
 mod quorum;
 
@@ -14,9 +14,9 @@ use serde::Serialize;
 
 pub use certificate::{certificate, describe_certificate};
 pub use disk::{log_dir, size};
-pub use failures::Topology;
-pub use members::{NO_CONTROLLER, duration, members, silences};
-pub use partitions::{Danger, Trouble, dangers, is_own_machine, partitions};
+pub use members::{NO_CONTROLLER, duration, members, time_since_contact};
+pub use node_failure::Topology;
+pub use partitions::{PartitionProblem, ProblemGroup, is_loopback_host, partitions, problem_groups};
 pub use quorum::{Voter, VoterState, quorum, voters};
 
 /// A read-only entry in the configuration of a broker that authenticates other nodes only by address.

@@ -11,14 +11,14 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
-use crate::socket::host_of;
+use crate::socket::tls_host;
 
 /// Returns the DER certificate chain of the server at `host:port`, leaf first, or an empty list if none arrives within
 /// `limit`. The handshake is then aborted, so no data is sent to the unverified server.
-pub async fn shown_certificates(address: &str, limit: Duration) -> Vec<Vec<u8>> {
-    let witness = Arc::new(Witness { seen: Mutex::default(), provider: Arc::new(provider()) });
-    let _ = timeout(limit, shake_hands(address, &witness)).await;
-    std::mem::take(&mut *witness.seen.lock().unwrap_or_else(PoisonError::into_inner))
+pub async fn fetch_server_certificates(address: &str, limit: Duration) -> Vec<Vec<u8>> {
+    let verifier = Arc::new(RecordingVerifier { chain: Mutex::default(), provider: Arc::new(provider()) });
+    let _ = timeout(limit, handshake(address, &verifier)).await;
+    std::mem::take(&mut *verifier.chain.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
 #[allow(deprecated, reason = "it lacks post-quantum key exchange; nothing secret is said here")]
@@ -26,13 +26,13 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-async fn shake_hands(address: &str, witness: &Arc<Witness>) -> Option<()> {
-    let name = ServerName::try_from(host_of(address).to_owned()).ok()?;
-    let config = ClientConfig::builder_with_provider(Arc::clone(&witness.provider))
+async fn handshake(address: &str, verifier: &Arc<RecordingVerifier>) -> Option<()> {
+    let name = ServerName::try_from(tls_host(address).to_owned()).ok()?;
+    let config = ClientConfig::builder_with_provider(Arc::clone(&verifier.provider))
         .with_safe_default_protocol_versions()
         .ok()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::clone(witness) as Arc<dyn ServerCertVerifier>)
+        .with_custom_certificate_verifier(Arc::clone(verifier) as Arc<dyn ServerCertVerifier>)
         .with_no_client_auth();
     let stream = TcpStream::connect(address).await.ok()?;
     TlsConnector::from(Arc::new(config)).connect(name, stream).await.ok().map(drop)
@@ -40,23 +40,23 @@ async fn shake_hands(address: &str, witness: &Arc<Witness>) -> Option<()> {
 
 /// A verifier that records the certificate chain and always rejects it.
 #[derive(Debug)]
-struct Witness {
-    seen: Mutex<Vec<Vec<u8>>>,
+struct RecordingVerifier {
+    chain: Mutex<Vec<Vec<u8>>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for Witness {
+impl ServerCertVerifier for RecordingVerifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let all = std::iter::once(own).chain(others).map(|certificate| certificate.to_vec()).collect();
-        *self.seen.lock().unwrap_or_else(PoisonError::into_inner) = all;
-        Err(refusal())
+        let all = std::iter::once(end_entity).chain(intermediates).map(|certificate| certificate.to_vec()).collect();
+        *self.chain.lock().unwrap_or_else(PoisonError::into_inner) = all;
+        Err(rejection())
     }
 
     fn verify_tls12_signature(
@@ -65,7 +65,7 @@ impl ServerCertVerifier for Witness {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(refusal())
+        Err(rejection())
     }
 
     fn verify_tls13_signature(
@@ -74,7 +74,7 @@ impl ServerCertVerifier for Witness {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(refusal())
+        Err(rejection())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -82,6 +82,6 @@ impl ServerCertVerifier for Witness {
     }
 }
 
-fn refusal() -> Error {
+fn rejection() -> Error {
     Error::General("the handshake was aborted after reading the certificate".into())
 }

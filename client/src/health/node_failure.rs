@@ -6,12 +6,12 @@ use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 
 use super::Finding;
-use super::partitions::some;
+use super::partitions::abbreviated_list;
 use super::quorum::{Voter, VoterState};
 
 const CHECK: &str = "failure";
 /// Internal topics and a description of their contents.
-const INTERNAL: [(&str, &str); 3] = [
+const INTERNAL_TOPICS: [(&str, &str); 3] = [
     ("__consumer_offsets", "consumer group offsets"),
     ("__transaction_state", "transaction state"),
     ("_schemas", "schemas"),
@@ -89,24 +89,24 @@ impl Impact {
 
 /// The partitions that share one `Impact`.
 #[derive(Default)]
-struct Affected {
+struct AffectedPartitions {
     count: usize,
     /// Descriptions of the affected internal topics.
     internal: BTreeSet<String>,
     others: Vec<String>,
 }
 
-impl Affected {
+impl AffectedPartitions {
     fn add(&mut self, topic: &str, index: i32) {
         self.count += 1;
-        match INTERNAL.iter().find(|(name, _)| *name == topic) {
-            Some((name, holds)) => drop(self.internal.insert(format!("{holds} in {name}"))),
+        match INTERNAL_TOPICS.iter().find(|(name, _)| *name == topic) {
+            Some((name, contents)) => drop(self.internal.insert(format!("{contents} in {name}"))),
             None => self.others.push(format!("{topic}-{index}")),
         }
     }
 
     fn describe(&self) -> String {
-        let others = (!self.others.is_empty()).then(|| some(&self.others));
+        let others = (!self.others.is_empty()).then(|| abbreviated_list(&self.others));
         let names: Vec<String> = others.into_iter().chain(self.internal.iter().cloned()).collect();
         format!("{} partition{} ({})", self.count, if self.count == 1 { "" } else { "s" }, names.join(", "))
     }
@@ -123,10 +123,10 @@ impl Topology<'_> {
     /// Returns one finding per node, which is ok only if the node's failure would lose neither data nor availability.
     #[must_use]
     pub fn failures(&self) -> Vec<Finding> {
-        self.nodes().into_iter().map(|node_id| self.failure_of(node_id)).collect()
+        self.nodes().into_iter().map(|node_id| self.analyze_failure(node_id)).collect()
     }
 
-    fn failure_of(&self, node_id: i32) -> Finding {
+    fn analyze_failure(&self, node_id: i32) -> Finding {
         let (mut consequences, mut remedies) = (Vec::new(), Vec::new());
         for (impact, affected) in self.impacts(node_id) {
             consequences.push(impact.consequence(&affected.describe()));
@@ -144,7 +144,10 @@ impl Topology<'_> {
         }
         remedies.dedup();
         let is_down = self.brokers.iter().any(|broker| broker.broker_id == node_id && broker.is_fenced)
-            || self.voters.iter().any(|one| one.node_id == node_id && matches!(one.state, VoterState::Down { .. }));
+            || self
+                .voters
+                .iter()
+                .any(|voter| voter.node_id == node_id && matches!(voter.state, VoterState::Down { .. }));
         let event =
             if is_down { format!("if node {node_id} never returns") } else { format!("if node {node_id} fails") };
         match consequences.is_empty() {
@@ -153,8 +156,8 @@ impl Topology<'_> {
         }
     }
 
-    fn impacts(&self, node_id: i32) -> BTreeMap<Impact, Affected> {
-        let mut impacts: BTreeMap<Impact, Affected> = BTreeMap::new();
+    fn impacts(&self, node_id: i32) -> BTreeMap<Impact, AffectedPartitions> {
+        let mut impacts: BTreeMap<Impact, AffectedPartitions> = BTreeMap::new();
         for topic in &self.metadata.topics {
             let name = topic.name.as_deref().unwrap_or_default();
             let min_isr = self.min_isrs.get(name).copied();
@@ -169,15 +172,16 @@ impl Topology<'_> {
 
     /// Returns the effect of the node's failure on the metadata quorum, and the remedy.
     fn quorum_impact(&self, node_id: i32) -> Option<(&'static str, &'static str)> {
-        const STOPS: &str = "the metadata quorum would lose its majority, and the whole cluster would reject writes";
+        const QUORUM_LOSS: &str =
+            "the metadata quorum would lose its majority, and the whole cluster would reject writes";
         let others = self.voters.iter().filter(|voter| voter.node_id != node_id);
         let remaining = others.filter(|voter| voter.state == VoterState::CaughtUp).count();
         match self.voters.len() {
             0 => Some(("the effect on the metadata quorum is unknown", "see the quorum check")),
             _ if self.voters.iter().all(|voter| voter.node_id != node_id) => None,
             count if remaining > count / 2 => None,
-            1 | 2 => Some((STOPS, "run three controllers")),
-            _ => Some((STOPS, "restore the voters that are down or lagging")),
+            1 | 2 => Some((QUORUM_LOSS, "run three controllers")),
+            _ => Some((QUORUM_LOSS, "restore the voters that are down or lagging")),
         }
     }
 }
@@ -215,14 +219,14 @@ mod tests {
         findings.iter().map(|finding| finding.level).collect()
     }
 
-    const WELL: VoterState = VoterState::CaughtUp;
-    const THREE: &[(i32, VoterState)] = &[(1, WELL), (2, WELL), (3, WELL)];
+    const CAUGHT_UP: VoterState = VoterState::CaughtUp;
+    const THREE: &[(i32, VoterState)] = &[(1, CAUGHT_UP), (2, CAUGHT_UP), (3, CAUGHT_UP)];
     const ALL: &[i32] = &[1, 2, 3];
 
     #[test]
-    fn each_node_is_judged_by_the_partitions_that_depend_on_it() {
+    fn node_failure_impact_depends_on_its_partitions() {
         use Level::{Ok, Warn};
-        for (topic, expected, words) in [
+        for (topic, expected, expected_text) in [
             (("t", ALL, ALL), [Ok, Ok, Ok], "if node 1 fails, no data is lost"),
             (("t", &[1], &[1]), [Warn, Ok, Ok], "the only replica of 1 partition (t-0)"),
             (("_schemas", &[1], &[1]), [Warn, Ok, Ok], "schemas in _schemas"),
@@ -233,7 +237,7 @@ mod tests {
         ] {
             let found = failures(&[topic], THREE);
             assert_eq!(levels(&found), expected, "{found:?}");
-            assert!(found[0].what.contains(words), "{found:?}");
+            assert!(found[0].what.contains(expected_text), "{found:?}");
         }
     }
 
@@ -242,11 +246,11 @@ mod tests {
         use Level::{Ok, Warn};
         let (down, lagging) = (VoterState::Down { silent_ms: None }, VoterState::Lagging { entries: 100 });
         for (voters, expected) in [
-            (&[(9, WELL)][..], &[Ok, Ok, Ok, Warn][..]),
-            (&[(1, WELL), (2, WELL)], &[Warn, Warn, Ok]),
-            (&[(1, WELL), (2, WELL), (3, down)], &[Warn, Warn, Ok]),
-            (&[(1, WELL), (2, lagging), (3, WELL)], &[Warn, Ok, Warn]),
-            (&[(1, WELL), (2, WELL), (3, WELL), (8, WELL), (9, down)], &[Ok; 5]),
+            (&[(9, CAUGHT_UP)][..], &[Ok, Ok, Ok, Warn][..]),
+            (&[(1, CAUGHT_UP), (2, CAUGHT_UP)], &[Warn, Warn, Ok]),
+            (&[(1, CAUGHT_UP), (2, CAUGHT_UP), (3, down)], &[Warn, Warn, Ok]),
+            (&[(1, CAUGHT_UP), (2, lagging), (3, CAUGHT_UP)], &[Warn, Ok, Warn]),
+            (&[(1, CAUGHT_UP), (2, CAUGHT_UP), (3, CAUGHT_UP), (8, CAUGHT_UP), (9, down)], &[Ok; 5]),
             (&[], &[Warn; 3]),
         ] {
             assert_eq!(levels(&failures(&[], voters)), expected, "{voters:?}");

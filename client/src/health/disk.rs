@@ -7,31 +7,31 @@ use super::Finding;
 
 const CHECK: &str = "disk";
 /// Free space thresholds, in percent of the volume. The check fails only if free space is also below
-/// `ROOM_FAIL_BYTES`.
-const ROOM_WARN_PERCENT: i64 = 15;
-const ROOM_FAIL_PERCENT: i64 = 3;
-const ROOM_FAIL_BYTES: u64 = 2 << 30;
+/// `FREE_FAIL_BYTES`.
+const FREE_WARN_PERCENT: i64 = 15;
+const FREE_FAIL_PERCENT: i64 = 3;
+const FREE_FAIL_BYTES: u64 = 2 << 30;
 
 /// Checks that a log directory is online and that its volume has enough free space.
 #[must_use]
 pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
-    let what = format!("broker {broker_id}: {}", directory.log_dir);
+    let description = format!("broker {broker_id}: {}", directory.log_dir);
     if directory.error_code != ErrorCode::NONE {
-        let cure = "the log directory accepts no writes; check the broker log for the cause, repair the disk, and \
+        let remedy = "the log directory accepts no writes; check the broker log for the cause, repair the disk, and \
              restart the broker";
-        return Finding::fail(CHECK, format!("{what} is offline ({})", directory.error_code), cure);
+        return Finding::fail(CHECK, format!("{description} is offline ({})", directory.error_code), remedy);
     }
     let (Ok(usable), Ok(total)) = (u64::try_from(directory.usable_bytes), u64::try_from(directory.total_bytes)) else {
-        return Finding::ok(CHECK, format!("{what} is online; the broker does not report free space"));
+        return Finding::ok(CHECK, format!("{description} is online; the broker does not report free space"));
     };
     let percent = directory.usable_bytes.saturating_mul(100) / directory.total_bytes.max(1);
-    let what = format!("{what} has {} free of {} ({percent}% free)", size(usable), size(total));
-    let cure = "enlarge the volume, or lower retention: retention.ms and retention.bytes on the largest topics, or \
+    let description = format!("{description} has {} free of {} ({percent}% free)", size(usable), size(total));
+    let remedy = "enlarge the volume, or lower retention: retention.ms and retention.bytes on the largest topics, or \
          ottla.log.retention.total.bytes for the whole broker";
     match percent {
-        ..ROOM_FAIL_PERCENT if usable < ROOM_FAIL_BYTES => Finding::fail(CHECK, what, cure),
-        ..ROOM_WARN_PERCENT => Finding::warn(CHECK, what, cure),
-        _ => Finding::ok(CHECK, what),
+        ..FREE_FAIL_PERCENT if usable < FREE_FAIL_BYTES => Finding::fail(CHECK, description, remedy),
+        ..FREE_WARN_PERCENT => Finding::warn(CHECK, description, remedy),
+        _ => Finding::ok(CHECK, description),
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nearly_full_volume_is_warned_of_and_a_full_one_fails() {
+    fn nearly_full_volume_warns_and_full_volume_fails() {
         let directory = |usable_bytes, error_code| DescribeLogDirsResult {
             log_dir: "/data".into(),
             total_bytes: 100 << 30,
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_for_people() {
+    fn sizes_use_binary_units() {
         assert_eq!([size(1023), size(64 << 20), size(3 << 29)], ["1023 bytes", "64.0 MiB", "1.5 GiB"]);
     }
 }

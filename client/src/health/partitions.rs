@@ -10,18 +10,18 @@ use super::Finding;
 use super::members::duration;
 
 /// The maximum number of names listed in one finding.
-const SHOWN: usize = 5;
+const LISTED_NAMES_MAX: usize = 5;
 const MIN_ISR: &str = "min.insync.replicas";
 const CHECK: &str = "partitions";
 
 /// Appended to the remedy for lagging replicas if all brokers advertise a loopback address.
-const LOST: &str = "; all brokers advertise localhost, so they cannot replicate across machines or containers: advertise each \
+const LOOPBACK_HINT: &str = "; all brokers advertise localhost, so they cannot replicate across machines or containers: advertise each \
      broker's own host name on the inter-broker listener (docs/clusters.md)";
 
 /// A partition problem, most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Trouble {
+pub enum PartitionProblem {
     NoLeader,
     BelowMinIsr,
     UnderReplicated,
@@ -29,8 +29,8 @@ pub enum Trouble {
 
 /// A set of partitions with the same problem.
 #[derive(Debug, Serialize)]
-pub struct Danger {
-    pub trouble: Trouble,
+pub struct ProblemGroup {
+    pub trouble: PartitionProblem,
     pub partitions: Vec<String>,
     /// The brokers whose replicas are down or out of sync.
     pub missing: BTreeSet<i32>,
@@ -40,15 +40,15 @@ pub struct Danger {
 }
 
 /// Groups the unhealthy partitions by problem. `min_isrs` is `min.insync.replicas` by topic (1 if absent), and
-/// `silences` is the milliseconds since each broker was last seen.
+/// `since_contact_ms` is the milliseconds since each broker was last seen.
 #[must_use]
-pub fn dangers(
+pub fn problem_groups(
     metadata: &MetadataResponse,
     min_isrs: &BTreeMap<String, usize>,
-    silences: &BTreeMap<i32, i64>,
-) -> Vec<Danger> {
+    since_contact_ms: &BTreeMap<i32, i64>,
+) -> Vec<ProblemGroup> {
     let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
-    let mut found: BTreeMap<Trouble, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
+    let mut found: BTreeMap<PartitionProblem, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
     // Only the first few partitions are named, and those of user topics matter most to the reader.
     let mut topics: Vec<_> = metadata.topics.iter().collect();
     topics.sort_by_key(|topic| topic.is_internal || is_internal(topic.name.as_deref().unwrap_or_default()));
@@ -56,57 +56,62 @@ pub fn dangers(
         let name = topic.name.as_deref().unwrap_or_default();
         let min_isr = min_isrs.get(name).copied().unwrap_or(1);
         if topic.error_code.is_error() {
-            found.entry(Trouble::NoLeader).or_default().0.push(format!("{name} ({})", topic.error_code));
+            found.entry(PartitionProblem::NoLeader).or_default().0.push(format!("{name} ({})", topic.error_code));
         }
         for partition in &topic.partitions {
             let (replicas, isr) = (&partition.replica_nodes, &partition.isr_nodes);
-            let trouble = match partition.leader_id {
-                ..0 => Trouble::NoLeader,
-                _ if isr.len() < min_isr.min(replicas.len()) => Trouble::BelowMinIsr,
-                _ if isr.len() < replicas.len() => Trouble::UnderReplicated,
+            let problem = match partition.leader_id {
+                ..0 => PartitionProblem::NoLeader,
+                _ if isr.len() < min_isr.min(replicas.len()) => PartitionProblem::BelowMinIsr,
+                _ if isr.len() < replicas.len() => PartitionProblem::UnderReplicated,
                 _ => continue,
             };
-            let (places, missing) = found.entry(trouble).or_default();
-            places.push(format!("{name}-{}", partition.partition_index));
-            let is_missing = |id: &&i32| match trouble {
+            let (names, missing) = found.entry(problem).or_default();
+            names.push(format!("{name}-{}", partition.partition_index));
+            let is_missing = |id: &&i32| match problem {
                 // A live replica would have been elected if it were eligible.
-                Trouble::NoLeader => !serving.contains(*id),
+                PartitionProblem::NoLeader => !serving.contains(*id),
                 _ => !isr.contains(id),
             };
             missing.extend(replicas.iter().filter(is_missing));
         }
     }
-    let are_nowhere = serving.len() > 1 && metadata.brokers.iter().all(|broker| is_own_machine(&broker.host));
-    let danger = |(trouble, (partitions, missing)): (Trouble, (Vec<String>, BTreeSet<i32>))| {
-        let (late, away): (Vec<i32>, Vec<i32>) = missing.iter().copied().partition(|id| serving.contains(id));
-        let what =
-            format!("{}: {}{}", symptom(trouble, partitions.len()), some(&partitions), cause(&away, &late, silences));
-        let mut cure = cure(trouble, &away, &late);
-        if are_nowhere && !late.is_empty() {
-            cure.push_str(LOST);
+    let all_advertise_loopback =
+        serving.len() > 1 && metadata.brokers.iter().all(|broker| is_loopback_host(&broker.host));
+    let group = |(problem, (partitions, missing)): (PartitionProblem, (Vec<String>, BTreeSet<i32>))| {
+        let (lagging, down): (Vec<i32>, Vec<i32>) = missing.iter().copied().partition(|id| serving.contains(id));
+        let description = format!(
+            "{}: {}{}",
+            symptom(problem, partitions.len()),
+            abbreviated_list(&partitions),
+            cause(&down, &lagging, since_contact_ms)
+        );
+        let mut remedy = remedy(problem, &down, &lagging);
+        if all_advertise_loopback && !lagging.is_empty() {
+            remedy.push_str(LOOPBACK_HINT);
         }
-        Danger { trouble, what, cure, partitions, missing }
+        ProblemGroup { trouble: problem, what: description, cure: remedy, partitions, missing }
     };
-    found.into_iter().map(danger).collect()
+    found.into_iter().map(group).collect()
 }
 
-/// Converts `dangers` to findings. If there are none, returns one ok finding with the topic and partition counts.
+/// Converts `groups` to findings. If there are none, returns one ok finding with the topic and partition counts.
 #[must_use]
-pub fn partitions(dangers: Vec<Danger>, topics: usize, partitions: usize) -> Vec<Finding> {
-    if dangers.is_empty() {
-        let what = format!("all {partitions} partitions of {topics} topics have a leader and a full ISR");
-        return vec![Finding::ok(CHECK, what)];
+pub fn partitions(groups: Vec<ProblemGroup>, topics: usize, partitions: usize) -> Vec<Finding> {
+    if groups.is_empty() {
+        let description = format!("all {partitions} partitions of {topics} topics have a leader and a full ISR");
+        return vec![Finding::ok(CHECK, description)];
     }
-    let finding = |danger: Danger| match danger.trouble {
-        Trouble::UnderReplicated => Finding::warn(CHECK, danger.what, danger.cure),
-        Trouble::NoLeader | Trouble::BelowMinIsr => Finding::fail(CHECK, danger.what, danger.cure),
+    let finding = |group: ProblemGroup| match group.trouble {
+        PartitionProblem::UnderReplicated => Finding::warn(CHECK, group.what, group.cure),
+        PartitionProblem::NoLeader | PartitionProblem::BelowMinIsr => Finding::fail(CHECK, group.what, group.cure),
     };
-    dangers.into_iter().map(finding).collect()
+    groups.into_iter().map(finding).collect()
 }
 
 /// Whether `host` is `localhost` or a loopback address.
 #[must_use]
-pub fn is_own_machine(host: &str) -> bool {
+pub fn is_loopback_host(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
@@ -114,42 +119,42 @@ fn is_internal(topic: &str) -> bool {
     topic.starts_with("__") || topic == "_schemas"
 }
 
-fn symptom(trouble: Trouble, count: usize) -> String {
+fn symptom(problem: PartitionProblem, count: usize) -> String {
     let partitions = if count == 1 { "1 partition is".to_owned() } else { format!("{count} partitions are") };
-    match trouble {
-        Trouble::NoLeader => format!("{partitions} offline (no leader), so reads and writes fail"),
-        Trouble::BelowMinIsr => {
+    match problem {
+        PartitionProblem::NoLeader => format!("{partitions} offline (no leader), so reads and writes fail"),
+        PartitionProblem::BelowMinIsr => {
             format!("{partitions} below {MIN_ISR}, so writes with acks=all are rejected")
         }
-        Trouble::UnderReplicated => format!("{partitions} under-replicated"),
+        PartitionProblem::UnderReplicated => format!("{partitions} under-replicated"),
     }
 }
 
-pub(super) fn some(names: &[String]) -> String {
-    let more = if names.len() > SHOWN { ", …" } else { "" };
-    format!("{}{more}", names[..names.len().min(SHOWN)].join(", "))
+pub(super) fn abbreviated_list(names: &[String]) -> String {
+    let more = if names.len() > LISTED_NAMES_MAX { ", …" } else { "" };
+    format!("{}{more}", names[..names.len().min(LISTED_NAMES_MAX)].join(", "))
 }
 
-fn cause(away: &[i32], late: &[i32], silences: &BTreeMap<i32, i64>) -> String {
+fn cause(down: &[i32], lagging: &[i32], since_contact_ms: &BTreeMap<i32, i64>) -> String {
     let mut cause = String::new();
-    if !away.is_empty() {
-        let since = |id: &i32| silences.get(id).map(|ms| format!(", last seen {} ago", duration(*ms)));
-        let since: Vec<String> = away.iter().filter_map(since).collect();
+    if !down.is_empty() {
+        let since = |id: &i32| since_contact_ms.get(id).map(|ms| format!(", last seen {} ago", duration(*ms)));
+        let since: Vec<String> = down.iter().filter_map(since).collect();
         // A single last-seen time would be misleading for several brokers.
-        let since = if away.len() == 1 { since.concat() } else { String::new() };
-        cause.push_str(&format!("; {} down{since}", brokers(away, "is", "are")));
+        let since = if down.len() == 1 { since.concat() } else { String::new() };
+        cause.push_str(&format!("; {} down{since}", brokers(down, "is", "are")));
     }
-    if !late.is_empty() {
-        cause.push_str(&format!("; {} running but out of sync", brokers(late, "is", "are")));
+    if !lagging.is_empty() {
+        cause.push_str(&format!("; {} running but out of sync", brokers(lagging, "is", "are")));
     }
     cause
 }
 
-fn cure(trouble: Trouble, away: &[i32], late: &[i32]) -> String {
-    let start = format!("restart {}", brokers(away, "", "").trim_end());
-    match (away, late) {
+fn remedy(problem: PartitionProblem, down: &[i32], lagging: &[i32]) -> String {
+    let start = format!("restart {}", brokers(down, "", "").trim_end());
+    match (down, lagging) {
         ([], []) => "check the controller's log".to_owned(),
-        _ if trouble == Trouble::NoLeader => format!(
+        _ if problem == PartitionProblem::NoLeader => format!(
             "{start}; if the disk is lost, run `kafka-leader-election --election-type unclean` to elect an \
              out-of-sync replica, which loses the records that it lacks"
         ),
@@ -179,7 +184,7 @@ mod tests {
     use super::*;
 
     /// Returns the problems of a topic "t" with these leaders and ISRs while brokers 1 and 2 are up.
-    fn found(partitions: &[(i32, &[i32])], min_isr: usize) -> Vec<Danger> {
+    fn found(partitions: &[(i32, &[i32])], min_isr: usize) -> Vec<ProblemGroup> {
         let partition = |(index, (leader_id, isr)): (usize, &(i32, &[i32]))| MetadataResponsePartition {
             partition_index: index as i32,
             leader_id: *leader_id,
@@ -191,15 +196,18 @@ mod tests {
         let topic = MetadataResponseTopic { name: Some("t".into()), partitions, ..Default::default() };
         let brokers = [1, 2].map(|node_id| MetadataResponseBroker { node_id, ..Default::default() });
         let metadata = MetadataResponse { brokers: brokers.into(), topics: vec![topic], ..Default::default() };
-        dangers(&metadata, &BTreeMap::from([("t".to_owned(), min_isr)]), &BTreeMap::from([(3, 90_000)]))
+        problem_groups(&metadata, &BTreeMap::from([("t".to_owned(), min_isr)]), &BTreeMap::from([(3, 90_000)]))
     }
 
     #[test]
-    fn each_trouble_is_told_once_with_who_is_missing() {
+    fn each_problem_is_reported_once_with_missing_brokers() {
         assert!(found(&[(1, &[1, 2, 3])], 2).is_empty());
         let found = found(&[(1, &[1, 2]), (2, &[1, 2]), (1, &[1]), (-1, &[3])], 2);
-        let troubles: Vec<Trouble> = found.iter().map(|danger| danger.trouble).collect();
-        assert_eq!(troubles, [Trouble::NoLeader, Trouble::BelowMinIsr, Trouble::UnderReplicated]);
+        let problems: Vec<PartitionProblem> = found.iter().map(|group| group.trouble).collect();
+        assert_eq!(
+            problems,
+            [PartitionProblem::NoLeader, PartitionProblem::BelowMinIsr, PartitionProblem::UnderReplicated]
+        );
         assert_eq!(found[2].what, "2 partitions are under-replicated: t-0, t-1; broker 3 is down, last seen 1 min ago");
         assert!(found[2].cure.starts_with("restart broker 3;"), "{}", found[2].cure);
         assert!(
@@ -210,27 +218,27 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_is_behind_is_waited_for() {
+    fn remedy_for_lagging_replica_is_to_wait() {
         let found = found(&[(1, &[1, 3])], 5);
-        assert_eq!(found[0].trouble, Trouble::BelowMinIsr, "no more can be in sync than there are");
+        assert_eq!(found[0].trouble, PartitionProblem::BelowMinIsr, "no more can be in sync than there are");
         assert!(found[0].cure.starts_with("wait for the replicas"), "{}", found[0].cure);
     }
 
     #[test]
-    fn replicas_that_nobody_finds_at_localhost_have_another_cure() {
+    fn remedy_mentions_loopback_advertised_addresses() {
         let partition = MetadataResponsePartition {
             leader_id: 1,
             replica_nodes: vec![1, 2],
             isr_nodes: vec![1],
             ..Default::default()
         };
-        let cure = |host: &str| {
+        let remedy = |host: &str| {
             let broker = |node_id| MetadataResponseBroker { node_id, host: host.into(), ..Default::default() };
             let topic = MetadataResponseTopic { partitions: vec![partition.clone()], ..Default::default() };
             let metadata =
                 MetadataResponse { brokers: [1, 2].map(broker).into(), topics: vec![topic], ..Default::default() };
-            dangers(&metadata, &BTreeMap::new(), &BTreeMap::new()).remove(0).cure
+            problem_groups(&metadata, &BTreeMap::new(), &BTreeMap::new()).remove(0).cure
         };
-        assert!(cure("localhost").ends_with(LOST) && !cure("kafka-1").ends_with(LOST));
+        assert!(remedy("localhost").ends_with(LOOPBACK_HINT) && !remedy("kafka-1").ends_with(LOOPBACK_HINT));
     }
 }

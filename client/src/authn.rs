@@ -14,25 +14,25 @@ use security::ClientSecurity;
 use tokio::time::timeout;
 
 use crate::ClientError;
-use crate::connection::ANSWER_TIMEOUT;
-use crate::socket::{Socket, broken};
+use crate::connection::RESPONSE_TIMEOUT;
+use crate::socket::{Socket, socket_error};
 use crate::versions::Versions;
 
 /// The ApiVersions version to send. Later versions add nothing that this client uses.
-const NEWEST_API_VERSIONS: i16 = 3;
+const API_VERSIONS_VERSION: i16 = 3;
 /// The first SaslHandshake version with which SASL tokens are wrapped in SaslAuthenticate requests.
-const FRAMED: i16 = 1;
+const FRAMED_HANDSHAKE_VERSION: i16 = 1;
 /// The maximum number of SASL round trips. SCRAM, the longest mechanism, needs two.
 const STEPS_MAX: usize = 8;
 /// The maximum response size in bytes during connection setup.
-const ANSWER_MAX_BYTES: usize = 1 << 20;
+const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 /// Exclusive request/response access to a connection.
-pub(crate) trait Asks {
+pub(crate) trait RoundTrip {
     fn address(&self) -> &str;
 
     /// Sends a request and waits for the response.
-    fn ask<R: Request + Sync>(
+    fn round_trip<R: Request + Sync>(
         &mut self,
         request: &R,
         version: i16,
@@ -41,54 +41,58 @@ pub(crate) trait Asks {
 
 /// Authenticates if `security` has SASL credentials. Returns the session lifetime, if limited. `version` is the
 /// SaslAuthenticate version.
-pub(crate) async fn log_in(
-    asks: &mut impl Asks,
+pub(crate) async fn authenticate(
+    transport: &mut impl RoundTrip,
     security: &Arc<ClientSecurity>,
     version: i16,
 ) -> Result<Option<Duration>, ClientError> {
-    let Some(mechanism) = security.sasl.as_ref().map(|login| login.mechanism().name()) else { return Ok(None) };
+    let Some(mechanism) = security.sasl.as_ref().map(|sasl| sasl.mechanism().name()) else { return Ok(None) };
     let handshake = SaslHandshakeRequest { mechanism: mechanism.into() };
-    let answer = asks.ask(&handshake, FRAMED).await?;
-    let enabled = answer.mechanisms.join(", ");
-    match answer.error_code {
+    let response = transport.round_trip(&handshake, FRAMED_HANDSHAKE_VERSION).await?;
+    let enabled = response.mechanisms.join(", ");
+    match response.error_code {
         ErrorCode::NONE => {}
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
             let reason = format!(
                 "Client SASL mechanism '{mechanism}' not enabled in the server, enabled mechanisms are [{enabled}]"
             );
-            return Err(refused(asks, reason));
+            return Err(authentication_error(transport, reason));
         }
         ErrorCode::ILLEGAL_SASL_STATE => {
             let reason = format!(
                 "Unexpected handshake request with client mechanism {mechanism}, enabled mechanisms are [{enabled}]"
             );
-            return Err(refused(asks, reason));
+            return Err(authentication_error(transport, reason));
         }
-        code => return Err(refused(asks, code.default_message().into())),
+        code => return Err(authentication_error(transport, code.default_message().into())),
     }
-    let own = Arc::clone(security);
-    let begin = move || own.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_unix_ms());
-    let (mut exchange, mut message) = aside(begin).await.map_err(|reason| refused(asks, reason))?;
+    let task_security = Arc::clone(security);
+    let start = move || task_security.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_unix_ms());
+    let (mut exchange, mut message) =
+        run_blocking(start).await.map_err(|reason| authentication_error(transport, reason))?;
     for _ in 0..STEPS_MAX {
-        let answer = asks.ask(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
-        if answer.error_code.is_error() {
-            return Err(refused(
-                asks,
-                answer.error_message.unwrap_or_else(|| answer.error_code.default_message().into()),
+        let response =
+            transport.round_trip(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
+        if response.error_code.is_error() {
+            return Err(authentication_error(
+                transport,
+                response.error_message.unwrap_or_else(|| response.error_code.default_message().into()),
             ));
         }
-        let lifetime_ms = u64::try_from(answer.session_lifetime_ms).unwrap_or(0);
-        let next = move || exchange.next(&answer.auth_bytes).map(|next| (exchange, next));
-        match aside(next).await.map_err(|reason| refused(asks, reason))? {
-            (same, Some(next)) => (exchange, message) = (same, next),
+        let lifetime_ms = u64::try_from(response.session_lifetime_ms).unwrap_or(0);
+        let next = move || exchange.next(&response.auth_bytes).map(|next| (exchange, next));
+        match run_blocking(next).await.map_err(|reason| authentication_error(transport, reason))? {
+            (resumed, Some(next)) => (exchange, message) = (resumed, next),
             (_, None) => return Ok((lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms))),
         }
     }
-    Err(refused(asks, format!("the {mechanism} exchange did not complete")))
+    Err(authentication_error(transport, format!("the {mechanism} exchange did not complete")))
 }
 
 /// Runs CPU-heavy or network-bound work on the blocking thread pool.
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err("authentication was cancelled".into()))
 }
 
@@ -97,8 +101,8 @@ fn now_unix_ms() -> i64 {
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
-fn refused(asks: &impl Asks, reason: String) -> ClientError {
-    ClientError::Login { address: asks.address().into(), reason }
+fn authentication_error(transport: &impl RoundTrip, reason: String) -> ClientError {
+    ClientError::Login { address: transport.address().into(), reason }
 }
 
 /// Decodes a response frame.
@@ -110,16 +114,16 @@ pub(crate) fn decode<R: Request>(address: &str, version: i16, body: Bytes) -> Re
 }
 
 /// A connection during setup, with one request in flight at a time.
-pub(crate) struct Opening<'a> {
+pub(crate) struct ConnectionSetup<'a> {
     socket: Socket,
     address: &'a str,
     client_id: &'a str,
     next_id: i32,
 }
 
-impl<'a> Opening<'a> {
-    pub(crate) fn new(socket: Socket, address: &'a str, client_id: &'a str) -> Opening<'a> {
-        Opening { socket, address, client_id, next_id: 0 }
+impl<'a> ConnectionSetup<'a> {
+    pub(crate) fn new(socket: Socket, address: &'a str, client_id: &'a str) -> ConnectionSetup<'a> {
+        ConnectionSetup { socket, address, client_id, next_id: 0 }
     }
 
     /// Fetches the API versions that the broker supports.
@@ -128,23 +132,23 @@ impl<'a> Opening<'a> {
             client_software_name: "ottla".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        let answer = match self.ask(&request, NEWEST_API_VERSIONS).await {
-            Ok(answer) if answer.error_code != ErrorCode::UNSUPPORTED_VERSION => answer,
+        let response = match self.round_trip(&request, API_VERSIONS_VERSION).await {
+            Ok(response) if response.error_code != ErrorCode::UNSUPPORTED_VERSION => response,
             // A broker that does not support the requested version responds in version 0 (KIP-511).
-            Ok(_) | Err(ClientError::Decode { .. }) => self.ask(&request, 0).await?,
+            Ok(_) | Err(ClientError::Decode { .. }) => self.round_trip(&request, 0).await?,
             Err(failure) => return Err(failure),
         };
-        ClientError::check("ApiVersions", answer.error_code, None)?;
-        Ok(Versions::of(&answer))
+        ClientError::check("ApiVersions", response.error_code, None)?;
+        Ok(Versions::from_response(&response))
     }
 
-    pub(crate) async fn log_in(
+    pub(crate) async fn authenticate(
         &mut self,
         security: &Arc<ClientSecurity>,
         versions: &Versions,
     ) -> Result<Option<Duration>, ClientError> {
         match security.sasl {
-            Some(_) => log_in(self, security, version(self.address, versions)?).await,
+            Some(_) => authenticate(self, security, version(self.address, versions)?).await,
             None => Ok(None),
         }
     }
@@ -163,32 +167,32 @@ pub(crate) fn version(address: &str, versions: &Versions) -> Result<i16, ClientE
         .ok_or_else(|| ClientError::Unsupported { address: address.into(), api })
 }
 
-impl Asks for Opening<'_> {
+impl RoundTrip for ConnectionSetup<'_> {
     fn address(&self) -> &str {
         self.address
     }
 
-    async fn ask<R: Request + Sync>(&mut self, request: &R, version: i16) -> Result<R::Response, ClientError> {
+    async fn round_trip<R: Request + Sync>(&mut self, request: &R, version: i16) -> Result<R::Response, ClientError> {
         let id = self.next_id;
         self.next_id = id.wrapping_add(1);
         let frame = frame::encode_request(request, version, id, Some(self.client_id)).concat();
-        let silent = |reason| ClientError::NoAnswer { address: self.address.into(), reason };
-        let answer = match timeout(ANSWER_TIMEOUT, self.socket.exchange(&frame, ANSWER_MAX_BYTES)).await {
-            Ok(Ok(answer)) => answer,
+        let no_response = |reason| ClientError::NoAnswer { address: self.address.into(), reason };
+        let response = match timeout(RESPONSE_TIMEOUT, self.socket.exchange(&frame, RESPONSE_MAX_BYTES)).await {
+            Ok(Ok(response)) => response,
             Ok(Err(error)) => {
-                return Err(match broken(self.address, error) {
+                return Err(match socket_error(self.address, error) {
                     ClientError::Io { source, .. } if source.kind() == io::ErrorKind::InvalidData => {
-                        silent("the response is not in the Kafka protocol")
+                        no_response("the response is not in the Kafka protocol")
                     }
-                    ClientError::Io { .. } => silent("it closed the connection; check the broker log"),
+                    ClientError::Io { .. } => no_response("it closed the connection; check the broker log"),
                     other => other,
                 });
             }
-            Err(_) => return Err(silent("the request timed out")),
+            Err(_) => return Err(no_response("the request timed out")),
         };
-        if answer.first_chunk::<4>().is_none_or(|found| i32::from_be_bytes(*found) != id) {
-            return Err(silent("the response does not match the request"));
+        if response.first_chunk::<4>().is_none_or(|found| i32::from_be_bytes(*found) != id) {
+            return Err(no_response("the response does not match the request"));
         }
-        decode::<R>(self.address, version, Bytes::from(answer))
+        decode::<R>(self.address, version, Bytes::from(response))
     }
 }
