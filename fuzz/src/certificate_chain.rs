@@ -7,7 +7,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use security::{ServerTls, TlsSettings};
 
-const AUTHORITY: &str = include_str!("../../security/tests/tls/stores/odd-ca.pem");
+const CA_PEM: &str = include_str!("../../security/tests/tls/stores/odd-ca.pem");
 /// Each file has a key, a certificate and optionally an intermediate CA.
 const VALID: [&str; 4] = [
     include_str!("../../security/tests/tls/stores/odd-authority.pem"),
@@ -36,15 +36,17 @@ pub fn check(mut bytes: &[u8]) -> bool {
         chain.push(CertificateDer::from(der));
         bytes = rest;
     }
-    if listener().check_client_chain(&chain, UnixTime::now()).is_err() {
+    if server_tls().check_client_chain(&chain, UnixTime::now()).is_err() {
         return false;
     }
-    let has = |der: &[u8], genuine: &[u8]| der.windows(signed(genuine).len()).any(|part| part == signed(genuine));
+    let has = |der: &[u8], genuine: &[u8]| {
+        der.windows(tbs_certificate(genuine).len()).any(|part| part == tbs_certificate(genuine))
+    };
     let is_presented = |genuine: &[CertificateDer<'_>]| {
         has(&chain[0], &genuine[0]) && genuine[1..].iter().all(|issuer| chain[1..].iter().any(|der| has(der, issuer)))
     };
     // A CA certificate may itself be presented as the client certificate.
-    let mut genuine = VALID.into_iter().chain([AUTHORITY]).map(certificates);
+    let mut genuine = VALID.into_iter().chain([CA_PEM]).map(certificates);
     assert!(genuine.any(|genuine| (0..genuine.len()).any(|start| is_presented(&genuine[start..]))), "a forged chain");
     true
 }
@@ -54,7 +56,7 @@ fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
 }
 
 /// The `tbsCertificate`.
-fn signed(der: &[u8]) -> &[u8] {
+fn tbs_certificate(der: &[u8]) -> &[u8] {
     let element = |der: &[u8]| match der[1] {
         0x81 => 3..3 + usize::from(der[2]),
         _ => 4..4 + usize::from(u16::from_be_bytes([der[2], der[3]])),
@@ -63,11 +65,11 @@ fn signed(der: &[u8]) -> &[u8] {
     &content[..element(content).end]
 }
 
-fn listener() -> &'static ServerTls {
+fn server_tls() -> &'static ServerTls {
     static LISTENER: OnceLock<ServerTls> = OnceLock::new();
     let get = |key: &str| match key {
         "ssl.keystore.key" => Some(VALID[1].to_owned()),
-        "ssl.truststore.certificates" => Some(AUTHORITY.to_owned()),
+        "ssl.truststore.certificates" => Some(CA_PEM.to_owned()),
         "ssl.client.auth" => Some("required".to_owned()),
         _ => None,
     };

@@ -1,18 +1,18 @@
 //! Generators for schemas and payloads that are deeply nested or expand far beyond their length. Random mutation never
 //! produces such inputs.
 
-use schemas::Kind;
+use schemas::SchemaKind;
 
 /// A family of inputs that grows with `n`.
-pub(crate) struct Shape {
+pub(crate) struct Generator {
     pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
+    pub(crate) kind: SchemaKind,
     pub(crate) schema: fn(usize) -> String,
     /// Generates a payload to decode, and also to encode if it is JSON.
     pub(crate) payload: fn(usize) -> Vec<u8>,
 }
 
-const LATE: &str = r#""$schema":"https://json-schema.org/draft/2020-12/schema""#;
+const DRAFT_2020_12: &str = r#""$schema":"https://json-schema.org/draft/2020-12/schema""#;
 const PROTO3: &str = r#"syntax="proto3";"#;
 
 fn nested(open: &str, inner: &str, close: &str, n: usize) -> String {
@@ -27,11 +27,11 @@ fn list(n: usize, item: impl Fn(usize) -> String) -> String {
     joined(n, ",", item)
 }
 
-fn copies(n: usize, item: &str) -> String {
+fn repeated(n: usize, item: &str) -> String {
     vec![item; n].join(",")
 }
 
-fn long(n: usize) -> String {
+fn long_name(n: usize) -> String {
     "x".repeat(10 * n)
 }
 
@@ -68,10 +68,12 @@ fn nested_messages(tag: u8, n: usize) -> Vec<u8> {
 }
 
 fn base64(bytes: &[u8]) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let letters = |chunk: &[u8]| -> String {
         let group = (0..3).fold(0, |group, at| group << 8 | usize::from(chunk.get(at).copied().unwrap_or(0)));
-        (0..4).map(|at| if at > chunk.len() { '=' } else { char::from(LETTERS[group >> (18 - 6 * at) & 63]) }).collect()
+        (0..4)
+            .map(|at| if at > chunk.len() { '=' } else { char::from(ALPHABET[group >> (18 - 6 * at) & 63]) })
+            .collect()
     };
     bytes.chunks(3).map(letters).collect()
 }
@@ -80,8 +82,8 @@ fn record(name: &str, fields: &str) -> String {
     format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#)
 }
 
-fn field(name: &str, of: &str) -> String {
-    format!(r#"{{"name":"{name}","type":{of}}}"#)
+fn field(name: &str, field_type: &str) -> String {
+    format!(r#"{{"name":"{name}","type":{field_type}}}"#)
 }
 
 /// Definitions `d0` to `dn`, each referring to the next.
@@ -94,22 +96,22 @@ fn chain(draft: &str, n: usize, link: impl Fn(&str) -> String) -> String {
 fn inlined_chain(n: usize, link: impl Fn(&str) -> String) -> String {
     let reference = |at: usize| format!(r##"{{"$dynamicRef":"#/x/{at}"}}"##);
     let links = list(n, |at| link(&reference(at)));
-    format!(r#"{{{LATE},"x":[{{"type":"string"}},{links}],"anyOf":[{}]}}"#, list(n + 1, reference))
+    format!(r#"{{{DRAFT_2020_12},"x":[{{"type":"string"}},{links}],"anyOf":[{}]}}"#, list(n + 1, reference))
 }
 
-const fn avro(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Shape {
-    Shape { name, kind: Kind::Avro, schema, payload }
+const fn avro(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Generator {
+    Generator { name, kind: SchemaKind::Avro, schema, payload }
 }
 
-const fn json(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Shape {
-    Shape { name, kind: Kind::Json, schema, payload }
+const fn json(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Generator {
+    Generator { name, kind: SchemaKind::Json, schema, payload }
 }
 
-const fn protobuf(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Shape {
-    Shape { name, kind: Kind::Protobuf, schema, payload }
+const fn protobuf(name: &'static str, schema: fn(usize) -> String, payload: fn(usize) -> Vec<u8>) -> Generator {
+    Generator { name, kind: SchemaKind::Protobuf, schema, payload }
 }
 
-pub(crate) const SHAPES: &[Shape] = &[
+pub(crate) const GENERATORS: &[Generator] = &[
     protobuf("nested groups", |n| format!("message A{{{}}}", nested("optional group G=1{", "", "}", n)), twos),
     protobuf("groups in oneofs", |n| format!("message A{{{}}}", nested("oneof o{group G=1{", "", "}}", n)), twos),
     protobuf("groups in extensions", |n| nested("extend A{optional group A=1{", "", "}}", n), twos),
@@ -146,7 +148,7 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| {
             format!(
                 r#"{{"a":{}}}"#,
-                nested(r#"{"@type":"/M","a":"#, &format!(r#"{{"@type":"/M","s":"{}"}}"#, long(n)), "}", 90)
+                nested(r#"{"@type":"/M","a":"#, &format!(r#"{{"@type":"/M","s":"{}"}}"#, long_name(n)), "}", 90)
             )
             .into_bytes()
         },
@@ -164,16 +166,26 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| [0x0a, 0].repeat(n),
     ),
     protobuf("many maps", |n| format!("message a{{{}}}", joined(n, "", |at| format!("map<bool,a>b={at};"))), twos),
-    protobuf("many list items", |n| format!("option a=[{}];", copies(n, "1")), twos),
+    protobuf("many list items", |n| format!("option a=[{}];", repeated(n, "1")), twos),
     protobuf(
         "options of many ranges",
-        |n| format!(r#"message a{{extensions {}[declaration={{type:"{}"}}];}}"#, copies(n.min(9000), "1"), long(n)),
+        |n| {
+            format!(
+                r#"message a{{extensions {}[declaration={{type:"{}"}}];}}"#,
+                repeated(n.min(9000), "1"),
+                long_name(n)
+            )
+        },
         twos,
     ),
-    protobuf("long package", |n| format!("{PROTO3}package {};message a{{{}}}", long(49), "a b=1;".repeat(n)), twos),
+    protobuf(
+        "long package",
+        |n| format!("{PROTO3}package {};message a{{{}}}", long_name(49), "a b=1;".repeat(n)),
+        twos,
+    ),
     protobuf(
         "long constant",
-        |n| format!("{PROTO3}message a{{repeated e b=1;}}enum e{{{}=2;}}", long(n)),
+        |n| format!("{PROTO3}message a{{repeated e b=1;}}enum e{{{}=2;}}", long_name(n)),
         |n| [vec![0x0a], varint(10 * n), twos(n)].concat(),
     ),
     protobuf(
@@ -201,7 +213,7 @@ pub(crate) const SHAPES: &[Shape] = &[
     avro(
         "chain of repeated definitions",
         |n| {
-            let link = |at: usize, of: &str| record(&format!("R{at}"), &field("f", of));
+            let link = |at: usize, field_type: &str| record(&format!("R{at}"), &field("f", field_type));
             let by_name =
                 |at: usize| if at == 0 { link(0, r#""int""#) } else { link(at, &format!(r#""R{}""#, at - 1)) };
             format!("[{},{}]", by_name(0), list(n, |at| link(at + 1, &by_name(at))))
@@ -232,7 +244,7 @@ pub(crate) const SHAPES: &[Shape] = &[
     ),
     avro(
         "long namespace",
-        |n| record(&format!("{}.R", long(n)), &list(n, |at| field(&format!("f{at}"), r#"["int","R"]"#))),
+        |n| record(&format!("{}.R", long_name(n)), &list(n, |at| field(&format!("f{at}"), r#"["int","R"]"#))),
         twos,
     ),
     avro(
@@ -240,7 +252,7 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| {
             format!(
                 r#"{{"type":"fixed","size":1,"name":"{}.F","aliases":[{}]}}"#,
-                long(n),
+                long_name(n),
                 list(n, |at| format!(r#""a{at}""#))
             )
         },
@@ -248,8 +260,8 @@ pub(crate) const SHAPES: &[Shape] = &[
     ),
     avro(
         "many numbers",
-        |n| format!(r#"{{"type":"array","items":"int","x":[{}]}}"#, copies(n, "[0]")),
-        |n| format!("[{}]", copies(n, "0")).into_bytes(),
+        |n| format!(r#"{{"type":"array","items":"int","x":[{}]}}"#, repeated(n, "[0]")),
+        |n| format!("[{}]", repeated(n, "0")).into_bytes(),
     ),
     json(
         "nested items",
@@ -268,27 +280,27 @@ pub(crate) const SHAPES: &[Shape] = &[
     ),
     json(
         "nested items of a later draft",
-        |n| format!(r#"{{{LATE},"items":{}}}"#, nested(r#"{"items":"#, "{}", "}", n)),
+        |n| format!(r#"{{{DRAFT_2020_12},"items":{}}}"#, nested(r#"{"items":"#, "{}", "}", n)),
         object,
     ),
     json("chain of references", |n| chain(r#""title":"t""#, n, str::to_owned), object),
     json("chain of branches", |n| chain(r#""title":"t""#, n, |next| format!(r#"{{"anyOf":[{next},{next}]}}"#)), object),
     json(
         "chain of allOf",
-        |n| chain(LATE, n, |next| format!(r#"{{"allOf":[{next},{next}]}}"#)),
+        |n| chain(DRAFT_2020_12, n, |next| format!(r#"{{"allOf":[{next},{next}]}}"#)),
         |_| br#""a""#.to_vec(),
     ),
     json(
         "chain of unevaluated",
         |n| {
-            chain(LATE, n, |next| format!(r#"{{"unevaluatedProperties":true,"if":false,"else":{next}}}"#))
+            chain(DRAFT_2020_12, n, |next| format!(r#"{{"unevaluatedProperties":true,"if":false,"else":{next}}}"#))
                 .replace("string", "object")
         },
         object,
     ),
     json(
         "chain of dependencies",
-        |n| chain(LATE, n.min(190), |next| format!(r#"{{"dependentSchemas":{{"p0":{next}}}}}"#)),
+        |n| chain(DRAFT_2020_12, n.min(190), |next| format!(r#"{{"dependentSchemas":{{"p0":{next}}}}}"#)),
         wide_object,
     ),
     json("chain of inlined references", |n| inlined_chain(n, |before| format!(r#"{{"not":{before}}}"#)), object),
@@ -302,7 +314,7 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| {
             let bottom = |at: usize| format!(r##"{{"$defs":{{"d":{{"$ref":"#/x/{}"}}}}}}"##, at + 1);
             format!(
-                r##"{{{LATE},"$ref":"#/x/0","x":[{},{{}}]}}"##,
+                r##"{{{DRAFT_2020_12},"$ref":"#/x/0","x":[{},{{}}]}}"##,
                 list(5, |at| nested(r#"{"items":"#, &bottom(at), "}", n))
             )
         },
@@ -310,14 +322,14 @@ pub(crate) const SHAPES: &[Shape] = &[
     ),
     json(
         "repeated types",
-        |n| nested(r#"{"type":["array","array"],"items":"#, &format!(r#"{{"title":"{}"}}"#, long(n)), "}", 17),
+        |n| nested(r#"{"type":["array","array"],"items":"#, &format!(r#"{{"title":"{}"}}"#, long_name(n)), "}", 17),
         object,
     ),
     json(
         "many references to a large enum",
         |n| {
             format!(
-                r#"{{{LATE},"$defs":{{"e":{{"enum":[{}]}},{}}}}}"#,
+                r#"{{{DRAFT_2020_12},"$defs":{{"e":{{"enum":[{}]}},{}}}}}"#,
                 list(n, |at| at.to_string()),
                 list(n, |at| format!(r##""d{at}":{{"$ref":"#/$defs/e"}}"##))
             )
@@ -329,7 +341,7 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| {
             format!(
                 r#"{{"x":{{"title":"{}"}},"anyOf":[{}]}}"#,
-                long(10 * n),
+                long_name(10 * n),
                 list(n, |at| format!(r##"{{"$ref":"#{at}/x"}}"##))
             )
         },
@@ -338,7 +350,11 @@ pub(crate) const SHAPES: &[Shape] = &[
     json(
         "long base URI",
         |n| {
-            format!(r#"{{"$id":"http://h/{}/","anyOf":[{}]}}"#, long(400), list(n, |at| format!(r#"{{"$id":"{at}"}}"#)))
+            format!(
+                r#"{{"$id":"http://h/{}/","anyOf":[{}]}}"#,
+                long_name(400),
+                list(n, |at| format!(r#"{{"$id":"{at}"}}"#))
+            )
         },
         object,
     ),
@@ -362,7 +378,7 @@ pub(crate) const SHAPES: &[Shape] = &[
         |n| {
             format!(
                 r#"{{"properties":{{"{}":{{"properties":{{{}}}}}}}}}"#,
-                long(n),
+                long_name(n),
                 list(n, |at| format!(r#""p{at}":{{"type":"string"}}"#))
             )
         },
@@ -377,7 +393,7 @@ pub(crate) const SHAPES: &[Shape] = &[
     ),
     json(
         "many numbers",
-        |n| format!(r#"{{"enum":[{}]}}"#, copies(n, "[0]")),
-        |n| format!("[{}]", copies(n, "[0]")).into_bytes(),
+        |n| format!(r#"{{"enum":[{}]}}"#, repeated(n, "[0]")),
+        |n| format!("[{}]", repeated(n, "[0]")).into_bytes(),
     ),
 ];

@@ -39,7 +39,7 @@ fn serve(input: &[u8], read_bytes: usize) -> Vec<String> {
     let service = service_fn(|mut request: Request<Incoming>| {
         let accepted = framing.borrow_mut().accept(&request);
         async move {
-            accepted.map_err(|refusal| io::Error::other(refusal.why))?;
+            accepted.map_err(|rejection| io::Error::other(rejection.reason))?;
             let mut text = format!("{} {} ", request.method(), request.uri());
             while let Some(frame) = poll_fn(|context| Pin::new(request.body_mut()).poll_frame(context)).await {
                 let data = frame.map_err(io::Error::other)?.into_data().unwrap_or_default();

@@ -15,33 +15,33 @@ const MAX_UNCOMPRESSED_BYTES: usize = 1 << 20;
 /// Checks a request frame without its length prefix. Returns whether it decodes.
 pub fn check_request(frame: &[u8]) -> bool {
     let Ok((header, body)) = RequestHeader::decode(Bytes::copy_from_slice(frame)) else { return false };
-    let Some(api) = known(header.api_key, header.api_version) else { return false };
-    is_stable(api.recode_request, body, header.api_version)
+    let Some(api) = find_api(header.api_key, header.api_version) else { return false };
+    round_trips(api.recode_request, body, header.api_version)
 }
 
 /// Checks an API key and version followed by a response frame without its length prefix. Returns whether it decodes.
 pub fn check_response(bytes: &[u8]) -> bool {
     let mut decoder = Decoder::new(Bytes::copy_from_slice(bytes));
     let (Ok(key), Ok(version)) = (decoder.i16(), decoder.i16()) else { return false };
-    let Some(api) = known(key, version) else { return false };
+    let Some(api) = find_api(key, version) else { return false };
     if frame::skip_response_header(key, version, &mut decoder).is_err() {
         return false;
     }
-    is_stable(api.recode_response, decoder.rest(), version)
+    round_trips(api.recode_response, decoder.rest(), version)
 }
 
-fn known(key: i16, version: i16) -> Option<&'static ApiInfo> {
+fn find_api(key: i16, version: i16) -> Option<&'static ApiInfo> {
     messages::ALL.iter().find(|api| api.key == key && api.versions.contains(&version))
 }
 
 /// Returns whether the body decodes, and asserts that a decoded message round-trips.
-fn is_stable(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body: Bytes, version: i16) -> bool {
+fn round_trips(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body: Bytes, version: i16) -> bool {
     let Ok(written) = recode(&mut Decoder::new(body.clone()), version) else { return false };
     let written = written.into_bytes();
     // Append the original because the frame size limits the item count, and re-encoding drops unknown tags.
     let mut decoder = Decoder::new([&written[..], &body[..]].concat().into());
-    let again = recode(&mut decoder, version).expect("what was written can be read");
-    assert_eq!(decoder.remaining(), body.len(), "what was written is read to its end");
+    let again = recode(&mut decoder, version).expect("an encoded message decodes");
+    assert_eq!(decoder.remaining(), body.len(), "decoding consumes the whole encoded message");
     assert_eq!(again.into_bytes(), written, "the same message is written in the same bytes");
     true
 }
@@ -59,18 +59,18 @@ pub fn check_messages(bytes: &[u8]) -> bool {
 }
 
 fn with_checksums(bytes: &[u8]) -> Vec<u8> {
-    let mut mended = bytes.to_vec();
+    let mut fixed = bytes.to_vec();
     let mut start = 0;
-    while let Some(size) = mended.get(start + 8..start + 12).and_then(|size| size.first_chunk()) {
+    while let Some(size) = fixed.get(start + 8..start + 12).and_then(|size| size.first_chunk()) {
         let end = usize::try_from(i32::from_be_bytes(*size)).map_or(start, |size| start + 12 + size);
-        if end < start + 16 || end > mended.len() {
+        if end < start + 16 || end > fixed.len() {
             break;
         }
-        let crc = crc32fast::hash(&mended[start + 16..end]);
-        mended[start + 12..start + 16].copy_from_slice(&crc.to_be_bytes());
+        let crc = crc32fast::hash(&fixed[start + 16..end]);
+        fixed[start + 12..start + 16].copy_from_slice(&crc.to_be_bytes());
         start = end;
     }
-    mended
+    fixed
 }
 
 fn is_message_set(bytes: &[u8]) -> bool {
@@ -80,14 +80,14 @@ fn is_message_set(bytes: &[u8]) -> bool {
     assert!(batch.is_crc_valid());
     let mut record_count = 0;
     let walked = walk_records(&batch, MAX_UNCOMPRESSED_BYTES, |_| record_count += 1);
-    assert!(walked.expect("a producer could have written it").is_in_order);
+    assert!(walked.expect("an up-converted batch is valid").is_in_order);
     assert_eq!(record_count, converted.record_count);
-    check_down(&batch);
+    check_down_conversion(&batch);
     true
 }
 
 /// Down-conversion must either fail or yield complete messages in the requested format.
-fn check_down(batch: &Batch<'_>) {
+fn check_down_conversion(batch: &Batch<'_>) {
     for format in [MessageFormat::V0, MessageFormat::V1] {
         let conversion = DownConversion {
             format,
@@ -101,13 +101,13 @@ fn check_down(batch: &Batch<'_>) {
             continue;
         }
         assert!(set.len() <= MAX_UNCOMPRESSED_BYTES);
-        let is_sound = |message: Message<'_>| message.is_crc_valid() && message.format == format;
-        assert!(messages(&set).all(|message| message.is_ok_and(is_sound)));
+        let is_valid = |message: Message<'_>| message.is_crc_valid() && message.format == format;
+        assert!(messages(&set).all(|message| message.is_ok_and(is_valid)));
     }
 }
 
 fn check_batch(batch: &Batch<'_>) {
-    check_down(batch);
+    check_down_conversion(batch);
     check_walk(batch);
     batch.control_type();
     batch.end_txn_marker();
@@ -147,20 +147,20 @@ fn check_walk(batch: &Batch<'_>) {
         records.as_ref().map_or(Err(()), |records| records.iter().collect::<Result<Vec<_>, _>>().map_err(drop));
     assert_eq!(walked.is_ok(), records.is_ok(), "{walked:?}");
     let (Ok(walked), Ok(records)) = (walked, records) else { return };
-    let is_stamped = batch.timestamp_type() == TimestampType::LogAppendTime;
+    let is_log_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
     assert_eq!(outlines.len(), records.len());
     for (outline, record) in outlines.iter().zip(&records) {
         assert_eq!(outline.has_key, record.key.is_some());
         assert_eq!(batch.base_offset().saturating_add(i64::from(outline.offset_delta)), record.offset);
-        assert!(is_stamped || outline.timestamp == record.timestamp);
+        assert!(is_log_append_time || outline.timestamp == record.timestamp);
     }
     for codec in Codec::ALL {
-        let anew = rewrite(batch, &walked, (codec, None), usize::MAX).expect("what was walked can be written");
-        let anew = Batch::parse(&anew).expect("it is a batch");
-        assert!(anew.is_crc_valid() && anew.codec() == codec);
-        let again = walk_records(&anew, 2 * MAX_UNCOMPRESSED_BYTES, |_| {}).expect("it can be walked");
+        let rewritten = rewrite(batch, &walked, (codec, None), usize::MAX).expect("a validated batch can be rewritten");
+        let rewritten = Batch::parse(&rewritten).expect("it is a batch");
+        assert!(rewritten.is_crc_valid() && rewritten.codec() == codec);
+        let again = walk_records(&rewritten, 2 * MAX_UNCOMPRESSED_BYTES, |_| {}).expect("it can be walked");
         assert!(again.is_in_order && again.is_common && again.max_timestamp == walked.max_timestamp);
-        let set = anew.records(2 * MAX_UNCOMPRESSED_BYTES).expect("it can be read");
+        let set = rewritten.records(2 * MAX_UNCOMPRESSED_BYTES).expect("it can be read");
         for (again, record) in set.iter().zip(&records) {
             let again = again.expect("its records are well-formed");
             assert_eq!((again.key, again.value, again.headers), (record.key, record.value, record.headers));

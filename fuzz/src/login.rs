@@ -8,7 +8,7 @@ use security::{
 use std::sync::OnceLock;
 
 /// Message separator. This byte never occurs in UTF-8.
-const END: u8 = 0xff;
+const SEPARATOR: u8 = 0xff;
 
 /// The seed corpus, in the input format of `check`.
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -27,7 +27,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds: Vec<Vec<u8>> = texts.map(|text| text.as_bytes().to_vec()).into();
     // NUL is part of a PLAIN message, not a separator.
     for seed in seeds.iter_mut().filter(|seed| seed[0] != b'p') {
-        seed.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = END);
+        seed.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = SEPARATOR);
     }
     seeds.push(format!("t{unsigned}").into_bytes());
     seeds
@@ -38,24 +38,27 @@ pub fn check(bytes: &[u8]) -> bool {
     let Some((kind, rest)) = bytes.split_first() else { return false };
     let text = String::from_utf8_lossy(rest);
     match kind {
-        b'j' => is_told(&text, parse_jaas(&text).map(|module| is_stable(&module))),
+        b'j' => check_error_message(&text, parse_jaas(&text).map(|module| assert_quoted_round_trip(&module))),
         b'f' => {
             let entries = parse_jaas_file(&text);
-            is_told(&text, entries.map(|entries| entries.values().flatten().for_each(is_stable)))
+            check_error_message(
+                &text,
+                entries.map(|entries| entries.values().flatten().for_each(assert_quoted_round_trip)),
+            )
         }
-        b'p' => serve(Mechanism::Plain, rest),
-        b's' => serve(Mechanism::ScramSha256, rest),
-        b'l' => serve(Mechanism::ScramSha512, rest),
-        b'o' => serve(Mechanism::OAuthBearer, rest),
-        b'c' => log_in(&SaslClient::scram(Mechanism::ScramSha256, "alice", Secret::new("secret")), rest),
-        b'b' => log_in(&SaslClient::plain("alice", Secret::new("secret")), rest),
-        b't' => is_token(&text),
+        b'p' => run_server(Mechanism::Plain, rest),
+        b's' => run_server(Mechanism::ScramSha256, rest),
+        b'l' => run_server(Mechanism::ScramSha512, rest),
+        b'o' => run_server(Mechanism::OAuthBearer, rest),
+        b'c' => run_client(&SaslClient::scram(Mechanism::ScramSha256, "alice", Secret::new("secret")), rest),
+        b'b' => run_client(&SaslClient::plain("alice", Secret::new("secret")), rest),
+        b't' => is_valid_token(&text),
         _ => false,
     }
 }
 
 /// Asserts that a parse error has a line number.
-fn is_told(text: &str, result: Result<(), String>) -> bool {
+fn check_error_message(text: &str, result: Result<(), String>) -> bool {
     if let Err(error) = &result {
         assert!(error.starts_with("line "), "{text}: {error}");
     }
@@ -63,7 +66,7 @@ fn is_told(text: &str, result: Result<(), String>) -> bool {
 }
 
 /// Asserts that a module parses identically when all its tokens are quoted.
-fn is_stable(module: &JaasModule) {
+fn assert_quoted_round_trip(module: &JaasModule) {
     let quoted = |text: &str| {
         let text = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
         format!("\"{text}\"")
@@ -81,32 +84,32 @@ fn is_stable(module: &JaasModule) {
 }
 
 /// Feeds all messages to a server exchange, even after it ends. SCRAM must never succeed without the password.
-fn serve(mechanism: Mechanism, messages: &[u8]) -> bool {
+fn run_server(mechanism: Mechanism, messages: &[u8]) -> bool {
     let mut exchange = ServerExchange::new(mechanism);
-    let (mut is_over, mut is_in) = (false, false);
-    let separator = if mechanism == Mechanism::Plain { None } else { Some(END) };
+    let (mut is_finished, mut is_authenticated) = (false, false);
+    let separator = if mechanism == Mechanism::Plain { None } else { Some(SEPARATOR) };
     for message in messages.split(|byte| Some(*byte) == separator) {
-        match exchange.next(message, &Known) {
-            SaslStep::Challenge(answer) => assert!(!is_over && !answer.is_empty()),
+        match exchange.next(message, &StubAccounts) {
+            SaslStep::Challenge(response) => assert!(!is_finished && !response.is_empty()),
             SaslStep::Done { user, .. } => {
-                assert!(!is_over && !user.is_empty() && user != "*");
+                assert!(!is_finished && !user.is_empty() && user != "*");
                 assert!(matches!(mechanism, Mechanism::Plain | Mechanism::OAuthBearer), "{user}");
-                (is_over, is_in) = (true, true);
+                (is_finished, is_authenticated) = (true, true);
             }
-            SaslStep::Failed { client_message: told, reason } => {
-                assert!(!told.is_empty() && reason.len() < 4096, "{reason}");
-                is_over = true;
+            SaslStep::Failed { client_message, reason } => {
+                assert!(!client_message.is_empty() && reason.len() < 4096, "{reason}");
+                is_finished = true;
             }
         }
     }
-    is_in
+    is_authenticated
 }
 
 /// Runs a client exchange. A SCRAM client must never accept a server that does not know the password.
-fn log_in(login: &SaslClient, answers: &[u8]) -> bool {
+fn run_client(login: &SaslClient, responses: &[u8]) -> bool {
     let (mut exchange, _) = login.start(0).expect("a password needs nothing else");
-    for answer in answers.split(|byte| *byte == END) {
-        match exchange.next(answer) {
+    for response in responses.split(|byte| *byte == SEPARATOR) {
+        match exchange.next(response) {
             Ok(None) => assert_eq!(login.mechanism(), Mechanism::Plain),
             Ok(Some(_)) => {}
             Err(_) => return false,
@@ -115,11 +118,11 @@ fn log_in(login: &SaslClient, answers: &[u8]) -> bool {
     true
 }
 
-fn is_token(text: &str) -> bool {
+fn is_valid_token(text: &str) -> bool {
     static VERIFIER: OnceLock<BearerVerifier> = OnceLock::new();
     let verifier = VERIFIER.get_or_init(|| {
         let settings = BearerSettings::read(&|key| (key == "ottla.oauthbearer.unsecured").then(|| "true".into()));
-        BearerVerifier::new(settings.expect("that is enough"))
+        BearerVerifier::new(settings.expect("the settings are valid"))
     });
     verifier.verify(text, 1000).is_ok_and(|bearer| {
         assert!(!bearer.user.trim().is_empty() && bearer.expires_unix_ms > 1000);
@@ -128,9 +131,9 @@ fn is_token(text: &str) -> bool {
 }
 
 /// Stub accounts. SCRAM credentials match no known password, while PLAIN and OAUTHBEARER succeed.
-struct Known;
+struct StubAccounts;
 
-impl CredentialStore for Known {
+impl CredentialStore for StubAccounts {
     fn plain(&self, user: &str, _: &Secret) -> PasswordCheck {
         assert!(!user.is_empty() && !user.contains('\0'));
         PasswordCheck::Correct

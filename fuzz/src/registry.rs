@@ -7,14 +7,14 @@ const TOPIC: &str = include_str!("../../registry/tests/registry/topic.txt");
 const CONVERSATION: &str = include_str!("../../registry/tests/registry/conversation.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// Number of records and of requests in each seed.
-const PART: usize = 24;
+const LINES_PER_SEED: usize = 24;
 
 /// The seed corpus. Each line is either a record (key, tab, value) or a request with its body.
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     let records: Vec<&str> = TOPIC.lines().collect();
     let is_request = |line: &&str| line.split_once(' ').is_some_and(|(method, _)| METHODS.contains(&method));
     let requests: Vec<&str> = CONVERSATION.lines().filter(is_request).collect();
-    let parts = requests.chunks(PART).zip(records.chunks(PART).cycle());
+    let parts = requests.chunks(LINES_PER_SEED).zip(records.chunks(LINES_PER_SEED).cycle());
     parts.map(|(requests, records)| [records, requests].concat().join("\n").into_bytes()).collect()
 }
 
@@ -30,8 +30,8 @@ pub(super) fn check(bytes: &[u8]) -> usize {
             continue;
         }
         let Ok(line) = std::str::from_utf8(line) else { continue };
-        let mut words = line.splitn(3, ' ');
-        let [method, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
+        let mut fields = line.splitn(3, ' ');
+        let [method, target, body] = [(); 3].map(|()| fields.next().unwrap_or_default());
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let request = Request {
             method,
@@ -43,26 +43,26 @@ pub(super) fn check(bytes: &[u8]) -> usize {
             body: body.as_bytes(),
             may_read: None,
         };
-        registry.rights(&request);
-        let answer = ask(&mut registry, &request);
-        assert!(matches!(answer.status, 200..500), "{line}: {answer:?}");
-        let is_bare = path.ends_with("/schema") || answer.body.is_empty();
-        assert!(is_bare || Value::parse(&answer.body).is_ok(), "{line}: {answer:?}");
-        count += usize::from(answer.status == 200);
+        registry.required_permissions(&request);
+        let response = handle_and_apply(&mut registry, &request);
+        assert!(matches!(response.status, 200..500), "{line}: {response:?}");
+        let is_bare = path.ends_with("/schema") || response.body.is_empty();
+        assert!(is_bare || Value::parse(&response.body).is_ok(), "{line}: {response:?}");
+        count += usize::from(response.status == 200);
     }
     count
 }
 
-fn ask(registry: &mut Registry, request: &Request<'_>) -> Response {
+fn handle_and_apply(registry: &mut Registry, request: &Request<'_>) -> Response {
     match registry.handle(request, true) {
-        Outcome::Answer(answer) => answer,
-        Outcome::Write { records, answer } => {
+        Outcome::Respond(response) => response,
+        Outcome::Write { records, response } => {
             assert!(!records.is_empty());
             for record in &records {
                 registry.apply(registry.next_offset(), 0, &record.key, record.value.as_deref());
             }
-            answer
+            response
         }
-        Outcome::Leader => panic!("it leads: {request:?}"),
+        Outcome::ForwardToLeader => panic!("the leader must not forward a request: {request:?}"),
     }
 }

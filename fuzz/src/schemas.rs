@@ -4,11 +4,11 @@
 mod generated;
 
 use schemas::document::Value;
-use schemas::{Kind, Schema, Strictness};
+use schemas::{Schema, SchemaKind, Strictness};
 
 /// Separates the parts of an input. This byte never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
-/// Starts an input that names one of [`generated::SHAPES`] in one byte, and its size in two.
+/// Starts an input that names one of [`generated::GENERATORS`] in one byte, and its size in two.
 const GENERATED: u8 = b'G';
 const JSON: &str = include_str!("../../schemas/tests/golden/json_schema.jsonl");
 const PROTOBUF: &str = include_str!("../../schemas/tests/protobuf/golden.jsonl");
@@ -46,19 +46,19 @@ fn input(letter: u8, texts: &[&str]) -> Vec<u8> {
 /// Parses both schemas, compares them in both directions and decodes the payload with the first. Returns whether the
 /// first is valid.
 pub(super) fn check(bytes: &[u8]) -> bool {
-    if let [GENERATED, shape, high, low] = *bytes {
-        let shape = &generated::SHAPES[usize::from(shape) % generated::SHAPES.len()];
-        return check_generated(shape, usize::from(u16::from_be_bytes([high, low])) % 2000 + 1);
+    if let [GENERATED, generator, high, low] = *bytes {
+        let generator = &generated::GENERATORS[usize::from(generator) % generated::GENERATORS.len()];
+        return check_generated(generator, usize::from(u16::from_be_bytes([high, low])) % 2000 + 1);
     }
     let Some((letter, rest)) = bytes.split_first() else { return false };
     let kind = match letter {
-        b'J' => Kind::Json,
-        b'P' => Kind::Protobuf,
-        _ => Kind::Avro,
+        b'J' => SchemaKind::Json,
+        b'P' => SchemaKind::Protobuf,
+        _ => SchemaKind::Avro,
     };
     let mut parts = rest.splitn(3, |byte| *byte == SEPARATOR);
-    let first = parts.next().and_then(|text| read(kind, text));
-    let second = parts.next().and_then(|text| read(kind, text));
+    let first = parts.next().and_then(|text| parse_checked(kind, text));
+    let second = parts.next().and_then(|text| parse_checked(kind, text));
     let Some(schema) = first else { return false };
     if let Some(other) = second {
         for (reader, writer) in [(&schema, &other), (&other, &schema)] {
@@ -69,11 +69,11 @@ pub(super) fn check(bytes: &[u8]) -> bool {
     if let Ok(tags) = schema.tags()
         && let Ok(text) = schema.text_with_tags(&tags, &[])
     {
-        let again = Schema::parse(kind, &text, &[], Strictness::Known);
-        assert!(again.is_ok(), "with the tags that it has it is no schema: {again:?}: {text}");
+        let again = Schema::parse(kind, &text, &[], Strictness::Stored);
+        assert!(again.is_ok(), "the schema is invalid after its own tags are applied: {again:?}: {text}");
     }
     if let Ok(json) = schema.decode(&[0], parts.next().unwrap_or_default()) {
-        Value::parse(&json).expect("a payload is told as JSON");
+        Value::parse(&json).expect("a decoded payload is valid JSON");
         // Re-encoding may fail if a union is ambiguous.
         let _ = schema.encode(&[0], &json);
     }
@@ -81,11 +81,11 @@ pub(super) fn check(bytes: &[u8]) -> bool {
 }
 
 /// Checks only that each operation terminates without panicking.
-fn check_generated(shape: &generated::Shape, size: usize) -> bool {
-    let parse = |text: &str| Schema::parse(shape.kind, text, &[], Strictness::New);
-    let (text, payload) = ((shape.schema)(size), (shape.payload)(size));
+fn check_generated(generator: &generated::Generator, size: usize) -> bool {
+    let parse = |text: &str| Schema::parse(generator.kind, text, &[], Strictness::New);
+    let (text, payload) = ((generator.schema)(size), (generator.payload)(size));
     let Ok(schema) = parse(&text) else { return false };
-    assert!(!schema.normalized_text().is_empty(), "{}", shape.name);
+    assert!(!schema.normalized_text().is_empty(), "{}", generator.name);
     if let Ok(other) = parse(&text.replace("string", "integer")) {
         schema.differences(&other);
     }
@@ -95,19 +95,19 @@ fn check_generated(shape: &generated::Shape, size: usize) -> bool {
 
 /// Parses a schema. For a registrable schema, the stored text must parse and print identically, because the schema ID
 /// depends on it.
-fn read(kind: Kind, text: &[u8]) -> Option<Schema> {
+fn parse_checked(kind: SchemaKind, text: &[u8]) -> Option<Schema> {
     let text = std::str::from_utf8(text).ok()?;
-    let known = Schema::parse(kind, text, &[], Strictness::Known);
+    let stored = Schema::parse(kind, text, &[], Strictness::Stored);
     if let Ok(schema) = Schema::parse(kind, text, &[], Strictness::New) {
-        assert!(known.is_ok(), "it is no longer understood: {known:?}");
+        assert!(stored.is_ok(), "valid as a new schema but not as a stored one: {stored:?}");
         for written in [schema.text(), schema.normalized_text()] {
-            let again = Schema::parse(kind, &written, &[], Strictness::Known);
-            let again = again.unwrap_or_else(|why| panic!("{why}: {written}"));
+            let again = Schema::parse(kind, &written, &[], Strictness::Stored);
+            let again = again.unwrap_or_else(|error| panic!("{error}: {written}"));
             // The Java Protobuf library moves some options on each round trip, and Ottla matches it.
-            assert!(kind == Kind::Protobuf || again.text() == written, "{} was {written}", again.text());
+            assert!(kind == SchemaKind::Protobuf || again.text() == written, "{} was {written}", again.text());
         }
     }
-    let schema = known.ok()?;
+    let schema = stored.ok()?;
     for format in ["resolved", "serialized", "ignore_extensions", "no_metadata"] {
         schema.formatted_text(format);
     }

@@ -21,7 +21,7 @@ const SUITES: [&str; 4] = [
 const HEADER_BYTES: usize = 5;
 const FATAL: u8 = 2;
 
-/// The seed corpus. The first byte selects the cipher suite. Each record is a content type, a [`Damage`], its
+/// The seed corpus. The first byte selects the cipher suite. Each record is a content type, a [`Corruption`], its
 /// argument, the payload length and the payload.
 pub fn seeds() -> Vec<Vec<u8>> {
     let data: &[u8] = &[23, 0, 0, 2, b'h', b'i'];
@@ -47,7 +47,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// A corruption applied to a record in transit.
 #[derive(Clone, Copy, PartialEq)]
-enum Damage {
+enum Corruption {
     None,
     FlipBit,
     SkipSequenceNumber,
@@ -61,7 +61,7 @@ enum Damage {
 
 struct Step<'a> {
     kind: ContentType,
-    damage: Damage,
+    corruption: Corruption,
     argument: u8,
     payload: &'a [u8],
 }
@@ -138,14 +138,14 @@ fn receive(server: &mut ServerConnection, mut record: &[u8]) -> Result<(Vec<u8>,
 
 impl<'a> Step<'a> {
     fn read(bytes: &mut &'a [u8]) -> Option<Step<'a>> {
-        use Damage::*;
-        let (&[kind, damage, argument, length], rest) = bytes.split_first_chunk()?;
+        use Corruption::*;
+        let (&[kind, corruption, argument, length], rest) = bytes.split_first_chunk()?;
         let (payload, rest) = rest.split_at(rest.len().min(length.into()));
         *bytes = rest;
         let all = [None, FlipBit, SkipSequenceNumber, ContentType, MajorVersion, Unencrypted, Truncate, Lengthen];
         Some(Step {
             kind: kind.into(),
-            damage: all.get(usize::from(damage)).copied().unwrap_or(None),
+            corruption: all.get(usize::from(corruption)).copied().unwrap_or(None),
             argument,
             payload,
         })
@@ -188,22 +188,22 @@ impl Client {
     /// Encrypts and corrupts a record. The length in its header is always correct.
     fn seal(&mut self, step: &Step<'_>) -> Vec<u8> {
         let (argument, mut payload) = (usize::from(step.argument), step.payload.to_vec());
-        if step.damage == Damage::Lengthen {
+        if step.corruption == Corruption::Lengthen {
             payload.resize(payload.len() + argument.min(80) * 256, 1);
         }
-        self.sealed += u64::from(step.damage == Damage::SkipSequenceNumber);
+        self.sealed += u64::from(step.corruption == Corruption::SkipSequenceNumber);
         let plain =
             OutboundPlainMessage { typ: step.kind, version: ProtocolVersion::TLSv1_2, payload: payload[..].into() };
         let mut record = self.sealer.encrypt(plain, self.sealed).expect("it is short enough").encode();
         self.sealed += 1;
         let body_bytes = record.len() - HEADER_BYTES;
-        match step.damage {
-            Damage::FlipBit => record[HEADER_BYTES + argument % body_bytes] ^= 1,
-            Damage::ContentType => record[0] = step.argument,
-            Damage::MajorVersion => record[1] = step.argument,
-            Damage::Unencrypted => record = [&[step.kind.into(), 3, 3, 0, 0], step.payload].concat(),
-            Damage::Truncate => record.truncate(HEADER_BYTES + argument % body_bytes),
-            Damage::None | Damage::SkipSequenceNumber | Damage::Lengthen => {}
+        match step.corruption {
+            Corruption::FlipBit => record[HEADER_BYTES + argument % body_bytes] ^= 1,
+            Corruption::ContentType => record[0] = step.argument,
+            Corruption::MajorVersion => record[1] = step.argument,
+            Corruption::Unencrypted => record = [&[step.kind.into(), 3, 3, 0, 0], step.payload].concat(),
+            Corruption::Truncate => record.truncate(HEADER_BYTES + argument % body_bytes),
+            Corruption::None | Corruption::SkipSequenceNumber | Corruption::Lengthen => {}
         }
         let length = u16::try_from(record.len() - HEADER_BYTES).expect("it is short enough");
         record[3..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
@@ -253,10 +253,10 @@ fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
     hello.incoming = exchange(&mut client, &[]);
     let mut handshake = hello.read(tls).ok().flatten().expect("a whole ClientHello");
     loop {
-        let is_over = handshake.advance().expect("a valid handshake");
+        let is_complete = handshake.advance().expect("a valid handshake");
         let sent = exchange(&mut client, &std::mem::take(&mut handshake.outgoing));
         handshake.incoming.extend(sent);
-        if is_over {
+        if is_complete {
             return (handshake.finish().expect("it is over").session, Client::new(client));
         }
     }

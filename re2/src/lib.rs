@@ -7,21 +7,21 @@
 //! engine matches RE2's syntax exactly.
 
 mod char_set;
-mod named;
+mod named_classes;
 mod translate;
 
 use regex_lite::{Regex, RegexBuilder};
 
 /// Limits the compiled size of a pattern, because clients supply patterns.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
+const MAX_COMPILED_BYTES: usize = 1 << 20;
 /// Any longer pattern would exceed the compiled size limit.
-const TEXT_BYTES_MAX: usize = 64 << 10;
+const MAX_PATTERN_BYTES: usize = 64 << 10;
 /// The maximum nesting depth of groups. RE2 has no limit, but parsing takes a stack frame per level.
-const NEST_MAX: u32 = 250;
+const MAX_NESTING: u32 = 250;
 
 const TOO_LARGE: &str = "expression too large";
 
-/// Whether an error of [`Pattern::within`] says that a higher limit might be enough.
+/// Whether an error of [`Pattern::with_size_limit`] says that a higher limit might be enough.
 pub fn is_too_large(error: &str) -> bool {
     error == TOO_LARGE || error.contains("size limit")
 }
@@ -33,19 +33,19 @@ pub struct Pattern(Regex);
 impl Pattern {
     /// Compiles a pattern with the default size limit.
     pub fn new(pattern: &str) -> Result<Pattern, String> {
-        Pattern::within(pattern, PATTERN_BYTES_MAX)
+        Pattern::with_size_limit(pattern, MAX_COMPILED_BYTES)
     }
 
-    /// Compiles a pattern whose compiled size may be at most `bytes_max`. Matching time is proportional to that size.
-    pub fn within(pattern: &str, bytes_max: usize) -> Result<Pattern, String> {
-        if pattern.len() > TEXT_BYTES_MAX {
+    /// Compiles a pattern whose compiled size may be at most `max_bytes`. Matching time is proportional to that size.
+    pub fn with_size_limit(pattern: &str, max_bytes: usize) -> Result<Pattern, String> {
+        if pattern.len() > MAX_PATTERN_BYTES {
             return Err(TOO_LARGE.to_owned());
         }
-        let bytes_max = bytes_max.min(PATTERN_BYTES_MAX);
+        let max_bytes = max_bytes.min(MAX_COMPILED_BYTES);
         // A class such as `\pL` expands to kilobytes. The text of a range is less than three times its compiled size.
-        let translated = translate::translate(pattern, 3 * bytes_max + 4 * pattern.len())?;
+        let translated = translate::translate(pattern, 3 * max_bytes + 4 * pattern.len())?;
         let whole =
-            RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(bytes_max).nest_limit(NEST_MAX).build();
+            RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(max_bytes).nest_limit(MAX_NESTING).build();
         whole.map(Pattern).map_err(|error| error.to_string())
     }
 

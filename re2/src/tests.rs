@@ -6,7 +6,7 @@ const NAMES: [&str; 13] =
     ["t848", "t848x", "T848", "orders.eu", "orders-eu", "orders_eu", "a", "b", "ab", "aab", "a.b", "K", ""];
 
 #[test]
-fn the_same_names_match() {
+fn matches_the_same_names_as_re2j() {
     let expressions: [(&str, &[&str]); 39] = [
         (r"^\Qt848\E.*", &["t848", "t848x"]),
         (r"^\pL848$", &["t848", "T848"]),
@@ -56,7 +56,7 @@ fn the_same_names_match() {
 }
 
 #[test]
-fn the_same_expressions_are_refused_in_the_same_words() {
+fn invalid_patterns_are_rejected_with_re2j_messages() {
     let expressions = [
         ("(", "missing closing )"),
         ("a)(b", "unexpected )"),
@@ -111,7 +111,7 @@ fn the_same_expressions_are_refused_in_the_same_words() {
 }
 
 #[test]
-fn beyond_ascii_everything_is_a_letter() {
+fn non_ascii_characters_count_as_letters() {
     let matches = |pattern: &str, text: &str| Pattern::new(pattern).unwrap().matches(text);
     let text = "\u{e9}\u{4e2d}";
     for pattern in [".*", r"\pL+", "[^a]*", "\\Q\u{e9}\\E\u{4e2d}", "(?i)\u{c9}\u{4e2d}", r"[\x{80}-\x{ffff}]+"] {
@@ -122,10 +122,10 @@ fn beyond_ascii_everything_is_a_letter() {
 
 /// The client chooses the pattern, and it may be matched against many topics.
 #[test]
-fn an_expression_has_its_limits() {
+fn oversized_patterns_are_rejected_and_matching_is_linear() {
     for pattern in ["(a{1000}){1000}", &"a".repeat(100_000), &"(".repeat(10_000), &"[[:".repeat(20_000)] {
         assert!(Pattern::new(pattern).is_err(), "{} bytes", pattern.len());
     }
-    let slow_elsewhere = Pattern::new("(a*)*(a|a)*b").unwrap();
-    assert!(!slow_elsewhere.matches(&"a".repeat(10_000)));
+    let pathological = Pattern::new("(a*)*(a|a)*b").unwrap();
+    assert!(!pathological.matches(&"a".repeat(10_000)));
 }

@@ -6,44 +6,44 @@
 use std::collections::BTreeSet;
 
 use super::char_set::CharSet;
-use super::named;
+use super::named_classes;
 
 /// An error message, worded as in RE2.
-type Refusal = &'static str;
+type SyntaxError = &'static str;
 
-const INVALID_RANGE: Refusal = "invalid character class range";
-const INVALID_ESCAPE: Refusal = "invalid escape sequence";
-const INVALID_NAME: Refusal = "invalid named capture";
-const INVALID_FLAGS: Refusal = "invalid or unsupported Perl syntax";
-const INVALID_REPETITION: Refusal = "invalid nested repetition operator";
-const INVALID_COUNT: Refusal = "invalid repeat count";
-const MISSING_BRACKET: Refusal = "missing closing ]";
-const MISSING_PAREN: Refusal = "missing closing )";
-const UNEXPECTED_PAREN: Refusal = "unexpected )";
-const NOTHING_TO_REPEAT: Refusal = "missing argument to repetition operator";
-const TRAILING_BACKSLASH: Refusal = "trailing backslash at end of expression";
-const NAMED_TWICE: Refusal = "duplicate capture group name";
+const INVALID_RANGE: SyntaxError = "invalid character class range";
+const INVALID_ESCAPE: SyntaxError = "invalid escape sequence";
+const INVALID_NAME: SyntaxError = "invalid named capture";
+const INVALID_FLAGS: SyntaxError = "invalid or unsupported Perl syntax";
+const INVALID_REPETITION: SyntaxError = "invalid nested repetition operator";
+const INVALID_COUNT: SyntaxError = "invalid repeat count";
+const MISSING_BRACKET: SyntaxError = "missing closing ]";
+const MISSING_PAREN: SyntaxError = "missing closing )";
+const UNEXPECTED_PAREN: SyntaxError = "unexpected )";
+const NOTHING_TO_REPEAT: SyntaxError = "missing argument to repetition operator";
+const TRAILING_BACKSLASH: SyntaxError = "trailing backslash at end of expression";
+const DUPLICATE_NAME: SyntaxError = "duplicate capture group name";
 
 /// The maximum repetition count.
-const COUNT_MAX: u32 = 1000;
+const MAX_COUNT: u32 = 1000;
 /// The maximum number of digits in a repetition count.
-const COUNT_DIGITS_MAX: usize = 8;
+const MAX_COUNT_DIGITS: usize = 8;
 
 /// The flags set by `(?ims)`. Greediness is not tracked, because it does not affect whether the entire text matches.
 #[derive(Clone, Copy, Default)]
 struct Flags {
     ignores_case: bool,
-    has_lines: bool,
-    dot_is_newline: bool,
+    is_multiline: bool,
+    dot_matches_newline: bool,
 }
 
 /// The last operand in the current expression or group.
 #[derive(Clone, Copy)]
-enum Last {
+enum LastOperand {
     /// There is no operand to repeat.
     Nothing,
     /// An operand that starts at this output position.
-    Piece(usize),
+    Atom(usize),
     /// An operand that starts at this output position and already has a repetition operator.
     Repeated(usize),
 }
@@ -62,7 +62,7 @@ struct Translator<'a> {
     flags: Flags,
     groups: Vec<Group>,
     names: BTreeSet<&'a str>,
-    last: Last,
+    last: LastOperand,
     /// Whether the immediately preceding token is a repetition operator.
     follows_repetition: bool,
     /// Whether the remaining input may contain `:]`. Avoids rescanning it for every `[:`.
@@ -73,19 +73,19 @@ struct Translator<'a> {
 ///
 /// # Errors
 /// The pattern is invalid, or the translation is longer than `max_bytes`.
-pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, Refusal> {
+pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, SyntaxError> {
     let mut translator = Translator {
         rest: pattern,
         out: String::with_capacity(pattern.len()),
         flags: Flags::default(),
         groups: Vec::new(),
         names: BTreeSet::new(),
-        last: Last::Nothing,
+        last: LastOperand::Nothing,
         follows_repetition: false,
         has_name_end: true,
     };
     while let Some(next) = translator.take() {
-        translator.follows_repetition = translator.piece(next)?;
+        translator.follows_repetition = translator.token(next)?;
         if translator.out.len() > max_bytes {
             return Err(super::TOO_LARGE);
         }
@@ -115,17 +115,17 @@ impl<'a> Translator<'a> {
     }
 
     /// Translates one token. Returns whether it counts as a repetition operator.
-    fn piece(&mut self, next: char) -> Result<bool, Refusal> {
+    fn token(&mut self, next: char) -> Result<bool, SyntaxError> {
         match next {
-            '(' => self.open()?,
-            ')' => self.close()?,
+            '(' => self.open_group()?,
+            ')' => self.close_group()?,
             '|' => {
                 self.out.push('|');
-                self.last = Last::Nothing;
+                self.last = LastOperand::Nothing;
             }
-            '^' => self.write(if self.flags.has_lines { "(?m:^)" } else { r"\A" }),
-            '$' => self.write(if self.flags.has_lines { "(?m:$)" } else { r"\z" }),
-            '.' => self.write(if self.flags.dot_is_newline { "(?s:.)" } else { r"[^\n]" }),
+            '^' => self.write(if self.flags.is_multiline { "(?m:^)" } else { r"\A" }),
+            '$' => self.write(if self.flags.is_multiline { "(?m:$)" } else { r"\z" }),
+            '.' => self.write(if self.flags.dot_matches_newline { "(?s:.)" } else { r"[^\n]" }),
             '[' => {
                 let class = self.class()?;
                 self.write_set(&class);
@@ -151,13 +151,13 @@ impl<'a> Translator<'a> {
         Ok(false)
     }
 
-    fn write(&mut self, piece: &str) {
-        self.last = Last::Piece(self.out.len());
-        self.out.push_str(piece);
+    fn write(&mut self, atom: &str) {
+        self.last = LastOperand::Atom(self.out.len());
+        self.out.push_str(atom);
     }
 
     fn write_set(&mut self, set: &CharSet) {
-        self.last = Last::Piece(self.out.len());
+        self.last = LastOperand::Atom(self.out.len());
         set.write(&mut self.out);
     }
 
@@ -165,55 +165,55 @@ impl<'a> Translator<'a> {
         if character.is_ascii_alphanumeric() && !self.flags.ignores_case {
             self.write(character.encode_utf8(&mut [0; 4]));
         } else {
-            let set = self.named(CharSet::range(character.into(), character.into()), false);
+            let set = self.fold_and_negate(CharSet::range(character.into(), character.into()), false);
             self.write_set(&set);
         }
     }
 
     /// Applies the current case flag, and then negation, to a class or class item.
-    fn named(&self, set: CharSet, is_negated: bool) -> CharSet {
+    fn fold_and_negate(&self, set: CharSet, is_negated: bool) -> CharSet {
         let set = if self.flags.ignores_case { set.folded() } else { set };
         if is_negated { set.negated() } else { set }
     }
 
-    fn repeat(&mut self, operator: &str) -> Result<(), Refusal> {
+    fn repeat(&mut self, operator: &str) -> Result<(), SyntaxError> {
         self.take_if("?");
         if self.follows_repetition {
             return Err(INVALID_REPETITION);
         }
         let start = match self.last {
-            Last::Nothing => return Err(NOTHING_TO_REPEAT),
-            Last::Piece(start) => start,
+            LastOperand::Nothing => return Err(NOTHING_TO_REPEAT),
+            LastOperand::Atom(start) => start,
             // Flags may separate two repetitions. The output omits the flags, so it needs a group instead.
-            Last::Repeated(start) => {
+            LastOperand::Repeated(start) => {
                 self.out.insert_str(start, "(?:");
                 self.out.push(')');
                 start
             }
         };
         self.out.push_str(operator);
-        self.last = Last::Repeated(start);
+        self.last = LastOperand::Repeated(start);
         Ok(())
     }
 
     /// Parses a count such as `{2}`, `{2,}` or `{2,3}` after `{`. Returns `None` if the brace is a literal.
-    fn count(&mut self) -> Result<Option<String>, Refusal> {
+    fn count(&mut self) -> Result<Option<String>, SyntaxError> {
         let end = self.rest.find(|next: char| !next.is_ascii_digit() && next != ',').unwrap_or(self.rest.len());
         let (inside, after) = self.rest.split_at(end);
         let Some(after) = after.strip_prefix('}') else { return Ok(None) };
-        let (least, most) = inside.split_once(',').map_or((inside, None), |(least, most)| (least, Some(most)));
+        let (min, max) = inside.split_once(',').map_or((inside, None), |(min, max)| (min, Some(max)));
         let is_number = |text: &str| {
             let is_plain = text.len() == 1 || !text.starts_with('0');
             !text.is_empty() && is_plain && text.bytes().all(|byte| byte.is_ascii_digit())
         };
-        if !is_number(least) || most.is_some_and(|most| !most.is_empty() && !is_number(most)) {
+        if !is_number(min) || max.is_some_and(|max| !max.is_empty() && !is_number(max)) {
             return Ok(None);
         }
         let value =
-            |text: &str| text.parse().ok().filter(|count| text.len() <= COUNT_DIGITS_MAX && *count <= COUNT_MAX);
-        let least: u32 = value(least).ok_or(INVALID_COUNT)?;
-        if let Some(most) = most.filter(|most| !most.is_empty())
-            && value(most).ok_or(INVALID_COUNT)? < least
+            |text: &str| text.parse().ok().filter(|count| text.len() <= MAX_COUNT_DIGITS && *count <= MAX_COUNT);
+        let min: u32 = value(min).ok_or(INVALID_COUNT)?;
+        if let Some(max) = max.filter(|max| !max.is_empty())
+            && value(max).ok_or(INVALID_COUNT)? < min
         {
             return Err(INVALID_COUNT);
         }
@@ -222,40 +222,40 @@ impl<'a> Translator<'a> {
     }
 
     /// Parses what follows `(`: the start of a group, or flags for the rest of the enclosing group.
-    fn open(&mut self) -> Result<(), Refusal> {
-        let mut within = self.flags;
+    fn open_group(&mut self) -> Result<(), SyntaxError> {
+        let mut inner_flags = self.flags;
         if self.take_if("?P<") || self.take_if("?<") {
             let name = self.take_until(">").ok_or(INVALID_NAME)?;
             if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
                 return Err(INVALID_NAME);
             }
             if !self.names.insert(name) {
-                return Err(NAMED_TWICE);
+                return Err(DUPLICATE_NAME);
             }
         } else if self.take_if("?") {
             let opens_group;
-            (within, opens_group) = self.flags()?;
+            (inner_flags, opens_group) = self.flags()?;
             if !opens_group {
-                self.flags = within;
+                self.flags = inner_flags;
                 return Ok(());
             }
         }
         self.groups.push(Group { start: self.out.len(), flags: self.flags });
-        self.flags = within;
+        self.flags = inner_flags;
         self.out.push_str("(?:");
-        self.last = Last::Nothing;
+        self.last = LastOperand::Nothing;
         Ok(())
     }
 
     /// Parses the flags after `(?`. Also returns whether they end in `:`, which opens a group, rather than `)`.
-    fn flags(&mut self) -> Result<(Flags, bool), Refusal> {
+    fn flags(&mut self) -> Result<(Flags, bool), SyntaxError> {
         let mut flags = self.flags;
         let (mut is_on, mut is_complete) = (true, true);
         loop {
             match self.take().ok_or(INVALID_FLAGS)? {
                 'i' => flags.ignores_case = is_on,
-                'm' => flags.has_lines = is_on,
-                's' => flags.dot_is_newline = is_on,
+                'm' => flags.is_multiline = is_on,
+                's' => flags.dot_matches_newline = is_on,
                 'U' => {}
                 '-' if is_on => {
                     (is_on, is_complete) = (false, false);
@@ -268,15 +268,15 @@ impl<'a> Translator<'a> {
         }
     }
 
-    fn close(&mut self) -> Result<(), Refusal> {
+    fn close_group(&mut self) -> Result<(), SyntaxError> {
         let Group { start, flags } = self.groups.pop().ok_or(UNEXPECTED_PAREN)?;
         self.out.push(')');
-        (self.last, self.flags) = (Last::Piece(start), flags);
+        (self.last, self.flags) = (LastOperand::Atom(start), flags);
         Ok(())
     }
 
     /// Translates an escape sequence outside a class.
-    fn escaped(&mut self) -> Result<(), Refusal> {
+    fn escaped(&mut self) -> Result<(), SyntaxError> {
         if self.take_if("Q") {
             let quoted = self.take_until(r"\E").unwrap_or_else(|| std::mem::take(&mut self.rest));
             quoted.chars().for_each(|character| self.literal(character));
@@ -292,19 +292,19 @@ impl<'a> Translator<'a> {
             self.write_set(&set);
         } else {
             let code = self.escaped_character()?;
-            let set = self.named(CharSet::range(code, code), false);
+            let set = self.fold_and_negate(CharSet::range(code, code), false);
             self.write_set(&set);
         }
         Ok(())
     }
 
     /// Parses a class escape such as `\d` or `\pL` after the backslash. Returns `None` for any other escape.
-    fn escaped_class(&mut self) -> Result<Option<CharSet>, Refusal> {
+    fn escaped_class(&mut self) -> Result<Option<CharSet>, SyntaxError> {
         let Some(letter) = self.rest.chars().next() else { return Ok(None) };
         let is_negated = letter.is_ascii_uppercase();
-        if let Some(set) = named::perl(letter.to_ascii_lowercase()) {
+        if let Some(set) = named_classes::perl(letter.to_ascii_lowercase()) {
             self.take();
-            return Ok(Some(self.named(set, is_negated)));
+            return Ok(Some(self.fold_and_negate(set, is_negated)));
         }
         if !matches!(letter, 'p' | 'P') {
             return Ok(None);
@@ -318,13 +318,13 @@ impl<'a> Translator<'a> {
         };
         let name = name.ok_or(INVALID_RANGE)?;
         let plain = name.strip_prefix('^');
-        let set = named::unicode(plain.unwrap_or(name)).ok_or(INVALID_RANGE)?;
+        let set = named_classes::unicode(plain.unwrap_or(name)).ok_or(INVALID_RANGE)?;
         let set = if self.flags.ignores_case { set.folded_in_ascii() } else { set };
         Ok(Some(if is_negated != plain.is_some() { set.negated() } else { set }))
     }
 
     /// Parses a single-character escape after the backslash.
-    fn escaped_character(&mut self) -> Result<u32, Refusal> {
+    fn escaped_character(&mut self) -> Result<u32, SyntaxError> {
         let next = self.take().ok_or(TRAILING_BACKSLASH)?;
         Ok(match next {
             // A single digit is a backreference, which cannot be matched in linear time.
@@ -346,7 +346,7 @@ impl<'a> Translator<'a> {
             't' => 0x09,
             'v' => 0x0b,
             letter if letter.is_ascii_alphanumeric() => return Err(INVALID_ESCAPE),
-            itself => itself.into(),
+            literal => literal.into(),
         })
     }
 
@@ -366,13 +366,13 @@ impl<'a> Translator<'a> {
     }
 
     /// Parses a character class after `[`.
-    fn class(&mut self) -> Result<CharSet, Refusal> {
+    fn class(&mut self) -> Result<CharSet, SyntaxError> {
         let is_negated = self.take_if("^");
         let mut all = CharSet::default();
         let mut is_first = true;
         while is_first || !self.take_if("]") {
             is_first = false;
-            let part = match self.part_with_name()? {
+            let part = match self.named_class_item()? {
                 Some(set) => set,
                 None => {
                     let first = self.class_character()?;
@@ -386,7 +386,7 @@ impl<'a> Translator<'a> {
                     if last < first {
                         return Err(INVALID_RANGE);
                     }
-                    self.named(CharSet::range(first, last), false)
+                    self.fold_and_negate(CharSet::range(first, last), false)
                 }
             };
             all.add(&part);
@@ -395,7 +395,7 @@ impl<'a> Translator<'a> {
     }
 
     /// `[:alpha:]`, `\d` or `\pL` within a class.
-    fn part_with_name(&mut self) -> Result<Option<CharSet>, Refusal> {
+    fn named_class_item(&mut self) -> Result<Option<CharSet>, SyntaxError> {
         let before = self.rest;
         if self.has_name_end && self.take_if("[:") {
             // In `[:]`, the same colon both opens and closes the name.
@@ -404,8 +404,8 @@ impl<'a> Translator<'a> {
             }
             if let Some(name) = self.take_until(":]") {
                 let plain = name.strip_prefix('^');
-                let set = named::posix(plain.unwrap_or(name)).ok_or(INVALID_RANGE)?;
-                return Ok(Some(self.named(set, plain.is_some())));
+                let set = named_classes::posix(plain.unwrap_or(name)).ok_or(INVALID_RANGE)?;
+                return Ok(Some(self.fold_and_negate(set, plain.is_some())));
             }
             (self.has_name_end, self.rest) = (false, before);
         }
@@ -416,7 +416,7 @@ impl<'a> Translator<'a> {
         Ok(set)
     }
 
-    fn class_character(&mut self) -> Result<u32, Refusal> {
+    fn class_character(&mut self) -> Result<u32, SyntaxError> {
         match self.take().ok_or(MISSING_BRACKET)? {
             '\\' => self.escaped_character(),
             character => Ok(character.into()),

@@ -8,7 +8,7 @@ use std::fs;
 use std::hint::black_box;
 use std::time::Instant;
 
-use registry::{Level, Outcome, Registry, Request, SchemaId, Settings};
+use registry::{CompatibilityLevel, Outcome, Registry, Request, SchemaId, Settings};
 
 const SCHEMAS: u32 = 100_000;
 const LOOKUPS: u32 = 1_000_000;
@@ -41,7 +41,8 @@ fn main() {
         .collect();
     let bytes: usize = records.iter().map(|(_, value)| value.len()).sum();
     let before_mb = resident_mb();
-    let mut registry = Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: Level::Backward });
+    let mut registry =
+        Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: CompatibilityLevel::Backward });
     let start = Instant::now();
     for (offset, (key, value)) in records.iter().enumerate() {
         registry.apply(offset.try_into().unwrap(), 0, key.as_bytes(), Some(value.as_bytes()));
@@ -68,8 +69,8 @@ fn main() {
             body: b"",
             may_read: None,
         };
-        let Outcome::Answer(answer) = black_box(registry.handle(&request, false)) else { panic!("{path}") };
-        assert_eq!(answer.status, 200);
+        let Outcome::Respond(response) = black_box(registry.handle(&request, false)) else { panic!("{path}") };
+        assert_eq!(response.status, 200);
     }
     println!("the same over HTTP: {:?}", start.elapsed() / (LOOKUPS / 10));
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use schemas::document::Value;
-use schemas::{Difference, Kind, Strictness};
+use schemas::{Difference, SchemaKind, Strictness};
 
 use crate::Registry;
-use crate::config::{Config, Level, Policy};
+use crate::config::{CompatibilityLevel, CompatibilityPolicy, Config};
 use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
-use crate::json::{Object, texts};
+use crate::json::{ObjectBuilder, string_array};
 use crate::query::Query;
 use crate::store::Version;
 use crate::submission::{Candidate, Submission};
@@ -20,9 +20,9 @@ use crate::version::VersionId;
 const SHOWN_MAX_CHARS: usize = 10 * 1024;
 /// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;
-const OTHER_TYPE: &str = "Incompatible because of different schema type";
+const TYPE_MISMATCH_MESSAGE: &str = "Incompatible because of different schema type";
 /// The metadata property that lists reserved field names.
-const RESERVED: &str = "confluent:reserved";
+const RESERVED_PROPERTY: &str = "confluent:reserved";
 
 impl Registry {
     /// `POST /compatibility/subjects/{subject}/versions`, with an optional version.
@@ -43,21 +43,21 @@ impl Registry {
                 vec![version.ok_or_else(|| Error::version_not_found(number.cast_signed()))?]
             }
         };
-        let config = self.config_in_scope(subject);
-        let normalize = query.is("normalize") || config.normalize == Some(true);
-        let strictness = if config.validate_new_schemas == Some(false) { Strictness::Known } else { Strictness::New };
-        let candidate = self.understood(subject, &submission, strictness, normalize);
+        let config = self.effective_config(subject);
+        let normalize = query.is_true("normalize") || config.normalize == Some(true);
+        let strictness = if config.validate_new_schemas == Some(false) { Strictness::Stored } else { Strictness::New };
+        let candidate = self.parse_candidate(subject, &submission, strictness, normalize);
         let messages = candidate.and_then(|candidate| self.incompatibilities(subject, &config, &candidate, &earlier));
         let messages = match messages {
-            Err(error) if error.is_invalid_schema() && query.is("verbose") => vec![error.message().to_owned()],
+            Err(error) if error.is_invalid_schema() && query.is_true("verbose") => vec![error.message().to_owned()],
             messages => messages?,
         };
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         object.value("is_compatible", messages.is_empty());
-        if query.is("verbose") {
-            object.value("messages", texts(messages.iter().map(String::as_str)));
+        if query.is_true("verbose") {
+            object.value("messages", string_array(messages.iter().map(String::as_str)));
         }
-        Ok(Response::json(object.end()))
+        Ok(Response::json(object.finish()))
     }
 
     /// Returns the incompatibilities with the `earlier` versions, which must be in ascending order. Empty if the
@@ -72,7 +72,8 @@ impl Registry {
         let validates_fields = config.validate_fields == Some(true);
         let mut messages = Vec::new();
         if validates_fields {
-            messages = reserved_fields(&candidate.definition, earlier.last().map(|latest| &*latest.definition));
+            messages =
+                reserved_field_violations(&candidate.definition, earlier.last().map(|latest| &*latest.definition));
         }
         let level = config.level.unwrap_or(self.settings.compatibility);
         let group = |definition: &Definition| {
@@ -82,7 +83,7 @@ impl Registry {
         let wanted = group(&candidate.definition);
         let compared = earlier.iter().rev().filter(|version| group(&version.definition) == wanted);
         let compared = compared.take(if level.is_transitive() { usize::MAX } else { 1 });
-        if level != Level::None {
+        if level != CompatibilityLevel::None {
             for version in compared {
                 let differences = self.version_incompatibilities(subject, config, level, candidate, version)?;
                 if !differences.is_empty() {
@@ -101,36 +102,37 @@ impl Registry {
         &self,
         subject: &str,
         config: &Config,
-        level: Level,
+        level: CompatibilityLevel,
         candidate: &Candidate,
         version: &Version,
     ) -> Result<Vec<String>, Error> {
         let definition = &version.definition;
         if definition.schema_type != candidate.definition.schema_type {
-            return Ok(vec![OTHER_TYPE.to_owned()]);
+            return Ok(vec![TYPE_MISMATCH_MESSAGE.to_owned()]);
         }
-        let old = self.schemas.schema(&self.store, subject, definition).map_err(|why| {
-            Error::invalid_schema(&format!("Version {} of subject {subject} cannot be parsed: {why}", version.number))
+        let old = self.schemas.schema(&self.store, subject, definition).map_err(|error| {
+            Error::invalid_schema(&format!("Version {} of subject {subject} cannot be parsed: {error}", version.number))
         })?;
         let compare = |reader: &schemas::Schema, writer: &schemas::Schema| match config.policy {
-            Some(Policy::Lenient) => reader.lenient_differences(writer),
+            Some(CompatibilityPolicy::Lenient) => reader.lenient_differences(writer),
             _ => reader.differences(writer),
         };
-        let forward = if level.looks_forward() { compare(&old, &candidate.schema) } else { Vec::new() };
-        let backward = if level.looks_back() { compare(&candidate.schema, &old) } else { Vec::new() };
+        let forward = if level.checks_forward() { compare(&old, &candidate.schema) } else { Vec::new() };
+        let backward = if level.checks_backward() { compare(&candidate.schema, &old) } else { Vec::new() };
         let kind = candidate.schema.kind();
-        let forward_messages = forward.iter().map(|difference| message(kind, difference, ["old", "new"]));
-        let backward_messages = backward.iter().map(|difference| message(kind, difference, ["new", "old"]));
+        let forward_messages = forward.iter().map(|difference| format_difference(kind, difference, ["old", "new"]));
+        let backward_messages = backward.iter().map(|difference| format_difference(kind, difference, ["new", "old"]));
         let mut messages: Vec<String> = forward_messages.chain(backward_messages).take(DIFFERENCES_MAX).collect();
         // The old schema is included only if the last direction checked is one that failed.
-        if !backward.is_empty() || !level.looks_back() && !forward.is_empty() {
+        if !backward.is_empty() || !level.checks_backward() && !forward.is_empty() {
             messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
             messages.push(match definition.text.char_indices().nth(SHOWN_MAX_CHARS) {
                 None => format!("{{oldSchema: '{}'}}", definition.text),
                 Some((end, _)) => format!("{{oldSchema: <truncated> '{}...'}}", &definition.text[..end]),
             });
         }
-        let mut advice: Vec<&str> = forward.iter().chain(&backward).filter_map(|one| one.advice.as_deref()).collect();
+        let mut advice: Vec<&str> =
+            forward.iter().chain(&backward).filter_map(|difference| difference.advice.as_deref()).collect();
         advice.dedup();
         messages.extend(advice.first().map(|advice| format!("{{advice: '{advice}'}}")));
         Ok(messages)
@@ -138,53 +140,53 @@ impl Registry {
 }
 
 /// Formats a difference as Confluent's checker for that schema type does.
-fn message(kind: Kind, difference: &Difference, [reader, writer]: [&str; 2]) -> String {
+fn format_difference(kind: SchemaKind, difference: &Difference, [reader, writer]: [&str; 2]) -> String {
     let error_type = difference.error_type;
     let description = difference.description.replacen("%s", reader, 1).replacen("%s", writer, 1);
     match kind {
-        Kind::Avro => {
+        SchemaKind::Avro => {
             let info = difference.additional_info.as_deref().unwrap_or("null");
             format!("{{errorType:'{error_type}', description:'{description}', additionalInfo:'{info}'}}")
         }
-        Kind::Json => format!("{{errorType:\"{error_type}\", description:\"{description}'}}"),
-        Kind::Protobuf => format!("{{errorType:\"{error_type}\", description:\"{description}\"}}"),
+        SchemaKind::Json => format!("{{errorType:\"{error_type}\", description:\"{description}'}}"),
+        SchemaKind::Protobuf => format!("{{errorType:\"{error_type}\", description:\"{description}\"}}"),
     }
 }
 
-fn reserved_fields(new: &Definition, old: Option<&Definition>) -> Vec<String> {
+fn reserved_field_violations(new: &Definition, old: Option<&Definition>) -> Vec<String> {
     let kept: BTreeSet<&str> = reserved_names(new).collect();
     let removed = old.into_iter().flat_map(reserved_names).filter(|name| !kept.contains(name));
     let removed = removed.map(|name| {
-        let place = "removed from its metadata which is present in the old schema's metadata.";
-        format!("The new schema has reserved field {name} {place}")
+        let suffix = "removed from its metadata which is present in the old schema's metadata.";
+        format!("The new schema has reserved field {name} {suffix}")
     });
-    let fields = if kept.is_empty() { BTreeSet::new() } else { top_fields(new) };
+    let fields = if kept.is_empty() { BTreeSet::new() } else { top_level_fields(new) };
     let used = reserved_names(new).filter(|name| fields.contains(*name));
     let used = used.map(|name| format!("The new schema has field that conflicts with the reserved field {name}."));
     removed.chain(used).take(DIFFERENCES_MAX).collect()
 }
 
 fn reserved_names(definition: &Definition) -> impl Iterator<Item = &str> {
-    let names = definition.metadata.as_ref().and_then(|metadata| metadata.properties.get(RESERVED));
+    let names = definition.metadata.as_ref().and_then(|metadata| metadata.properties.get(RESERVED_PROPERTY));
     names.map(String::as_str).unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty())
 }
 
 /// Returns the names of the top-level fields. For Protobuf, these are the fields of the first message.
-fn top_fields(definition: &Definition) -> BTreeSet<String> {
+fn top_level_fields(definition: &Definition) -> BTreeSet<String> {
     let document = Value::parse(&definition.text).ok();
     let document = document.as_ref();
     match definition.schema_type {
-        SchemaType::Known(Kind::Avro) => {
+        SchemaType::Supported(SchemaKind::Avro) => {
             let fields = document.and_then(|document| document.get("fields")?.as_array()).unwrap_or_default();
             fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect()
         }
-        SchemaType::Known(Kind::Protobuf) => {
+        SchemaType::Supported(SchemaKind::Protobuf) => {
             // The stored text has one field per line and is indented by two spaces per level.
             let is_message = |line: &str| {
                 ["message ", "export message ", "local message "].iter().any(|start| line.starts_with(start))
             };
-            let message = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
-            let lines = message.take_while(|line| *line != "}");
+            let format_difference = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
+            let lines = format_difference.take_while(|line| *line != "}");
             let fields = lines.filter(|line| !line.starts_with("   ") && !line.starts_with("  option "));
             fields.filter_map(|line| line.split_once(" = ")?.0.rsplit(' ').next()).map(str::to_owned).collect()
         }

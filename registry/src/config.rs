@@ -3,14 +3,14 @@
 use std::str::FromStr;
 
 use crate::error::Error;
-use crate::footprint::optional_bytes;
-use crate::json::{Fields, Object};
+use crate::heap_size::optional_bytes;
+use crate::json::{Fields, ObjectBuilder};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 
 /// A compatibility level: the earlier versions that a new schema is checked against, and in which direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub enum CompatibilityLevel {
     /// No compatibility check.
     None,
     /// The new schema can read data written with the latest version.
@@ -27,34 +27,51 @@ pub enum Level {
     FullTransitive,
 }
 
-const LEVELS: [(Level, &str); 7] = [
-    (Level::None, "NONE"),
-    (Level::Backward, "BACKWARD"),
-    (Level::BackwardTransitive, "BACKWARD_TRANSITIVE"),
-    (Level::Forward, "FORWARD"),
-    (Level::ForwardTransitive, "FORWARD_TRANSITIVE"),
-    (Level::Full, "FULL"),
-    (Level::FullTransitive, "FULL_TRANSITIVE"),
+const LEVELS: [(CompatibilityLevel, &str); 7] = [
+    (CompatibilityLevel::None, "NONE"),
+    (CompatibilityLevel::Backward, "BACKWARD"),
+    (CompatibilityLevel::BackwardTransitive, "BACKWARD_TRANSITIVE"),
+    (CompatibilityLevel::Forward, "FORWARD"),
+    (CompatibilityLevel::ForwardTransitive, "FORWARD_TRANSITIVE"),
+    (CompatibilityLevel::Full, "FULL"),
+    (CompatibilityLevel::FullTransitive, "FULL_TRANSITIVE"),
 ];
 
-impl Level {
+impl CompatibilityLevel {
     /// The level's name in the REST API.
     pub fn name(self) -> &'static str {
         LEVELS.iter().find(|(level, _)| *level == self).map_or("", |(_, name)| name)
     }
 
     pub(crate) fn is_transitive(self) -> bool {
-        matches!(self, Level::BackwardTransitive | Level::ForwardTransitive | Level::FullTransitive)
+        matches!(
+            self,
+            CompatibilityLevel::BackwardTransitive
+                | CompatibilityLevel::ForwardTransitive
+                | CompatibilityLevel::FullTransitive
+        )
     }
 
     /// Whether new schemas have to read old records.
-    pub(crate) fn looks_back(self) -> bool {
-        matches!(self, Level::Backward | Level::BackwardTransitive | Level::Full | Level::FullTransitive)
+    pub(crate) fn checks_backward(self) -> bool {
+        matches!(
+            self,
+            CompatibilityLevel::Backward
+                | CompatibilityLevel::BackwardTransitive
+                | CompatibilityLevel::Full
+                | CompatibilityLevel::FullTransitive
+        )
     }
 
     /// Whether old schemas have to read new records.
-    pub(crate) fn looks_forward(self) -> bool {
-        matches!(self, Level::Forward | Level::ForwardTransitive | Level::Full | Level::FullTransitive)
+    pub(crate) fn checks_forward(self) -> bool {
+        matches!(
+            self,
+            CompatibilityLevel::Forward
+                | CompatibilityLevel::ForwardTransitive
+                | CompatibilityLevel::Full
+                | CompatibilityLevel::FullTransitive
+        )
     }
 }
 
@@ -62,10 +79,10 @@ impl Level {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownLevel;
 
-impl FromStr for Level {
+impl FromStr for CompatibilityLevel {
     type Err = UnknownLevel;
 
-    fn from_str(name: &str) -> Result<Level, UnknownLevel> {
+    fn from_str(name: &str) -> Result<CompatibilityLevel, UnknownLevel> {
         LEVELS.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(level, _)| *level).ok_or(UnknownLevel)
     }
 }
@@ -92,7 +109,7 @@ const MODES: [(Mode, &str); 5] = [
 ];
 
 impl Mode {
-    pub(crate) fn named(name: &str) -> Option<Mode> {
+    pub(crate) fn from_name(name: &str) -> Option<Mode> {
         MODES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(mode, _)| *mode)
     }
 
@@ -105,23 +122,24 @@ impl Mode {
     }
 
     /// Whether schemas come from another registry and are accepted unchanged.
-    pub(crate) fn takes_as_is(self) -> bool {
+    pub(crate) fn is_import_or_forward(self) -> bool {
         matches!(self, Mode::Import | Mode::Forward)
     }
 }
 
 /// How strictly JSON Schema's content models are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Policy {
+pub(crate) enum CompatibilityPolicy {
     Strict,
     Lenient,
 }
 
-const POLICIES: [(Policy, &str); 2] = [(Policy::Strict, "STRICT"), (Policy::Lenient, "LENIENT")];
+const POLICIES: [(CompatibilityPolicy, &str); 2] =
+    [(CompatibilityPolicy::Strict, "STRICT"), (CompatibilityPolicy::Lenient, "LENIENT")];
 
-impl Policy {
+impl CompatibilityPolicy {
     /// Unknown names are ignored, as in Confluent Schema Registry.
-    fn named(name: &str) -> Option<Policy> {
+    fn from_name(name: &str) -> Option<CompatibilityPolicy> {
         POLICIES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(policy, _)| *policy)
     }
 
@@ -139,8 +157,8 @@ pub(crate) struct Config {
     pub(crate) validate_fields: Option<bool>,
     pub(crate) validate_new_schemas: Option<bool>,
     pub(crate) validate_rules: Option<bool>,
-    pub(crate) level: Option<Level>,
-    pub(crate) policy: Option<Policy>,
+    pub(crate) level: Option<CompatibilityLevel>,
+    pub(crate) policy: Option<CompatibilityPolicy>,
     pub(crate) group: Option<String>,
     pub(crate) default_metadata: Option<Metadata>,
     pub(crate) override_metadata: Option<Metadata>,
@@ -165,7 +183,7 @@ impl Config {
             validate_new_schemas: fields.flag("validateNewSchemas")?,
             validate_rules: fields.flag("validateRules")?,
             level: level.transpose()?,
-            policy: fields.text("compatibilityPolicy")?.as_deref().and_then(Policy::named),
+            policy: fields.text("compatibilityPolicy")?.as_deref().and_then(CompatibilityPolicy::from_name),
             group: fields.text("compatibilityGroup")?,
             default_metadata: metadata("defaultMetadata")?,
             override_metadata: metadata("overrideMetadata")?,
@@ -175,29 +193,34 @@ impl Config {
     }
 
     /// Applies an update. Each field present in the request is replaced, and `null` clears it.
-    pub(crate) fn updated(self, sent: Fields<'_>, update: Config) -> Config {
-        fn choose<T>(sent: Fields<'_>, name: &str, old: Option<T>, new: Option<T>) -> Option<T> {
-            if sent.has(name) { new } else { old }
+    pub(crate) fn updated(self, request_fields: Fields<'_>, update: Config) -> Config {
+        fn choose<T>(request_fields: Fields<'_>, name: &str, old: Option<T>, new: Option<T>) -> Option<T> {
+            if request_fields.has(name) { new } else { old }
         }
         Config {
-            alias: choose(sent, "alias", self.alias, update.alias),
-            alias_for_deks: choose(sent, "aliasForDeks", self.alias_for_deks, update.alias_for_deks),
-            normalize: choose(sent, "normalize", self.normalize, update.normalize),
-            validate_fields: choose(sent, "validateFields", self.validate_fields, update.validate_fields),
+            alias: choose(request_fields, "alias", self.alias, update.alias),
+            alias_for_deks: choose(request_fields, "aliasForDeks", self.alias_for_deks, update.alias_for_deks),
+            normalize: choose(request_fields, "normalize", self.normalize, update.normalize),
+            validate_fields: choose(request_fields, "validateFields", self.validate_fields, update.validate_fields),
             validate_new_schemas: choose(
-                sent,
+                request_fields,
                 "validateNewSchemas",
                 self.validate_new_schemas,
                 update.validate_new_schemas,
             ),
-            validate_rules: choose(sent, "validateRules", self.validate_rules, update.validate_rules),
-            level: choose(sent, "compatibility", self.level, update.level),
-            policy: choose(sent, "compatibilityPolicy", self.policy, update.policy),
-            group: choose(sent, "compatibilityGroup", self.group, update.group),
-            default_metadata: choose(sent, "defaultMetadata", self.default_metadata, update.default_metadata),
-            override_metadata: choose(sent, "overrideMetadata", self.override_metadata, update.override_metadata),
-            default_rules: choose(sent, "defaultRuleSet", self.default_rules, update.default_rules),
-            override_rules: choose(sent, "overrideRuleSet", self.override_rules, update.override_rules),
+            validate_rules: choose(request_fields, "validateRules", self.validate_rules, update.validate_rules),
+            level: choose(request_fields, "compatibility", self.level, update.level),
+            policy: choose(request_fields, "compatibilityPolicy", self.policy, update.policy),
+            group: choose(request_fields, "compatibilityGroup", self.group, update.group),
+            default_metadata: choose(request_fields, "defaultMetadata", self.default_metadata, update.default_metadata),
+            override_metadata: choose(
+                request_fields,
+                "overrideMetadata",
+                self.override_metadata,
+                update.override_metadata,
+            ),
+            default_rules: choose(request_fields, "defaultRuleSet", self.default_rules, update.default_rules),
+            override_rules: choose(request_fields, "overrideRuleSet", self.override_rules, update.override_rules),
         }
     }
 
@@ -218,31 +241,33 @@ impl Config {
     }
 
     /// Serializes the response to an update. Unlike other responses, it includes empty strings.
-    pub(crate) fn echo(&self) -> String {
+    pub(crate) fn update_response_json(&self) -> String {
         let text = |text: &Option<String>| text.as_ref().filter(|text| text.is_empty()).map(|_| r#""""#);
-        let mut object = Object::new();
-        object.maybe("alias", text(&self.alias)).maybe("aliasForDeks", text(&self.alias_for_deks));
+        let mut object = ObjectBuilder::new();
+        object.optional("alias", text(&self.alias)).optional("aliasForDeks", text(&self.alias_for_deks));
         self.write(&mut object, "compatibility");
-        object.maybe("compatibilityGroup", text(&self.group)).end()
+        object.optional("compatibilityGroup", text(&self.group)).finish()
     }
 
     /// Writes the fields into an open JSON object.
-    pub(crate) fn write(&self, object: &mut Object, level_name: &str) {
-        object.maybe_text("alias", self.alias.as_deref()).maybe_text("aliasForDeks", self.alias_for_deks.as_deref());
-        object.maybe("normalize", self.normalize).maybe("validateFields", self.validate_fields);
-        object.maybe("validateNewSchemas", self.validate_new_schemas).maybe("validateRules", self.validate_rules);
-        object.maybe_text(level_name, self.level.map(Level::name));
-        object.maybe_text("compatibilityPolicy", self.policy.map(Policy::name));
-        object.maybe_text("compatibilityGroup", self.group.as_deref());
-        object.maybe("defaultMetadata", self.default_metadata.as_ref());
-        object.maybe("overrideMetadata", self.override_metadata.as_ref());
-        object.maybe("defaultRuleSet", self.default_rules.as_ref());
-        object.maybe("overrideRuleSet", self.override_rules.as_ref());
+    pub(crate) fn write(&self, object: &mut ObjectBuilder, level_name: &str) {
+        object
+            .optional_text("alias", self.alias.as_deref())
+            .optional_text("aliasForDeks", self.alias_for_deks.as_deref());
+        object.optional("normalize", self.normalize).optional("validateFields", self.validate_fields);
+        object.optional("validateNewSchemas", self.validate_new_schemas).optional("validateRules", self.validate_rules);
+        object.optional_text(level_name, self.level.map(CompatibilityLevel::name));
+        object.optional_text("compatibilityPolicy", self.policy.map(CompatibilityPolicy::name));
+        object.optional_text("compatibilityGroup", self.group.as_deref());
+        object.optional("defaultMetadata", self.default_metadata.as_ref());
+        object.optional("overrideMetadata", self.override_metadata.as_ref());
+        object.optional("defaultRuleSet", self.default_rules.as_ref());
+        object.optional("overrideRuleSet", self.override_rules.as_ref());
     }
 
     pub(crate) fn json(&self, level_name: &str) -> String {
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         self.write(&mut object, level_name);
-        object.end()
+        object.finish()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use schemas::allocation_bytes;
 
 use crate::definition::{Definition, Guid};
-use crate::footprint::{tree_entry_bytes, tree_root_bytes};
+use crate::heap_size::{tree_entry_bytes, tree_root_bytes};
 
 /// Clients parse IDs as signed 32-bit integers.
 const ID_MAX: u32 = i32::MAX.cast_unsigned();
@@ -25,13 +25,13 @@ pub(crate) struct IdRecord {
 
 /// A subject version that uses an ID.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Holder<'a> {
+pub(crate) struct IdUser<'a> {
     pub(crate) subject: &'a Arc<str>,
     pub(crate) version: u32,
     pub(crate) definition: &'a Arc<Definition>,
 }
 
-type HolderEntry = ((u32, Arc<str>, u32), Arc<Definition>);
+type IdUserEntry = ((u32, Arc<str>, u32), Arc<Definition>);
 
 /// The ID index of a context. One tree for all IDs takes less memory than a list per ID.
 #[derive(Debug, Default)]
@@ -40,16 +40,16 @@ pub(crate) struct Context {
     last_id: u32,
     /// The state in the context's ID record.
     recorded: IdRecord,
-    holders: BTreeMap<(u32, Arc<str>, u32), Arc<Definition>>,
+    id_users: BTreeMap<(u32, Arc<str>, u32), Arc<Definition>>,
     ids: BTreeSet<(Guid, u32)>,
 }
 
 impl Context {
     /// Returns the versions that use `id`, ordered by subject and version.
-    pub(crate) fn holders(&self, id: u32) -> impl Iterator<Item = Holder<'_>> {
+    pub(crate) fn id_users(&self, id: u32) -> impl Iterator<Item = IdUser<'_>> {
         let first = (id, Arc::from(""), 0);
-        let from_here = self.holders.range(first..).take_while(move |((other, _, _), _)| *other == id);
-        from_here.map(|((_, subject, version), definition)| Holder { subject, version: *version, definition })
+        let from_here = self.id_users.range(first..).take_while(move |((other, _, _), _)| *other == id);
+        from_here.map(|((_, subject, version), definition)| IdUser { subject, version: *version, definition })
     }
 
     /// Returns the schema's ID, or the lowest if another registry assigned several.
@@ -65,10 +65,10 @@ impl Context {
         if self.last_id < ID_MAX {
             return Some(self.last_id + 1);
         }
-        let is_free = |id: &u32| self.holders(*id).next().is_none();
+        let is_free = |id: &u32| self.id_users(*id).next().is_none();
         let following = self.recorded.wrapped_id.and_then(|id| (id + 1..ID_MAX).find(is_free));
         following.or_else(|| {
-            let taken = || self.holders.keys().map(|(id, ..)| *id);
+            let taken = || self.id_users.keys().map(|(id, ..)| *id);
             let gaps = std::iter::once(0).chain(taken()).zip(taken().chain([ID_MAX]));
             let (low, high) = gaps.max_by_key(|(low, high)| high - low)?;
             (high - low > 1).then(|| low.midpoint(high))
@@ -84,10 +84,10 @@ impl Context {
         self.last_id
     }
 
-    /// Whether the highest ID would survive a restart if the versions in `gone` were removed.
-    pub(crate) fn remembers_last_id_without(&self, gone: &[(&str, u32)]) -> bool {
-        let stays = |holder: Holder<'_>| !gone.contains(&(&**holder.subject, holder.version));
-        self.recorded.last_id >= self.last_id || self.holders(self.last_id).any(stays)
+    /// Whether the highest ID would survive a restart if the versions in `removed` were removed.
+    pub(crate) fn remembers_last_id_without(&self, removed: &[(&str, u32)]) -> bool {
+        let remains = |user: IdUser<'_>| !removed.contains(&(&**user.subject, user.version));
+        self.recorded.last_id >= self.last_id || self.id_users(self.last_id).any(remains)
     }
 
     /// Merges an ID record. Earlier releases write only the last ID, which must not clear the other fields.
@@ -106,24 +106,24 @@ impl Context {
 
     /// The memory of an empty context with this name, including the root nodes of its trees.
     pub(crate) fn base_bytes(name: &str) -> usize {
-        let trees = tree_root_bytes::<HolderEntry>() + tree_root_bytes::<(Guid, u32)>();
+        let trees = tree_root_bytes::<IdUserEntry>() + tree_root_bytes::<(Guid, u32)>();
         tree_entry_bytes::<(Arc<str>, Context)>() + allocation_bytes(16 + name.len()) + trees
     }
 
     /// The memory that a version takes in its context.
-    pub(crate) fn holder_bytes() -> usize {
-        tree_entry_bytes::<HolderEntry>() + tree_entry_bytes::<(Guid, u32)>()
+    pub(crate) fn id_user_bytes() -> usize {
+        tree_entry_bytes::<IdUserEntry>() + tree_entry_bytes::<(Guid, u32)>()
     }
 
     pub(crate) fn add(&mut self, id: u32, subject: &Arc<str>, version: u32, definition: &Arc<Definition>) {
         self.mark_issued(id);
         self.ids.insert((definition.guid, id));
-        self.holders.insert((id, Arc::clone(subject), version), Arc::clone(definition));
+        self.id_users.insert((id, Arc::clone(subject), version), Arc::clone(definition));
     }
 
     pub(crate) fn remove(&mut self, id: u32, subject: &Arc<str>, version: u32) {
-        if let Some(definition) = self.holders.remove(&(id, Arc::clone(subject), version)) {
-            let is_last = !self.holders(id).any(|holder| holder.definition.guid == definition.guid);
+        if let Some(definition) = self.id_users.remove(&(id, Arc::clone(subject), version)) {
+            let is_last = !self.id_users(id).any(|user| user.definition.guid == definition.guid);
             if is_last {
                 self.ids.remove(&(definition.guid, id));
             }

@@ -5,11 +5,11 @@ use std::sync::OnceLock;
 
 use md5::{Digest as _, Md5};
 use schemas::document::Value;
-use schemas::{Invalid, Kind, Schema, allocation_bytes};
+use schemas::{Schema, SchemaError, SchemaKind, allocation_bytes};
 
 use crate::error::Error;
-use crate::footprint::text_bytes;
-use crate::json::{Fields, Object};
+use crate::heap_size::text_bytes;
+use crate::json::{Fields, ObjectBuilder};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 
@@ -43,32 +43,34 @@ impl fmt::Display for Guid {
 /// The schema language. Registries with plugins support other types, and their topics must still be readable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SchemaType {
-    Known(Kind),
-    Foreign(Box<str>),
+    Supported(SchemaKind),
+    Unsupported(Box<str>),
 }
 
 impl SchemaType {
-    pub(crate) fn named(name: Option<&str>) -> SchemaType {
+    pub(crate) fn from_name(name: Option<&str>) -> SchemaType {
         match name {
-            None | Some("") => SchemaType::Known(Kind::Avro),
-            Some(name) => Kind::named(name).map_or_else(|| SchemaType::Foreign(name.into()), SchemaType::Known),
+            None | Some("") => SchemaType::Supported(SchemaKind::Avro),
+            Some(name) => {
+                SchemaKind::from_name(name).map_or_else(|| SchemaType::Unsupported(name.into()), SchemaType::Supported)
+            }
         }
     }
 
     /// Returns the error for text that is not a valid schema of this type.
-    pub(crate) fn invalid(&self, why: &Invalid) -> Error {
+    pub(crate) fn invalid(&self, error: &SchemaError) -> Error {
         match self {
-            SchemaType::Known(kind) => {
-                Error::invalid_schema(&format!("Invalid schema of type {}, details: {why}", kind.name()))
+            SchemaType::Supported(kind) => {
+                Error::invalid_schema(&format!("Invalid schema of type {}, details: {error}", kind.name()))
             }
-            SchemaType::Foreign(name) => Error::invalid_schema(&format!("Invalid schema type {name}")),
+            SchemaType::Unsupported(name) => Error::invalid_schema(&format!("Invalid schema type {name}")),
         }
     }
 
     pub(crate) fn name(&self) -> &str {
         match self {
-            SchemaType::Known(kind) => kind.name(),
-            SchemaType::Foreign(name) => name,
+            SchemaType::Supported(kind) => kind.name(),
+            SchemaType::Unsupported(name) => name,
         }
     }
 }
@@ -84,7 +86,7 @@ pub(crate) struct Reference {
 
 impl Reference {
     pub(crate) fn read(value: &Value) -> Result<Reference, Error> {
-        let fields = Fields::of(value, "a reference")?;
+        let fields = Fields::from_value(value, "a reference")?;
         match (fields.text("name")?, fields.text("subject")?, fields.number("version")?) {
             (Some(name), Some(subject), Some(version)) => Ok(Reference { subject, version, name }),
             _ => Err(Error::invalid_schema("Invalid reference: name, subject and version are required")),
@@ -94,9 +96,9 @@ impl Reference {
 
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         f.write_str(
-            &object.text("name", &self.name).text("subject", &self.subject).value("version", self.version).end(),
+            &object.text("name", &self.name).text("subject", &self.subject).value("version", self.version).finish(),
         )
     }
 }
@@ -110,23 +112,23 @@ pub(crate) struct Definition {
     pub(crate) references: Box<[Reference]>,
     pub(crate) metadata: Option<Box<Metadata>>,
     pub(crate) rules: Option<Box<RuleSet>>,
-    pub(crate) normalized: Normalized,
+    pub(crate) normalized_hash: NormalizedHash,
 }
 
 /// The lazily computed hash of the normalized text. It is cached because computing it parses the schema, and a subject
 /// can have thousands of versions. As derived data, it is ignored in comparisons.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Normalized(pub(crate) OnceLock<[u8; 16]>);
+pub(crate) struct NormalizedHash(pub(crate) OnceLock<[u8; 16]>);
 
-impl PartialEq for Normalized {
-    fn eq(&self, _: &Normalized) -> bool {
+impl PartialEq for NormalizedHash {
+    fn eq(&self, _: &NormalizedHash) -> bool {
         true
     }
 }
 
-impl Eq for Normalized {}
+impl Eq for NormalizedHash {}
 
-impl Normalized {
+impl NormalizedHash {
     pub(crate) fn hash(schema: &Schema) -> [u8; 16] {
         Md5::digest(schema.normalized_text()).into()
     }
@@ -139,8 +141,8 @@ impl Definition {
             self.references.iter().map(|reference| text_bytes(&reference.name) + text_bytes(&reference.subject));
         let references = allocation_bytes(size_of_val(&*self.references)) + names.sum::<usize>();
         let metadata =
-            self.metadata.as_ref().map_or(0, |one| allocation_bytes(size_of::<Metadata>()) + one.heap_bytes());
-        let rules = self.rules.as_ref().map_or(0, |one| allocation_bytes(size_of::<RuleSet>()) + one.heap_bytes());
+            self.metadata.as_ref().map_or(0, |value| allocation_bytes(size_of::<Metadata>()) + value.heap_bytes());
+        let rules = self.rules.as_ref().map_or(0, |value| allocation_bytes(size_of::<RuleSet>()) + value.heap_bytes());
         let texts = text_bytes(&self.text) + text_bytes(self.schema_type.name());
         allocation_bytes(16 + size_of::<Definition>()) + texts + references + metadata + rules
     }
@@ -174,7 +176,7 @@ impl Definition {
             references: references.into(),
             metadata: metadata.map(Box::new),
             rules: rules.map(Box::new),
-            normalized: Normalized::default(),
+            normalized_hash: NormalizedHash::default(),
         }
     }
 }
@@ -184,8 +186,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guids_are_those_of_confluent() {
-        let definition = Definition::new(SchemaType::named(None), "\"string\"".to_owned(), Vec::new(), None, None);
+    fn guids_match_confluent() {
+        let definition = Definition::new(SchemaType::from_name(None), "\"string\"".to_owned(), Vec::new(), None, None);
         assert_eq!(definition.guid.to_string(), "095d71cf-1255-6b9d-5e33-0ad575b3df5d");
         assert_eq!(Guid::parse("095d71cf-1255-6b9d-5e33-0ad575b3df5d"), Some(definition.guid));
         assert_eq!(Guid::parse("095d71cf12556b9d5e330ad575b3df5d"), Some(definition.guid));

@@ -5,27 +5,27 @@ use std::collections::BTreeSet;
 use crate::error::Error;
 use crate::http::Response;
 use crate::json::list;
-use crate::plan::Plan;
 use crate::query::Query;
 use crate::records::{self, Key};
 use crate::store::{Deletion, Version};
-use crate::subject::Name;
+use crate::subject::QualifiedName;
 use crate::version::VersionId;
+use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
 
 impl Registry {
     pub(crate) fn check_writable(&self, subject: &str) -> Result<(), Error> {
-        if !self.mode_in_scope(subject).is_read_only() {
+        if !self.effective_mode(subject).is_read_only() {
             return Ok(());
         }
         let shown = if subject.is_empty() { "null" } else { subject };
-        let scope = Name::parse(subject).scope();
+        let scope = QualifiedName::parse(subject).scope();
         Err(Error::not_permitted(format!("Subject {shown} in context {scope} is in read-only mode")))
     }
 
     /// `DELETE /subjects/{subject}/versions/{version}`
     pub(crate) fn delete_version(&self, subject: &str, version: &str, query: &Query) -> Result<Outcome, Error> {
-        let (wanted, is_permanent) = (VersionId::parse(version)?, query.is("permanent"));
+        let (wanted, is_permanent) = (VersionId::parse(version)?, query.is_true("permanent"));
         let version = match wanted {
             VersionId::Latest => self.store.latest(subject),
             VersionId::Number(number) => self.store.version(subject, number),
@@ -45,7 +45,7 @@ impl Registry {
         if self.store.referrers(subject, version.number, is_permanent).next().is_some() {
             return Err(Error::referenced(subject, version.number));
         }
-        let mut plan = Plan::default();
+        let mut plan = WritePlan::default();
         if !is_permanent {
             plan.write(records::schema(subject, version.number, version.id, &version.definition, true));
         } else if version.is_live() {
@@ -56,12 +56,12 @@ impl Registry {
                 self.delete_settings(subject, &mut plan);
             }
         }
-        Ok(plan.outcome(&self.store, Response::json(version.number.to_string())))
+        Ok(plan.into_outcome(&self.store, Response::json(version.number.to_string())))
     }
 
     /// `DELETE /subjects/{subject}`
     pub(crate) fn delete_subject(&self, subject: &str, query: &Query) -> Result<Outcome, Error> {
-        let is_permanent = query.is("permanent");
+        let is_permanent = query.is_true("permanent");
         if !self.store.has_subject(subject, true) {
             return Err(Error::subject_not_found(subject));
         }
@@ -80,7 +80,7 @@ impl Registry {
                 return Err(Error::subject_not_soft_deleted(subject));
             }
         }
-        let mut plan = Plan::default();
+        let mut plan = WritePlan::default();
         if is_permanent {
             versions.iter().rev().for_each(|version| plan.remove_version(&self.store, subject, version.number));
             self.delete_settings(subject, &mut plan);
@@ -91,12 +91,12 @@ impl Registry {
             covered.into_iter().for_each(|last| plan.write(records::delete_subject(subject, last.number)));
         }
         let numbers = list(versions.iter().map(|version| version.number));
-        Ok(plan.outcome(&self.store, Response::json(numbers)))
+        Ok(plan.into_outcome(&self.store, Response::json(numbers)))
     }
 
     /// Deletes a subject's mode and config. Called when its last version is removed.
-    fn delete_settings(&self, subject: &str, plan: &mut Plan) {
-        if Name::parse(subject).subject.is_empty() {
+    fn delete_settings(&self, subject: &str, plan: &mut WritePlan) {
+        if QualifiedName::parse(subject).subject.is_empty() {
             return;
         }
         let scope = subject.to_owned();
@@ -113,17 +113,17 @@ impl Registry {
         if self.store.has_subject(scope, true) {
             return Err(Error::context_not_empty(scope));
         }
-        let context = Name::parse(scope).context;
-        let mut plan = Plan::default();
+        let context = QualifiedName::parse(scope).context;
+        let mut plan = WritePlan::default();
         if self.store.is_named_context(context) {
             plan.delete(&self.store, &Key::Context { context: context.to_owned() });
         }
-        Ok(plan.outcome(&self.store, Response::empty()))
+        Ok(plan.into_outcome(&self.store, Response::empty()))
     }
 
     /// Permanently removes the soft-deleted versions of a scope, so that imported schemas can keep their IDs and
     /// version numbers.
-    pub(crate) fn clear(&self, scope: &str, plan: &mut Plan) -> Result<(), Error> {
+    pub(crate) fn purge_soft_deleted(&self, scope: &str, plan: &mut WritePlan) -> Result<(), Error> {
         let everything = if scope.is_empty() { crate::subject::GLOBAL_SCOPE } else { scope };
         if self.store.has_subject(everything, false) {
             return Err(Error::not_permitted("Cannot import since found existing subjects".to_owned()));

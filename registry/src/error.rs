@@ -35,15 +35,15 @@ impl Error {
         self.code == 42201
     }
 
-    pub(crate) fn malformed(why: &str) -> Error {
-        Error::new(400, why.to_owned())
+    pub(crate) fn bad_request(reason: &str) -> Error {
+        Error::new(400, reason.to_owned())
     }
 
-    pub(crate) fn no_such_path() -> Error {
+    pub(crate) fn not_found() -> Error {
         Error::new(404, "HTTP 404 Not Found".to_owned())
     }
 
-    pub(crate) fn wrong_method() -> Error {
+    pub(crate) fn method_not_allowed() -> Error {
         Error::new(405, "HTTP 405 Method Not Allowed".to_owned())
     }
 
@@ -51,7 +51,7 @@ impl Error {
         Error::new(406, "HTTP 406 Not Acceptable".to_owned())
     }
 
-    pub(crate) fn wrong_media_type() -> Error {
+    pub(crate) fn unsupported_media_type() -> Error {
         Error::new(415, "HTTP 415 Unsupported Media Type".to_owned())
     }
 
@@ -107,8 +107,8 @@ impl Error {
         Error::new(40901, format!("{message} \"{subject}\", details: [{details}]"))
     }
 
-    pub(crate) fn invalid_schema(why: &str) -> Error {
-        Error::new(42201, why.to_owned())
+    pub(crate) fn invalid_schema(reason: &str) -> Error {
+        Error::new(42201, reason.to_owned())
     }
 
     pub(crate) fn invalid_version(version: &str) -> Error {
@@ -129,8 +129,8 @@ impl Error {
         Error::new(42204, "Forward mode only supported on global level".to_owned())
     }
 
-    pub(crate) fn not_permitted(why: String) -> Error {
-        Error::new(42205, why)
+    pub(crate) fn not_permitted(reason: String) -> Error {
+        Error::new(42205, reason)
     }
 
     pub(crate) fn referenced(subject: &str, version: u32) -> Error {
@@ -161,8 +161,8 @@ impl Error {
         Error::new(OVER_MEMORY_LIMIT, message)
     }
 
-    pub(crate) fn invalid_rules(why: &str) -> Error {
-        Error::new(42210, why.to_owned())
+    pub(crate) fn invalid_rules(reason: &str) -> Error {
+        Error::new(42210, reason.to_owned())
     }
 
     pub(crate) fn context_not_empty(context: &str) -> Error {

@@ -5,16 +5,16 @@ use std::fmt;
 use schemas::document::Quoted;
 
 use crate::error::{Error, OVER_MEMORY_LIMIT};
-use crate::json::Object;
+use crate::json::ObjectBuilder;
 
 /// The response media type, unless the client asks for a more generic one.
 pub const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
 /// The supported response media types, in order of preference.
-const ANSWER_TYPES: [&str; 3] = [MEDIA_TYPE, "application/vnd.schemaregistry+json", JSON];
+const RESPONSE_TYPES: [&str; 3] = [MEDIA_TYPE, "application/vnd.schemaregistry+json", JSON];
 /// Treated as JSON, because some clients do not set a content type.
-const UNTYPED: &str = "application/octet-stream";
+const OCTET_STREAM: &str = "application/octet-stream";
 
 /// An HTTP request.
 #[derive(Clone, Copy)]
@@ -45,26 +45,26 @@ impl fmt::Debug for Request<'_> {
 }
 
 impl Request<'_> {
-    pub(crate) fn may_see(&self, subject: &str) -> bool {
+    pub(crate) fn is_visible(&self, subject: &str) -> bool {
         self.may_read.is_none_or(|may_read| may_read(subject))
     }
 
     pub(crate) fn check_content_type(&self) -> Result<(), Error> {
         let has_body = matches!(self.method, "POST" | "PUT");
-        let media_type = self.content_type.unwrap_or(UNTYPED).split(';').next().unwrap_or_default().trim();
-        let mut known = ANSWER_TYPES.iter().chain(&[UNTYPED]);
+        let media_type = self.content_type.unwrap_or(OCTET_STREAM).split(';').next().unwrap_or_default().trim();
+        let mut known = RESPONSE_TYPES.iter().chain(&[OCTET_STREAM]);
         let is_known = media_type.is_empty() || known.any(|known| known.eq_ignore_ascii_case(media_type));
-        if has_body && !is_known { Err(Error::wrong_media_type()) } else { Ok(()) }
+        if has_body && !is_known { Err(Error::unsupported_media_type()) } else { Ok(()) }
     }
 
     /// Negotiates the response media type. Ties go to the most specific type.
-    pub(crate) fn answer_type(&self) -> Result<&'static str, Error> {
+    pub(crate) fn response_type(&self) -> Result<&'static str, Error> {
         let accept = self.accept.filter(|accept| !accept.trim().is_empty()).unwrap_or("*/*");
         let mut best = None;
-        for media_type in ANSWER_TYPES {
-            let liked = liking(accept, media_type);
-            if liked > best.map_or(0, |(_, liked)| liked) {
-                best = Some((media_type, liked));
+        for media_type in RESPONSE_TYPES {
+            let quality = accept_quality(accept, media_type);
+            if quality > best.map_or(0, |(_, quality)| quality) {
+                best = Some((media_type, quality));
             }
         }
         best.map(|(media_type, _)| media_type).ok_or_else(Error::not_acceptable)
@@ -73,10 +73,10 @@ impl Request<'_> {
 
 /// Returns the quality, from 0 to 1000, that the most specific matching range of an `Accept` header gives a media
 /// type.
-fn liking(accept: &str, media_type: &str) -> u32 {
+fn accept_quality(accept: &str, media_type: &str) -> u32 {
     let ranges = accept.split(',').filter_map(|range| {
         let mut parts = range.split(';').map(str::trim);
-        let exactness = match parts.next()? {
+        let specificity = match parts.next()? {
             "*/*" | "*" => 1,
             "application/*" => 2,
             exact if exact.eq_ignore_ascii_case(media_type) => 3,
@@ -85,9 +85,9 @@ fn liking(accept: &str, media_type: &str) -> u32 {
         let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(Some(1.0), |quality| quality.parse().ok());
         let quality: f32 = quality?;
         // Quality values have at most three decimal places.
-        Some((exactness, (1..=1000_u16).rev().find(|step| f32::from(*step) <= quality * 1000.0).map_or(0, u32::from)))
+        Some((specificity, (1..=1000_u16).rev().find(|step| f32::from(*step) <= quality * 1000.0).map_or(0, u32::from)))
     });
-    ranges.max_by_key(|(exactness, _)| *exactness).map_or(0, |(_, liked)| liked)
+    ranges.max_by_key(|(specificity, _)| *specificity).map_or(0, |(_, quality)| quality)
 }
 
 /// An HTTP response, without the headers common to all responses.
@@ -118,18 +118,18 @@ impl Response {
     }
 
     pub(crate) fn cluster_id(cluster_id: &str) -> Response {
-        let mut clusters = Object::new();
+        let mut clusters = ObjectBuilder::new();
         clusters.value("kafka-cluster", Quoted(cluster_id)).text("schema-registry-cluster", "schema-registry");
-        let scope = Object::new().value("path", "[]").value("clusters", clusters.end()).end();
-        Response::json(Object::new().value("scope", scope).end())
+        let scope = ObjectBuilder::new().value("path", "[]").value("clusters", clusters.finish()).finish();
+        Response::json(ObjectBuilder::new().value("scope", scope).finish())
     }
 
     pub(crate) fn server_version() -> Response {
         let version = concat!("ottla-", env!("CARGO_PKG_VERSION"));
-        Response::json(Object::new().text("version", version).text("commitId", "unknown").end())
+        Response::json(ObjectBuilder::new().text("version", version).text("commitId", "unknown").finish())
     }
 
-    pub(crate) fn of_type(self, media_type: &'static str) -> Response {
+    pub(crate) fn with_media_type(self, media_type: &'static str) -> Response {
         if self.content_type == MEDIA_TYPE { Response { content_type: media_type, ..self } } else { self }
     }
 
@@ -170,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn the_client_says_what_it_takes() {
+    fn accept_header_selects_the_media_type() {
         let vendor = "application/vnd.schemaregistry+json";
-        for (accept, answered) in [
+        for (accept, expected) in [
             (None, Some(MEDIA_TYPE)),
             (Some("*/*"), Some(MEDIA_TYPE)),
             (Some("text/html, application/json;q=0.9"), Some(JSON)),
@@ -181,19 +181,23 @@ mod tests {
             (Some("text/html"), None),
             (Some("application/json;q=0"), None),
         ] {
-            assert_eq!(request("GET", accept, None).answer_type().ok(), answered, "{accept:?}");
+            assert_eq!(request("GET", accept, None).response_type().ok(), expected, "{accept:?}");
         }
     }
 
     #[test]
-    fn bodies_are_json_whatever_it_is_called() {
-        for (content_type, is_taken) in [
+    fn body_content_type_must_be_json_or_untyped() {
+        for (content_type, is_accepted) in [
             (None, true),
             (Some("application/json; charset=utf-8"), true),
             (Some("application/octet-stream"), true),
             (Some("text/plain"), false),
         ] {
-            assert_eq!(request("POST", None, content_type).check_content_type().is_ok(), is_taken, "{content_type:?}");
+            assert_eq!(
+                request("POST", None, content_type).check_content_type().is_ok(),
+                is_accepted,
+                "{content_type:?}"
+            );
             assert!(request("GET", None, content_type).check_content_type().is_ok());
         }
     }

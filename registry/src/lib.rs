@@ -6,56 +6,57 @@
 //! time: it appends the records, waits for them to be committed and applies them, and only then responds and starts
 //! the next write.
 
-mod answer;
 mod compatibility;
 mod config;
+mod config_endpoints;
 mod context;
 mod definition;
 mod delete;
 mod error;
-mod footprint;
+mod heap_size;
 mod http;
 mod json;
 mod list;
 mod lookup;
 mod metadata;
-mod plan;
+mod permissions;
 mod query;
 mod read;
 mod records;
 mod register;
-mod rights;
 mod route;
 mod rules;
 mod schema_cache;
 mod scope;
-mod settings;
 mod store;
 mod subject;
 mod submission;
 mod tags;
 mod version;
+mod version_response;
+mod write_plan;
 
 use std::sync::Arc;
 
-pub use config::{Level, UnknownLevel};
+pub use config::{CompatibilityLevel, UnknownLevel};
 pub use http::{MEDIA_TYPE, Request, Response};
+pub use permissions::{Operation, Permission};
 pub use query::percent_decoded;
-pub use rights::{Operation, Right};
 use schemas::Schema;
 pub use schemas::framing::SchemaId;
 
 use definition::Guid;
 use error::Error;
-use route::{Call, Route};
+use route::{ParsedRequest, Route};
 use schema_cache::SchemaCache;
 use store::Store;
 use subject::normalized;
 
 /// Whether `request` sets or deletes a mode.
 pub fn changes_mode(request: &Request<'_>) -> bool {
-    let is_mode_change = |call: Call| matches!(call.route, Route::PutMode { .. } | Route::DeleteMode { .. });
-    ["PUT", "DELETE"].contains(&request.method) && Call::parse(request).is_ok_and(is_mode_change)
+    let is_mode_change =
+        |parsed: ParsedRequest| matches!(parsed.route, Route::PutMode { .. } | Route::DeleteMode { .. });
+    ["PUT", "DELETE"].contains(&request.method) && ParsedRequest::parse(request).is_ok_and(is_mode_change)
 }
 
 /// The operator's settings for the registry.
@@ -64,7 +65,7 @@ pub struct Settings {
     /// The Kafka cluster ID, returned by `GET /v1/metadata/id`.
     pub cluster_id: String,
     /// `schema.compatibility.level`: the default compatibility level.
-    pub compatibility: Level,
+    pub compatibility: CompatibilityLevel,
 }
 
 /// The memory available to one request.
@@ -95,17 +96,17 @@ pub struct Record {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The response can be sent immediately.
-    Answer(Response),
+    Respond(Response),
     /// The records must be written in order and in one batch, so that the write is atomic. The response may be sent
     /// only after they are committed and applied.
     Write {
         /// Never empty.
         records: Vec<Record>,
         /// The response to send after the commit.
-        answer: Response,
+        response: Response,
     },
     /// The request must be handled by the partition leader.
-    Leader,
+    ForwardToLeader,
 }
 
 /// The state materialized from the `_schemas` topic. Requests may be handled concurrently, but not while a record is
@@ -150,27 +151,27 @@ impl Registry {
 
     /// Returns the permissions that a request requires. The broker must check all of them before calling
     /// [`Registry::handle`].
-    pub fn rights(&self, request: &Request<'_>) -> Vec<Right> {
-        let Ok(call) = Call::parse(request) else { return Vec::new() };
-        let mut rights = self.rights_of(&call);
-        rights.extend(self.rights_of_body(&call, request.body));
-        rights
+    pub fn required_permissions(&self, request: &Request<'_>) -> Vec<Permission> {
+        let Ok(parsed) = ParsedRequest::parse(request) else { return Vec::new() };
+        let mut permissions = self.route_permissions(&parsed);
+        permissions.extend(self.body_permissions(&parsed, request.body));
+        permissions
     }
 
-    /// Returns the response to a request, or the records to write first. `leads` means that this broker is the
+    /// Returns the response to a request, or the records to write first. `is_leader` means that this broker is the
     /// partition leader and has applied every record written so far.
-    pub fn handle(&self, request: &Request<'_>, leads: bool) -> Outcome {
-        self.handle_within(request, leads, MemoryLimits::NONE)
+    pub fn handle(&self, request: &Request<'_>, is_leader: bool) -> Outcome {
+        self.handle_with_limits(request, is_leader, MemoryLimits::NONE)
     }
 
     /// [`Registry::handle`] for a broker with limited memory.
-    pub fn handle_within(&self, request: &Request<'_>, leads: bool, limits: MemoryLimits) -> Outcome {
-        let outcome = Call::parse(request).and_then(|call| {
+    pub fn handle_with_limits(&self, request: &Request<'_>, is_leader: bool, limits: MemoryLimits) -> Outcome {
+        let outcome = ParsedRequest::parse(request).and_then(|parsed| {
             request.check_content_type()?;
-            let media_type = request.answer_type()?;
-            let outcome = self.answer(&call, request, leads, limits)?;
+            let media_type = request.response_type()?;
+            let outcome = self.dispatch(&parsed, request, is_leader, limits)?;
             if let Outcome::Write { records, .. } = &outcome
-                && call.route.may_grow()
+                && parsed.route.may_grow()
                 && limits.growth_bytes < usize::MAX
             {
                 let needed_bytes = self.store.growth_bytes(records);
@@ -181,41 +182,49 @@ impl Registry {
             Ok((outcome, media_type))
         });
         match outcome {
-            Ok((Outcome::Answer(answer), media_type)) => Outcome::Answer(answer.of_type(media_type)),
-            Ok((Outcome::Write { records, answer }, media_type)) => {
-                Outcome::Write { records, answer: answer.of_type(media_type) }
+            Ok((Outcome::Respond(dispatch), media_type)) => Outcome::Respond(dispatch.with_media_type(media_type)),
+            Ok((Outcome::Write { records, response: dispatch }, media_type)) => {
+                Outcome::Write { records, response: dispatch.with_media_type(media_type) }
             }
-            Ok((Outcome::Leader, _)) => Outcome::Leader,
-            Err(error) => Outcome::Answer(Response::from(error).of_type(request.answer_type().unwrap_or(http::JSON))),
+            Ok((Outcome::ForwardToLeader, _)) => Outcome::ForwardToLeader,
+            Err(error) => {
+                Outcome::Respond(Response::from(error).with_media_type(request.response_type().unwrap_or(http::JSON)))
+            }
         }
     }
 
-    fn answer(&self, call: &Call, request: &Request<'_>, leads: bool, limits: MemoryLimits) -> Result<Outcome, Error> {
-        let query = &call.query;
-        let real = |subject: &str| self.unaliased(&normalized(subject));
-        match &call.route {
-            Route::Register { subject } => self.register(&real(subject), query, request, leads),
-            route if route.writes() && !leads => Ok(Outcome::Leader),
-            Route::DeleteSubject { subject } => self.delete_subject(&real(subject), query),
-            Route::DeleteVersion { subject, version } => self.delete_version(&real(subject), version, query),
+    fn dispatch(
+        &self,
+        parsed: &ParsedRequest,
+        request: &Request<'_>,
+        is_leader: bool,
+        limits: MemoryLimits,
+    ) -> Result<Outcome, Error> {
+        let query = &parsed.query;
+        let resolve = |subject: &str| self.resolve_alias(&normalized(subject));
+        match &parsed.route {
+            Route::Register { subject } => self.register(&resolve(subject), query, request, is_leader),
+            route if route.requires_leader() && !is_leader => Ok(Outcome::ForwardToLeader),
+            Route::DeleteSubject { subject } => self.delete_subject(&resolve(subject), query),
+            Route::DeleteVersion { subject, version } => self.delete_version(&resolve(subject), version, query),
             Route::DeleteContext { context } => self.delete_context(&normalized(context)),
-            Route::PostTags { subject, version } => self.post_tags(&real(subject), version, request),
+            Route::PostTags { subject, version } => self.post_tags(&resolve(subject), version, request),
             Route::PutConfig { scope } => self.put_config(&normalized(scope), request),
             Route::DeleteConfig { scope } => self.delete_config(&normalized(scope)),
             Route::PutMode { scope } => self.put_mode(&normalized(scope), query, request),
             Route::DeleteMode { scope } => self.delete_mode(&normalized(scope), query),
-            _ => self.read(call, request, limits).map(Outcome::Answer),
+            _ => self.read(parsed, request, limits).map(Outcome::Respond),
         }
     }
 
-    fn read(&self, call: &Call, request: &Request<'_>, limits: MemoryLimits) -> Result<Response, Error> {
-        let query = &call.query;
-        let lists_associations = matches!(call.route, Route::Schemas | Route::Associations);
-        if lists_associations && query.all("lifecycle").any(|one| !["STRONG", "WEAK", "NONE"].contains(&one)) {
-            return Err(Error::no_such_path());
+    fn read(&self, parsed: &ParsedRequest, request: &Request<'_>, limits: MemoryLimits) -> Result<Response, Error> {
+        let query = &parsed.query;
+        let lists_associations = matches!(parsed.route, Route::Schemas | Route::Associations);
+        if lists_associations && query.all("lifecycle").any(|value| !["STRONG", "WEAK", "NONE"].contains(&value)) {
+            return Err(Error::not_found());
         }
-        let real = |subject: &str| self.unaliased(&normalized(subject));
-        match &call.route {
+        let resolve = |subject: &str| self.resolve_alias(&normalized(subject));
+        match &parsed.route {
             Route::Root => Ok(Response::json("{}".to_owned())),
             Route::Types => Ok(Response::json(r#"["JSON","PROTOBUF","AVRO"]"#.to_owned())),
             Route::ClusterId => Ok(Response::cluster_id(&self.settings.cluster_id)),
@@ -224,23 +233,23 @@ impl Registry {
             Route::Methods { allowed } => Ok(Response::text(allowed.clone())),
             Route::Associations => Ok(Response::json("[]".to_owned())),
             Route::Contexts => self.list_contexts(query),
-            Route::Schemas => self.list_schemas(call, request, limits.list_bytes),
-            Route::SchemaById { id, part } => self.get_id(*id, *part, call, request),
-            Route::SchemaByGuid { guid, part } => self.get_guid(guid, *part, query, request),
-            Route::Subjects => self.list_subjects(call, request),
-            Route::Lookup { subject } => self.lookup(&real(subject), query, request),
-            Route::LatestWithMetadata { subject } => self.get_latest_with_metadata(&real(subject), query, request),
-            Route::Versions { subject } => self.list_versions(&real(subject), query),
+            Route::Schemas => self.list_schemas(parsed, request, limits.list_bytes),
+            Route::SchemaById { id, part } => self.get_by_id(*id, *part, parsed, request),
+            Route::SchemaByGuid { guid, part } => self.get_by_guid(guid, *part, query, request),
+            Route::Subjects => self.list_subjects(parsed, request),
+            Route::Lookup { subject } => self.lookup(&resolve(subject), query, request),
+            Route::LatestWithMetadata { subject } => self.get_latest_with_metadata(&resolve(subject), query, request),
+            Route::Versions { subject } => self.list_versions(&resolve(subject), query),
             Route::Version { subject, version, part } => {
-                self.get_version(&real(subject), version, *part, query, request)
+                self.get_version(&resolve(subject), version, *part, query, request)
             }
             Route::Compatibility { subject, version } => {
-                self.check_compatibility(&real(subject), version.as_deref(), query, request)
+                self.check_compatibility(&resolve(subject), version.as_deref(), query, request)
             }
             Route::Config { scope } => self.get_config(&normalized(scope), query),
             Route::Mode { scope } => self.get_mode(&normalized(scope), query),
-            // Write routes were handled by `answer`.
-            _ => Err(Error::no_such_path()),
+            // Write routes were handled by `dispatch`.
+            _ => Err(Error::not_found()),
         }
     }
 
@@ -251,15 +260,15 @@ impl Registry {
             SchemaId::Number(id) => id,
             SchemaId::Guid(guid) => match self.store.id_of("", Guid(guid)) {
                 Some(id) => id,
-                None => return self.schema_elsewhere(Guid(guid)),
+                None => return self.schema_in_other_context(Guid(guid)),
             },
         };
-        let holder = self.store.holders("", id).next()?;
+        let holder = self.store.id_users("", id).next()?;
         self.schemas.schema(&self.store, holder.subject, holder.definition).ok()
     }
 
-    fn schema_elsewhere(&self, guid: Guid) -> Option<Arc<Schema>> {
-        let found = self.known_by_guid(&guid.to_string())?;
+    fn schema_in_other_context(&self, guid: Guid) -> Option<Arc<Schema>> {
+        let found = self.version_for_guid(&guid.to_string())?;
         self.schemas.schema(&self.store, &found.subject, &found.definition).ok()
     }
 

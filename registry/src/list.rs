@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::Registry;
-use crate::answer::Found;
 use crate::error::Error;
 use crate::http::{Request, Response};
-use crate::json::{list, texts};
+use crate::json::{list, string_array};
 use crate::query::Query;
 use crate::read::SCHEMAS_MAX;
-use crate::route::Call;
+use crate::route::ParsedRequest;
 use crate::store::Version;
-use crate::subject::{DEFAULT_CONTEXT, EVERY_CONTEXT, as_seen_from, has_prefix};
+use crate::subject::{DEFAULT_CONTEXT, WILDCARD_CONTEXT, has_prefix, qualify_relative_to};
+use crate::version_response::VersionView;
 
 /// The maximum combined size of the schemas in one list response.
 const LIST_MAX_BYTES: usize = 64 * 1024 * 1024;
@@ -23,30 +23,30 @@ impl Registry {
         let prefix = query.get("contextPrefix").unwrap_or_default();
         let contexts = std::iter::once(DEFAULT_CONTEXT).chain(self.store.named_contexts());
         let contexts = contexts.filter(|context| context.starts_with(prefix));
-        Ok(Response::json(texts(query.page(usize::MAX)?.of(contexts))))
+        Ok(Response::json(string_array(query.page(usize::MAX)?.apply(contexts))))
     }
 
     /// `GET /subjects`
-    pub(crate) fn list_subjects(&self, call: &Call, request: &Request<'_>) -> Result<Response, Error> {
+    pub(crate) fn list_subjects(&self, call: &ParsedRequest, request: &Request<'_>) -> Result<Response, Error> {
         let query = &call.query;
-        let prefix = call.prefix.as_deref().unwrap_or(EVERY_CONTEXT);
-        let (with_deleted, deleted_only) = (query.is("deleted"), query.is("deletedOnly"));
+        let prefix = call.prefix.as_deref().unwrap_or(WILDCARD_CONTEXT);
+        let (with_deleted, deleted_only) = (query.is_true("deleted"), query.is_true("deletedOnly"));
         let is_shown = |versions: &[Version]| {
             let is_live = versions.iter().any(Version::is_live);
             if deleted_only { !is_live } else { is_live || with_deleted }
         };
         let subjects = self.store.subjects().filter(|(name, versions)| has_prefix(name, prefix) && is_shown(versions));
-        let subjects = subjects.map(|(name, _)| &**name).filter(|name| request.may_see(name));
-        Ok(Response::json(texts(query.page(usize::MAX)?.of(subjects))))
+        let subjects = subjects.map(|(name, _)| &**name).filter(|name| request.is_visible(name));
+        Ok(Response::json(string_array(query.page(usize::MAX)?.apply(subjects))))
     }
 
     /// `GET /subjects/{subject}/versions`
     pub(crate) fn list_versions(&self, subject: &str, query: &Query) -> Result<Response, Error> {
-        let (with_deleted, deleted_only) = (query.is("deleted"), query.is("deletedOnly"));
+        let (with_deleted, deleted_only) = (query.is_true("deleted"), query.is_true("deletedOnly"));
         if !self.store.has_subject(subject, with_deleted || deleted_only) {
             return Err(Error::subject_not_found(subject));
         }
-        let as_negative = query.is("deletedAsNegative");
+        let as_negative = query.is_true("deletedAsNegative");
         let versions = self.store.versions(subject).iter().filter(|version| {
             as_negative || if deleted_only { !version.is_live() } else { version.is_live() || with_deleted }
         });
@@ -54,15 +54,20 @@ impl Registry {
             let number = version.number.cast_signed();
             if as_negative && !version.is_live() { -number } else { number }
         });
-        Ok(Response::json(list(query.page(usize::MAX)?.of(numbers))))
+        Ok(Response::json(list(query.page(usize::MAX)?.apply(numbers))))
     }
 
     /// `GET /schemas`
-    pub(crate) fn list_schemas(&self, call: &Call, request: &Request<'_>, max_bytes: usize) -> Result<Response, Error> {
+    pub(crate) fn list_schemas(
+        &self,
+        call: &ParsedRequest,
+        request: &Request<'_>,
+        max_bytes: usize,
+    ) -> Result<Response, Error> {
         let query = &call.query;
         let prefix = call.prefix.as_deref().unwrap_or_default();
-        let aliases = if query.is("aliases") { self.aliases(prefix) } else { BTreeMap::new() };
-        let (with_deleted, latest_only) = (query.is("deleted"), query.is("latestOnly"));
+        let aliases = if query.is_true("aliases") { self.aliases(prefix) } else { BTreeMap::new() };
+        let (with_deleted, latest_only) = (query.is_true("deleted"), query.is_true("latestOnly"));
         let rule_type = query.get("ruleType").filter(|rule_type| !rule_type.is_empty());
         let has_rules = |version: &&Version| {
             let rules = version.definition.rules.as_ref();
@@ -75,7 +80,7 @@ impl Registry {
         let is_empty =
             wants_associations && !query.all("lifecycle").any(|lifecycle| lifecycle.eq_ignore_ascii_case("NONE"));
         let subjects = self.store.subjects().filter(|(name, _)| {
-            !is_empty && (has_prefix(name, prefix) || aliases.contains_key(&***name)) && request.may_see(name)
+            !is_empty && (has_prefix(name, prefix) || aliases.contains_key(&***name)) && request.is_visible(name)
         });
         let versions = subjects.flat_map(|(name, versions)| {
             let shown = versions.iter().filter(move |version| with_deleted || version.is_live());
@@ -85,7 +90,7 @@ impl Registry {
                 .map(move |version| (name, version))
         });
         let versions = versions.filter(|(_, version)| has_rules(version));
-        let versions: Vec<_> = query.page(SCHEMAS_MAX)?.of(versions).collect();
+        let versions: Vec<_> = query.page(SCHEMAS_MAX)?.apply(versions).collect();
         // Many subjects can share one definition, so the list can be much larger than the store.
         let entry_bytes = |(name, version): &(&Arc<str>, &Version)| {
             let aliases = aliases.get(&***name).into_iter().flatten().map(|alias| alias.len());
@@ -94,14 +99,14 @@ impl Registry {
         let (bytes, max_bytes) = (versions.iter().map(entry_bytes).sum::<usize>(), max_bytes.min(LIST_MAX_BYTES));
         if bytes > max_bytes && versions.len() > 1 {
             let limit = (versions.len() * max_bytes / bytes).max(1);
-            return Err(Error::malformed(&format!(
+            return Err(Error::bad_request(&format!(
                 "The response would be too large ({bytes} bytes); use limit and offset to request about {limit} \
                  schemas at a time"
             )));
         }
         let schemas = versions.into_iter().map(|(name, version)| {
             let aliases = aliases.get(&**name).map_or(&[][..], Vec::as_slice);
-            Found::stored(name, version).json(&version.definition.text, request, aliases)
+            VersionView::stored(name, version).json(&version.definition.text, request, aliases)
         });
         Ok(Response::json(list(schemas)))
     }
@@ -111,7 +116,7 @@ impl Registry {
         let mut aliases: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for (scope, config) in self.store.configs().filter(|(scope, _)| has_prefix(scope, prefix)) {
             if let Some(alias) = &config.alias {
-                aliases.entry(as_seen_from(scope, alias)).or_default().push(scope);
+                aliases.entry(qualify_relative_to(scope, alias)).or_default().push(scope);
             }
         }
         aliases

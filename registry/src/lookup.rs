@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
-use schemas::{Kind, Strictness};
+use schemas::{SchemaKind, Strictness};
 
 use crate::Registry;
-use crate::answer::Found;
-use crate::definition::{Definition, Guid, Normalized, SchemaType};
+use crate::definition::{Definition, Guid, NormalizedHash, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::metadata::{CONFLUENT_VERSION, Metadata};
 use crate::query::Query;
 use crate::rules::RuleSet;
 use crate::store::Version;
-use crate::subject::Name;
+use crate::subject::QualifiedName;
 use crate::submission::{Candidate, Submission};
+use crate::version_response::VersionView;
 
 /// Options for a lookup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lookup {
+pub(crate) struct LookupOptions {
     pub(crate) normalize: bool,
     /// Whether stored schemas are normalized too, before they are compared.
     pub(crate) normalize_stored: bool,
@@ -26,10 +26,10 @@ pub(crate) struct Lookup {
     pub(crate) latest_only: bool,
 }
 
-impl Lookup {
+impl LookupOptions {
     /// Searches non-deleted versions without normalizing their stored text.
-    pub(crate) fn live(normalize: bool) -> Lookup {
-        Lookup { normalize, normalize_stored: false, with_deleted: false, latest_only: false }
+    pub(crate) fn live(normalize: bool) -> LookupOptions {
+        LookupOptions { normalize, normalize_stored: false, with_deleted: false, latest_only: false }
     }
 }
 
@@ -37,22 +37,22 @@ impl Registry {
     /// `POST /subjects/{subject}`
     pub(crate) fn lookup(&self, subject: &str, query: &Query, request: &Request<'_>) -> Result<Response, Error> {
         let submission = Submission::read(request.body)?;
-        let normalize = query.is("normalize") || self.config_in_scope(subject).normalize == Some(true);
-        let with_deleted = query.is("deleted");
-        let lookup = Lookup { with_deleted, ..Lookup::live(normalize) };
+        let normalize = query.is_true("normalize") || self.effective_config(subject).normalize == Some(true);
+        let with_deleted = query.is_true("deleted");
+        let lookup = LookupOptions { with_deleted, ..LookupOptions::live(normalize) };
         let mut found = self.find_or_inherit(subject, &submission, lookup)?;
         if found.is_none() && normalize {
             // The schema may have been registered without normalization.
-            found = self.find_or_inherit(subject, &submission, Lookup { normalize_stored: true, ..lookup })?;
+            found = self.find_or_inherit(subject, &submission, LookupOptions { normalize_stored: true, ..lookup })?;
         }
-        if found.is_none() && Name::parse(subject).is_in_default_context() {
+        if found.is_none() && QualifiedName::parse(subject).is_in_default_context() {
             found = self.store.named_contexts().find_map(|context| {
-                let elsewhere = Name { context, subject: Name::parse(subject).subject }.full();
-                if self.store.versions(&elsewhere).is_empty() {
+                let qualified = QualifiedName { context, subject: QualifiedName::parse(subject).subject }.canonical();
+                if self.store.versions(&qualified).is_empty() {
                     return None;
                 }
-                let found = self.find_or_inherit(&elsewhere, &submission, lookup).ok().flatten();
-                found.filter(|found| request.may_see(&found.subject))
+                let found = self.find_or_inherit(&qualified, &submission, lookup).ok().flatten();
+                found.filter(|found| request.is_visible(&found.subject))
             });
         }
         match found {
@@ -63,7 +63,12 @@ impl Registry {
     }
 
     /// Like `find`, but retries with the metadata and rules that the schema would inherit on registration.
-    fn find_or_inherit(&self, subject: &str, submission: &Submission, lookup: Lookup) -> Result<Option<Found>, Error> {
+    fn find_or_inherit(
+        &self,
+        subject: &str,
+        submission: &Submission,
+        lookup: LookupOptions,
+    ) -> Result<Option<VersionView>, Error> {
         let found = self.find(subject, submission, lookup)?;
         let Some(latest) = self.store.latest(subject).filter(|_| found.is_none()) else { return Ok(found) };
         let mut inheriting = submission.clone();
@@ -75,7 +80,12 @@ impl Registry {
     }
 
     /// Returns the version of the subject that matches the submission.
-    pub(crate) fn find(&self, subject: &str, submission: &Submission, lookup: Lookup) -> Result<Option<Found>, Error> {
+    pub(crate) fn find(
+        &self,
+        subject: &str,
+        submission: &Submission,
+        lookup: LookupOptions,
+    ) -> Result<Option<VersionView>, Error> {
         if !submission.has_text() {
             return Ok(None);
         }
@@ -88,7 +98,7 @@ impl Registry {
         {
             return Ok(Some(found));
         }
-        let candidate = self.understood(subject, submission, Strictness::Known, lookup.normalize)?;
+        let candidate = self.parse_candidate(subject, submission, Strictness::Stored, lookup.normalize)?;
         let definition = Arc::new(candidate.definition.clone());
         if !lookup.latest_only
             && let Some(found) = self.find_guid(subject, &definition, lookup.with_deleted)
@@ -97,15 +107,15 @@ impl Registry {
         }
         let versions = self.store.versions(subject).iter().rev();
         let mut versions = versions.filter(|version| version.is_live() || lookup.with_deleted);
-        let same = |version: &&Version| self.is_same(subject, &candidate, version, lookup);
+        let same = |version: &&Version| self.is_equivalent(subject, &candidate, version, lookup);
         let version = if lookup.latest_only { versions.next().filter(same) } else { versions.find(same) };
-        Ok(version.map(|version| Found::stored(subject, version)))
+        Ok(version.map(|version| VersionView::stored(subject, version)))
     }
 
-    fn find_guid(&self, subject: &str, definition: &Arc<Definition>, with_deleted: bool) -> Option<Found> {
+    fn find_guid(&self, subject: &str, definition: &Arc<Definition>, with_deleted: bool) -> Option<VersionView> {
         let (version, id) = self.version_with(subject, definition.guid, with_deleted)?;
         let (subject, definition) = (subject.to_owned(), Arc::clone(definition));
-        Some(Found { subject, version, id, definition, record: None, tags: Vec::new() })
+        Some(VersionView { subject, version, id, definition, record: None, tags: Vec::new() })
     }
 
     /// Returns the version number and ID under which the subject has exactly this schema.
@@ -116,7 +126,13 @@ impl Registry {
     }
 
     /// Whether the candidate is equivalent to a stored version, even if the texts differ.
-    pub(crate) fn is_same(&self, subject: &str, candidate: &Candidate, version: &Version, lookup: Lookup) -> bool {
+    pub(crate) fn is_equivalent(
+        &self,
+        subject: &str,
+        candidate: &Candidate,
+        version: &Version,
+        lookup: LookupOptions,
+    ) -> bool {
         let (new, old) = (&candidate.definition, &*version.definition);
         if new.schema_type != old.schema_type
             || new.rules != old.rules
@@ -126,7 +142,7 @@ impl Registry {
         }
         let in_any_order = || {
             new.references.len() == old.references.len()
-                && new.references.iter().all(|one| old.references.contains(one))
+                && new.references.iter().all(|reference| old.references.contains(reference))
         };
         let has_same_references = new.references == old.references || lookup.normalize_stored && in_any_order();
         // Avro clients send schemas with all referenced types inlined.
@@ -139,11 +155,11 @@ impl Registry {
         if new.text == old.text || is_legacy {
             return true;
         }
-        let is_avro = new.schema_type == SchemaType::Known(Kind::Avro);
+        let is_avro = new.schema_type == SchemaType::Supported(SchemaKind::Avro);
         // Avro attributes may be in any order, which does not change the length. Other registries store JSON with
         // spaces.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
-        if !(may_differ || is_avro && lookup.normalize || lookup.normalize_stored || version.is_of_karapace) {
+        if !(may_differ || is_avro && lookup.normalize || lookup.normalize_stored || version.is_from_karapace) {
             return false;
         }
         if is_resolved {
@@ -151,18 +167,18 @@ impl Registry {
             let resolved = |schema: &schemas::Schema| schema.formatted_text("resolved");
             return is_avro && resolved(&candidate.schema).is_some_and(|text| Some(text) == resolved(&old));
         }
-        let hash = new.normalized.0.get_or_init(|| Normalized::hash(&candidate.schema));
+        let hash = new.normalized_hash.0.get_or_init(|| NormalizedHash::hash(&candidate.schema));
         self.normalized_hash(subject, old).as_ref() == Some(hash)
     }
 
     fn normalized_hash(&self, subject: &str, definition: &Definition) -> Option<[u8; 16]> {
-        if let Some(hash) = definition.normalized.0.get() {
+        if let Some(hash) = definition.normalized_hash.0.get() {
             return Some(*hash);
         }
-        let hash = Normalized::hash(&*self.schemas.schema(&self.store, subject, definition).ok()?);
+        let hash = NormalizedHash::hash(&*self.schemas.schema(&self.store, subject, definition).ok()?);
         // Do not cache the hash of a schema with references, which may resolve differently in another context.
         if definition.references.is_empty() {
-            let _ = definition.normalized.0.set(hash);
+            let _ = definition.normalized_hash.0.set(hash);
         }
         Some(hash)
     }
@@ -176,7 +192,7 @@ impl Registry {
         latest: Option<&Version>,
         version: Option<u32>,
     ) {
-        let config = self.config_in_scope(subject);
+        let config = self.effective_config(subject);
         let latest = latest.map(|latest| &latest.definition);
         let metadata =
             submission.metadata.clone().or_else(|| latest.and_then(|latest| latest.metadata.as_deref().cloned()));
@@ -185,8 +201,8 @@ impl Registry {
         let rules = RuleSet::merged(RuleSet::merged(config.default_rules, rules), config.override_rules);
         submission.rules = rules;
         submission.metadata = metadata;
-        let tells_version = submission.metadata.as_ref().and_then(Metadata::confluent_version).is_some();
-        if let Some(version) = version.filter(|_| submission.version != 0 || tells_version) {
+        let has_version_property = submission.metadata.as_ref().and_then(Metadata::confluent_version).is_some();
+        if let Some(version) = version.filter(|_| submission.version != 0 || has_version_property) {
             let metadata = submission.metadata.get_or_insert_default();
             metadata.properties.insert(CONFLUENT_VERSION.to_owned(), version.to_string());
         }
@@ -195,13 +211,14 @@ impl Registry {
 
 /// Compares metadata, allowing `confluent:version` to be present on only one side.
 fn is_same_metadata(new: Option<&Metadata>, old: Option<&Metadata>, old_version: u32) -> bool {
-    let told = |metadata: Option<&Metadata>| metadata.and_then(Metadata::confluent_version)?.parse::<u32>().ok();
+    let version_property =
+        |metadata: Option<&Metadata>| metadata.and_then(Metadata::confluent_version)?.parse::<u32>().ok();
     let without = |metadata: Option<&Metadata>| {
         let mut metadata = metadata.cloned().unwrap_or_default();
         metadata.properties.remove(CONFLUENT_VERSION);
         metadata
     };
-    match (told(new), told(old)) {
+    match (version_property(new), version_property(old)) {
         (None, Some(_)) => without(new) == without(old),
         (Some(version), None) => version == old_version && without(new) == without(old),
         _ => new == old,

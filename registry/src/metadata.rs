@@ -7,8 +7,8 @@ use md5::{Digest as _, Md5};
 use schemas::document::Quoted;
 
 use crate::error::Error;
-use crate::footprint::{map_bytes, set_bytes, text_bytes, tree_bytes};
-use crate::json::{Fields, Object, items, text, texts};
+use crate::heap_size::{map_bytes, set_bytes, text_bytes, tree_bytes};
+use crate::json::{Fields, ObjectBuilder, items, string_array, text};
 
 /// The property in which clients find a schema's version number.
 pub(crate) const CONFLUENT_VERSION: &str = "confluent:version";
@@ -76,21 +76,21 @@ impl Metadata {
 
 impl fmt::Display for Metadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tags = self.tags.iter().map(|(path, tags)| (path, texts(tags.iter().map(String::as_str))));
+        let tags = self.tags.iter().map(|(path, tags)| (path, string_array(tags.iter().map(String::as_str))));
         let properties = self.properties.iter().map(|(name, value)| (name, Quoted(value).to_string()));
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         if !self.tags.is_empty() {
-            object.value("tags", map(tags));
+            object.value("tags", json_object(tags));
         }
         if !self.properties.is_empty() {
-            object.value("properties", map(properties));
+            object.value("properties", json_object(properties));
         }
-        f.write_str(&object.list("sensitive", self.sensitive.iter().map(|name| Quoted(name))).end())
+        f.write_str(&object.list("sensitive", self.sensitive.iter().map(|name| Quoted(name))).finish())
     }
 }
 
 /// Builds a JSON object from names that need escaping and already serialized values.
-pub(crate) fn map<'a>(members: impl Iterator<Item = (&'a String, String)>) -> String {
+pub(crate) fn json_object<'a>(members: impl Iterator<Item = (&'a String, String)>) -> String {
     let members: Vec<String> = members.map(|(name, value)| format!("{}:{value}", Quoted(name))).collect();
     format!("{{{}}}", members.join(","))
 }

@@ -11,7 +11,7 @@ impl Query {
         let parts = query.split('&').filter(|part| !part.is_empty());
         let parameters = parts.map(|part| {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            Ok((decoded(&name.replace('+', " "))?, decoded(&value.replace('+', " "))?))
+            Ok((decode_or_reject(&name.replace('+', " "))?, decode_or_reject(&value.replace('+', " "))?))
         });
         parameters.collect::<Result<_, _>>().map(Query)
     }
@@ -24,7 +24,7 @@ impl Query {
         self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 
-    pub(crate) fn is(&self, name: &str) -> bool {
+    pub(crate) fn is_true(&self, name: &str) -> bool {
         self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
@@ -36,9 +36,9 @@ impl Query {
     /// Parses `offset` and `limit`. A missing or out-of-range limit becomes `default_limit`.
     pub(crate) fn page(&self, default_limit: usize) -> Result<Page, Error> {
         let number =
-            |name, default| self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| Error::no_such_path()));
+            |name, default| self.get(name).map_or(Ok(default), |text| text.parse().map_err(|_| Error::not_found()));
         let (offset, limit): (i32, i32) = (number("offset", 0)?, number("limit", -1)?);
-        let offset = usize::try_from(offset).map_err(|_| Error::malformed("offset must not be negative"))?;
+        let offset = usize::try_from(offset).map_err(|_| Error::bad_request("offset must not be negative"))?;
         let limit = usize::try_from(limit).ok().filter(|limit| (1..=default_limit).contains(limit));
         Ok(Page { offset, limit: limit.unwrap_or(default_limit) })
     }
@@ -52,14 +52,14 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    pub(crate) fn of<T>(self, items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    pub(crate) fn apply<T>(self, items: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
         items.skip(self.offset).take(self.limit)
     }
 }
 
 /// Like `percent_decoded`, but fails with a 400 error.
-pub(crate) fn decoded(text: &str) -> Result<String, Error> {
-    percent_decoded(text).ok_or_else(|| Error::malformed("The URL is not percent-encoded UTF-8"))
+pub(crate) fn decode_or_reject(text: &str) -> Result<String, Error> {
+    percent_decoded(text).ok_or_else(|| Error::bad_request("The URL is not percent-encoded UTF-8"))
 }
 
 /// Percent-decodes part of a URL. Returns `None` for a malformed escape or invalid UTF-8.
@@ -80,13 +80,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plus_is_a_space_in_a_query_alone() {
+    fn plus_decodes_to_space_only_in_queries() {
         let query = Query::parse("subject=a+b%2Bc&deleted=TRUE&limit=2&x").unwrap();
-        assert_eq!((query.get("subject"), query.is("deleted"), query.get("x")), (Some("a b+c"), true, Some("")));
-        assert_eq!(query.page(1000).unwrap().of(0..9).collect::<Vec<_>>(), [0, 1]);
-        assert_eq!(decoded("a+b%2fc").unwrap(), "a+b/c");
-        for wrong in ["%", "%2", "%zz", "%ff", "%+1", "%é"] {
-            assert!(decoded(wrong).is_err(), "{wrong}");
+        assert_eq!((query.get("subject"), query.is_true("deleted"), query.get("x")), (Some("a b+c"), true, Some("")));
+        assert_eq!(query.page(1000).unwrap().apply(0..9).collect::<Vec<_>>(), [0, 1]);
+        assert_eq!(decode_or_reject("a+b%2fc").unwrap(), "a+b/c");
+        for invalid in ["%", "%2", "%zz", "%ff", "%+1", "%é"] {
+            assert!(decode_or_reject(invalid).is_err(), "{invalid}");
         }
     }
 

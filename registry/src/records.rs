@@ -7,7 +7,7 @@ use crate::Record;
 use crate::config::{Config, Mode};
 use crate::context::IdRecord;
 use crate::definition::{Definition, Reference, SchemaType};
-use crate::json::{Fields, Object};
+use crate::json::{Fields, ObjectBuilder};
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 use crate::subject::normalized;
@@ -45,7 +45,7 @@ impl Key {
     /// Returns `None` for a malformed or unrecognized key.
     pub(crate) fn read(bytes: &[u8]) -> Option<Key> {
         let value = Value::parse(std::str::from_utf8(bytes).ok()?).ok()?;
-        let fields = Fields::of(&value, "a key").ok()?;
+        let fields = Fields::from_value(&value, "a key").ok()?;
         let subject = fields.text("subject").ok()?;
         let scope = normalized(subject.as_deref().unwrap_or_default());
         Some(match fields.text("keytype").ok()??.as_str() {
@@ -64,7 +64,7 @@ impl Key {
     }
 
     pub(crate) fn bytes(&self) -> Vec<u8> {
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         match self {
             Key::Schema { subject, version } => {
                 object.text("keytype", "SCHEMA").text("subject", subject).value("version", version).value("magic", 1)
@@ -85,10 +85,10 @@ impl Key {
                 object.text("keytype", "NOOP").value("subject", scope).value("magic", 0)
             }
         };
-        object.end().into_bytes()
+        object.finish().into_bytes()
     }
 
-    pub(crate) fn with(&self, value: String) -> Record {
+    pub(crate) fn with_value(&self, value: String) -> Record {
         Record { key: self.bytes(), value: Some(value.into_bytes()) }
     }
 
@@ -103,7 +103,7 @@ pub(crate) struct SchemaValue {
     pub(crate) definition: Definition,
     pub(crate) is_deleted: bool,
     /// Whether Karapace wrote the record, detected by `schemaType` following `schema`.
-    pub(crate) is_of_karapace: bool,
+    pub(crate) is_from_karapace: bool,
 }
 
 impl SchemaValue {
@@ -111,63 +111,64 @@ impl SchemaValue {
         let references = fields.list("references").ok()?.iter().map(Reference::read).collect::<Result<_, _>>().ok()?;
         let metadata = fields.object("metadata").ok()?.map(Metadata::read).transpose().ok()?;
         let rules = fields.object("ruleSet").ok()?.map(RuleSet::read).transpose().ok()?;
-        let schema_type = SchemaType::named(fields.text("schemaType").ok()?.as_deref());
-        let place = |name: &str| fields.members().iter().position(|(member, _)| member == name);
+        let schema_type = SchemaType::from_name(fields.text("schemaType").ok()?.as_deref());
+        let position = |name: &str| fields.members().iter().position(|(member, _)| member == name);
         Some(SchemaValue {
             id: u32::try_from(fields.number("id").ok()??).ok()?,
             definition: Definition::new(schema_type, fields.text("schema").ok()??, references, metadata, rules),
             is_deleted: fields.flag("deleted").ok()?.unwrap_or(false),
-            is_of_karapace: place("schemaType") > place("schema"),
+            is_from_karapace: position("schemaType") > position("schema"),
         })
     }
 }
 
 /// Builds a SCHEMA record.
 pub(crate) fn schema(subject: &str, version: u32, id: u32, definition: &Definition, is_deleted: bool) -> Record {
-    let mut object = Object::new();
+    let mut object = ObjectBuilder::new();
     object.text("subject", subject).value("version", version).value("id", id);
     object.text("schemaType", definition.schema_type.name()).list("references", &definition.references);
-    object.maybe("metadata", definition.metadata.as_ref()).maybe("ruleSet", definition.rules.as_ref());
-    let value = object.text("schema", &definition.text).value("deleted", is_deleted).end();
-    Key::Schema { subject: subject.to_owned(), version }.with(value)
+    object.optional("metadata", definition.metadata.as_ref()).optional("ruleSet", definition.rules.as_ref());
+    let value = object.text("schema", &definition.text).value("deleted", is_deleted).finish();
+    Key::Schema { subject: subject.to_owned(), version }.with_value(value)
 }
 
 /// Builds a CONFIG record.
 pub(crate) fn config(scope: &str, config: &Config) -> Record {
-    let mut object = Object::new();
+    let mut object = ObjectBuilder::new();
     config.write(object.text("subject", scope), "compatibilityLevel");
-    Key::Config { scope: scope.to_owned() }.with(object.end())
+    Key::Config { scope: scope.to_owned() }.with_value(object.finish())
 }
 
 /// Builds a MODE record.
 pub(crate) fn mode(scope: &str, mode: Mode) -> Record {
-    let value = Object::new().text("subject", scope).text("mode", mode.name()).end();
-    Key::Mode { scope: scope.to_owned() }.with(value)
+    let value = ObjectBuilder::new().text("subject", scope).text("mode", mode.name()).finish();
+    Key::Mode { scope: scope.to_owned() }.with_value(value)
 }
 
 /// Builds the record that soft-deletes a subject's versions up to `last_version`.
 pub(crate) fn delete_subject(subject: &str, last_version: u32) -> Record {
-    let value = Object::new().text("subject", subject).value("version", last_version).end();
-    Key::DeleteSubject { subject: subject.to_owned() }.with(value)
+    let value = ObjectBuilder::new().text("subject", subject).value("version", last_version).finish();
+    Key::DeleteSubject { subject: subject.to_owned() }.with_value(value)
 }
 
 /// Builds the record that purges the soft-deleted versions of a scope.
 pub(crate) fn clear_subject(scope: &str) -> Record {
-    let value = Object::new().text("subject", scope).end();
-    Key::ClearSubject { scope: scope.to_owned() }.with(value)
+    let value = ObjectBuilder::new().text("subject", scope).finish();
+    Key::ClearSubject { scope: scope.to_owned() }.with_value(value)
 }
 
 /// Builds the record that declares a context.
 pub(crate) fn context(context: &str) -> Record {
-    let value = Object::new().text("tenant", "default").text("context", context).end();
-    Key::Context { context: context.to_owned() }.with(value)
+    let value = ObjectBuilder::new().text("tenant", "default").text("context", context).finish();
+    Key::Context { context: context.to_owned() }.with_value(value)
 }
 
 /// Builds the record that prevents ID reuse.
 pub(crate) fn ids(scope: &str, record: IdRecord) -> Record {
-    let mut object = Object::new();
-    object.value("lastId", record.last_id).maybe("wrappedId", record.wrapped_id);
-    Key::LastId { scope: scope.to_owned() }.with(object.maybe("exactProtobufFrom", record.exact_protobuf_from).end())
+    let mut object = ObjectBuilder::new();
+    object.value("lastId", record.last_id).optional("wrappedId", record.wrapped_id);
+    Key::LastId { scope: scope.to_owned() }
+        .with_value(object.optional("exactProtobufFrom", record.exact_protobuf_from).finish())
 }
 
 /// The reverse of [`ids`].
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_written_as_confluent_writes_them_and_read_as_anybody_does() {
+    fn keys_are_written_in_confluent_format_and_read_leniently() {
         let schema = Key::Schema { subject: "s".to_owned(), version: 1 };
         let written = r#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
         assert_eq!(schema.bytes(), written.as_bytes());

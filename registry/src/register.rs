@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use schemas::{Kind, Strictness};
+use schemas::{SchemaKind, Strictness};
 
-use crate::answer::Found;
 use crate::config::Config;
 use crate::context::{Context, IdRecord};
 use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
-use crate::lookup::Lookup;
-use crate::plan::Plan;
+use crate::lookup::LookupOptions;
 use crate::query::Query;
 use crate::records;
 use crate::store::{Store, Version};
-use crate::subject::{Name, is_valid};
+use crate::subject::{QualifiedName, is_valid};
 use crate::submission::{Candidate, Submission};
+use crate::version_response::VersionView;
+use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
 
 /// All clients treat versions and IDs as signed 32-bit integers.
@@ -29,38 +29,44 @@ impl Registry {
         subject: &str,
         query: &Query,
         request: &Request<'_>,
-        leads: bool,
+        is_leader: bool,
     ) -> Result<Outcome, Error> {
         let mut submission = Submission::read(request.body)?;
         if !is_valid(subject, false) {
             return Err(Error::invalid_subject(subject));
         }
-        let config = self.config_in_scope(subject);
-        let normalize = query.is("normalize") || config.normalize == Some(true);
-        let answer =
-            |found: &Found| Ok(Response::json(found.registered_json(&self.formatted(found, query.format())?, request)));
+        let config = self.effective_config(subject);
+        let normalize = query.is_true("normalize") || config.normalize == Some(true);
+        let response = |found: &VersionView| {
+            Ok(Response::json(found.registration_json(&self.formatted(found, query.format())?, request)))
+        };
         if !config.adds_to_schemas()
             && !submission.changes_tags()
             && let Some(found) = self.find_registered(subject, &submission, normalize)?
         {
-            return answer(&found).map(Outcome::Answer);
+            return response(&found).map(Outcome::Respond);
         }
-        if !leads {
-            return Ok(Outcome::Leader);
+        if !is_leader {
+            return Ok(Outcome::ForwardToLeader);
         }
         let tags = std::mem::take(&mut submission.tags);
         if !tags.is_empty() {
             self.change_tags(subject, &mut submission, &tags)?;
         }
-        let (found, plan) = self.register_new(subject, submission, normalize, query.is("force"))?;
-        let answer = answer(&found)?;
-        Ok(plan.outcome(&self.store, answer))
+        let (found, plan) = self.register_new(subject, submission, normalize, query.is_true("force"))?;
+        let response = response(&found)?;
+        Ok(plan.into_outcome(&self.store, response))
     }
 
     /// Finds an existing version for the submission. Most registrations end here and write nothing.
-    fn find_registered(&self, subject: &str, submission: &Submission, normalize: bool) -> Result<Option<Found>, Error> {
+    fn find_registered(
+        &self,
+        subject: &str,
+        submission: &Submission,
+        normalize: bool,
+    ) -> Result<Option<VersionView>, Error> {
         let latest_only = submission.version == -1;
-        let lookup = Lookup { latest_only, ..Lookup::live(normalize) };
+        let lookup = LookupOptions { latest_only, ..LookupOptions::live(normalize) };
         let Some(found) = self.find(subject, submission, lookup)? else { return Ok(None) };
         let has_id = submission.id == Some(found.id);
         if submission.version == 0 || latest_only {
@@ -72,20 +78,20 @@ impl Registry {
             return Ok(Some(found));
         }
         // An import may have registered the same schema under two versions.
-        let is_it = version.is_live() && version.id == found.id && version.definition.guid == found.definition.guid;
-        Ok(is_it.then(|| Found::stored(subject, version)))
+        let is_match = version.is_live() && version.id == found.id && version.definition.guid == found.definition.guid;
+        Ok(is_match.then(|| VersionView::stored(subject, version)))
     }
 
     fn check_mode(&self, subject: &str, submission: &Submission) -> Result<(), Error> {
-        let mode = self.mode_in_scope(subject);
-        let lacking = match submission.id {
+        let mode = self.effective_mode(subject);
+        let reason = match submission.id {
             _ if mode.is_read_only() => "is in read-only mode",
-            Some(_) if !mode.takes_as_is() => "is not in import mode",
+            Some(_) if !mode.is_import_or_forward() => "is not in import mode",
             None if mode != crate::config::Mode::ReadWrite => "is not in read-write mode",
             _ => return Ok(()),
         };
-        let scope = Name::parse(subject).scope();
-        Err(Error::not_permitted(format!("Subject {subject} in context {scope} {lacking}")))
+        let scope = QualifiedName::parse(subject).scope();
+        Err(Error::not_permitted(format!("Subject {subject} in context {scope} {reason}")))
     }
 
     pub(crate) fn register_new(
@@ -94,19 +100,19 @@ impl Registry {
         mut submission: Submission,
         normalize: bool,
         force: bool,
-    ) -> Result<(Found, Plan), Error> {
+    ) -> Result<(VersionView, WritePlan), Error> {
         self.check_mode(subject, &submission)?;
-        let takes_as_is = self.mode_in_scope(subject).takes_as_is();
+        let is_import_or_forward = self.effective_mode(subject).is_import_or_forward();
         let versions = self.store.versions(subject);
         let next_version = versions.last().map_or(1, |last| last.number + 1);
-        if !takes_as_is {
-            self.complete(subject, &mut submission, next_version)?;
+        if !is_import_or_forward {
+            self.fill_in_from_latest(subject, &mut submission, next_version)?;
         }
-        let config = self.config_in_scope(subject);
+        let config = self.effective_config(subject);
         let is_checked = submission.id.is_none() && config.validate_new_schemas != Some(false);
-        let strictness = if is_checked { Strictness::New } else { Strictness::Known };
-        let candidate = self.understood(subject, &submission, strictness, normalize)?;
-        let found = |version, id| Found {
+        let strictness = if is_checked { Strictness::New } else { Strictness::Stored };
+        let candidate = self.parse_candidate(subject, &submission, strictness, normalize)?;
+        let found = |version, id| VersionView {
             subject: subject.to_owned(),
             version,
             id,
@@ -120,27 +126,28 @@ impl Registry {
         {
             let version = self.version_with(subject, candidate.definition.guid, false);
             if let Some((version, id)) = version.filter(|_| submission.version == 0) {
-                return Ok((found(version, id), Plan::default()));
+                return Ok((found(version, id), WritePlan::default()));
             }
             id = Some(known);
         }
         if submission.version == 0 {
             let mut live =
                 versions.iter().rev().filter(|version| version.is_live() && id.is_none_or(|id| id == version.id));
-            if let Some(same) = live.find(|version| self.is_same(subject, &candidate, version, Lookup::live(normalize)))
+            if let Some(same) =
+                live.find(|version| self.is_equivalent(subject, &candidate, version, LookupOptions::live(normalize)))
             {
-                return Ok((found(same.number, same.id), Plan::default()));
+                return Ok((found(same.number, same.id), WritePlan::default()));
             }
         }
         if *candidate.definition.text != *submission.text {
             self.check_readable(subject, &candidate.definition)?;
         }
-        if !takes_as_is && !force {
+        if !is_import_or_forward && !force {
             self.check_compatible(subject, &config, &candidate)?;
         }
         let version = match u32::try_from(submission.version) {
             Ok(0) | Err(_) => next_version,
-            Ok(version) if version == next_version || takes_as_is => version,
+            Ok(version) if version == next_version || is_import_or_forward => version,
             Ok(_) => return Err(Error::invalid_schema("Version is not one more than previous version")),
         };
         if version > NUMBER_MAX {
@@ -162,21 +169,21 @@ impl Registry {
     }
 
     /// Updates the context's ID record if assigning `id` changes more than the highest ID.
-    fn plan_ids(&self, subject: &str, id: u32, definition: &Definition, plan: &mut Plan) {
+    fn plan_ids(&self, subject: &str, id: u32, definition: &Definition, plan: &mut WritePlan) {
         let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
-        let is_protobuf = definition.schema_type == SchemaType::Known(Kind::Protobuf);
+        let is_protobuf = definition.schema_type == SchemaType::Supported(SchemaKind::Protobuf);
         let after = IdRecord {
             last_id: before.last_id,
             wrapped_id: if id < before.last_id { Some(id) } else { before.wrapped_id },
             exact_protobuf_from: before.exact_protobuf_from.or(is_protobuf.then_some(id)),
         };
         if after != before {
-            plan.write_ids(Name::parse(subject).scope(), after);
+            plan.write_ids(QualifiedName::parse(subject).scope(), after);
         }
     }
 
     /// Fills in what the submission omits from the latest version.
-    fn complete(&self, subject: &str, submission: &mut Submission, next_version: u32) -> Result<(), Error> {
+    fn fill_in_from_latest(&self, subject: &str, submission: &mut Submission, next_version: u32) -> Result<(), Error> {
         let latest = self.store.latest(subject);
         if !submission.has_text() {
             let definition = &latest.ok_or_else(|| Error::invalid_schema("Empty schema"))?.definition;
@@ -199,18 +206,18 @@ impl Registry {
             return next
                 .ok_or_else(|| Error::not_permitted("This context has reached the maximum schema ID".to_owned()));
         };
-        let other = self.store.holders(subject, id).find(|holder| **holder.definition != *definition);
+        let other = self.store.id_users(subject, id).find(|other_subject| **other_subject.definition != *definition);
         let Some(other) = other else { return Ok(id) };
-        let (scope, holder, version) = (Name::parse(subject).scope(), other.subject, other.version);
+        let (scope, other_subject, version) = (QualifiedName::parse(subject).scope(), other.subject, other.version);
         Err(Error::not_permitted(format!(
-            "Overwrite new schema with id {id} in context {scope} is not permitted. Subject {holder} has it in version {version}."
+            "Overwrite new schema with id {id} in context {scope} is not permitted. Subject {other_subject} has it in version {version}."
         )))
     }
 
-    fn plan_version(&self, subject: &str, version: u32, id: u32, definition: &Definition) -> Result<Plan, Error> {
-        let mut plan = Plan::default();
-        let context = Name::parse(subject).context;
-        if !Name::parse(subject).is_in_default_context() && !self.store.is_named_context(context) {
+    fn plan_version(&self, subject: &str, version: u32, id: u32, definition: &Definition) -> Result<WritePlan, Error> {
+        let mut plan = WritePlan::default();
+        let context = QualifiedName::parse(subject).context;
+        if !QualifiedName::parse(subject).is_in_default_context() && !self.store.is_named_context(context) {
             plan.write(records::context(context));
         }
         for old in self.store.versions(subject) {
@@ -226,9 +233,9 @@ impl Registry {
         }
         let record = records::schema(subject, version, id, definition, false);
         // The store skips records that it cannot read, which would leave the client with a dangling ID.
-        if Store::of_records(std::slice::from_ref(&record)).version(subject, version).is_none() {
-            let why = "Invalid schema: it cannot be stored, because its subject or the name or subject of a reference is empty or ambiguous";
-            return Err(Error::invalid_schema(why));
+        if Store::from_records(std::slice::from_ref(&record)).version(subject, version).is_none() {
+            let reason = "Invalid schema: it cannot be stored, because its subject or the name or subject of a reference is empty or ambiguous";
+            return Err(Error::invalid_schema(reason));
         }
         plan.write(record);
         Ok(plan)

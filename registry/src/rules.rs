@@ -9,9 +9,9 @@ use schemas::allocation_bytes;
 use schemas::document::{Quoted, Value};
 
 use crate::error::Error;
-use crate::footprint::{map_bytes, optional_bytes, set_bytes};
-use crate::json::{Fields, Object, text};
-use crate::metadata::map;
+use crate::heap_size::{map_bytes, optional_bytes, set_bytes};
+use crate::json::{Fields, ObjectBuilder, text};
+use crate::metadata::json_object;
 
 const NAME_MAX_CHARS: usize = 256;
 const KINDS: [&str; 2] = ["TRANSFORM", "CONDITION"];
@@ -43,16 +43,16 @@ pub(crate) struct RuleSet {
     enable_at: Option<&'static str>,
 }
 
-/// Reads a field whose value must be one of `words`.
-fn word(fields: Fields<'_>, name: &str, words: &[&'static str]) -> Result<Option<&'static str>, Error> {
+/// Reads a field whose value must be one of `allowed`.
+fn enum_field(fields: Fields<'_>, name: &str, allowed: &[&'static str]) -> Result<Option<&'static str>, Error> {
     let Some(text) = fields.text(name)? else { return Ok(None) };
-    let known = words.iter().find(|word| **word == text).copied();
-    known.map(Some).ok_or_else(|| Error::malformed(&format!("{name} must be one of {}", words.join(", "))))
+    let known = allowed.iter().find(|value| **value == text).copied();
+    known.map(Some).ok_or_else(|| Error::bad_request(&format!("{name} must be one of {}", allowed.join(", "))))
 }
 
 impl Rule {
     fn read(value: &Value) -> Result<Rule, Error> {
-        let fields = Fields::of(value, "a rule")?;
+        let fields = Fields::from_value(value, "a rule")?;
         let mut params = BTreeMap::new();
         for (name, value) in fields.object("params")?.map_or(&[][..], Fields::members) {
             params.insert(name.clone(), text(value, name)?);
@@ -61,8 +61,8 @@ impl Rule {
         Ok(Rule {
             name: fields.text("name")?,
             doc: fields.text("doc")?,
-            kind: word(fields, "kind", &KINDS)?.unwrap_or("TRANSFORM"),
-            mode: word(fields, "mode", &modes)?.unwrap_or("WRITEREAD"),
+            kind: enum_field(fields, "kind", &KINDS)?.unwrap_or("TRANSFORM"),
+            mode: enum_field(fields, "mode", &modes)?.unwrap_or("WRITEREAD"),
             rule_type: fields.text("type")?,
             tags: fields.list("tags")?.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?,
             params,
@@ -114,16 +114,19 @@ impl Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut object = Object::new();
-        object.maybe_text("name", self.name.as_deref()).maybe_text("doc", self.doc.as_deref());
-        object.text("kind", self.kind).text("mode", self.mode).maybe_text("type", self.rule_type.as_deref());
+        let mut object = ObjectBuilder::new();
+        object.optional_text("name", self.name.as_deref()).optional_text("doc", self.doc.as_deref());
+        object.text("kind", self.kind).text("mode", self.mode).optional_text("type", self.rule_type.as_deref());
         object.list("tags", self.tags.iter().map(|tag| Quoted(tag)));
         if !self.params.is_empty() {
-            object.value("params", map(self.params.iter().map(|(name, value)| (name, Quoted(value).to_string()))));
+            object.value(
+                "params",
+                json_object(self.params.iter().map(|(name, value)| (name, Quoted(value).to_string()))),
+            );
         }
-        object.maybe_text("expr", self.expr.as_deref()).maybe_text("onSuccess", self.on_success.as_deref());
+        object.optional_text("expr", self.expr.as_deref()).optional_text("onSuccess", self.on_success.as_deref());
         f.write_str(
-            &object.maybe_text("onFailure", self.on_failure.as_deref()).value("disabled", self.is_disabled).end(),
+            &object.optional_text("onFailure", self.on_failure.as_deref()).value("disabled", self.is_disabled).finish(),
         )
     }
 }
@@ -135,7 +138,7 @@ impl RuleSet {
             migration: rules("migrationRules")?,
             domain: rules("domainRules")?,
             encoding: rules("encodingRules")?,
-            enable_at: word(fields, "enableAt", &ENVIRONMENTS)?,
+            enable_at: enum_field(fields, "enableAt", &ENVIRONMENTS)?,
         })
     }
 
@@ -163,15 +166,15 @@ impl RuleSet {
             (&self.encoding, &RECORD_MODES, "Encoding rules can only be WRITE, READ, WRITEREAD"),
         ];
         let mut names = BTreeSet::new();
-        for (rules, modes, complaint) in phases {
+        for (rules, modes, message) in phases {
             for rule in rules {
                 if !names.insert(&rule.name) {
                     let name = rule.name.as_deref().unwrap_or("null");
                     return Err(Error::invalid_rules(&format!("Found rule with duplicate name '{name}'")));
                 }
-                rule.check().map_err(|why| Error::invalid_rules(&why))?;
+                rule.check().map_err(|reason| Error::invalid_rules(&reason))?;
                 if !modes.contains(&rule.mode) {
-                    return Err(Error::invalid_rules(complaint));
+                    return Err(Error::invalid_rules(message));
                 }
             }
         }
@@ -219,8 +222,8 @@ impl RuleSet {
 
 impl fmt::Display for RuleSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         object.list("migrationRules", &self.migration).list("domainRules", &self.domain);
-        f.write_str(&object.list("encodingRules", &self.encoding).maybe_text("enableAt", self.enable_at).end())
+        f.write_str(&object.list("encodingRules", &self.encoding).optional_text("enableAt", self.enable_at).finish())
     }
 }

@@ -3,39 +3,39 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use schemas::{Import, Invalid, Schema, Strictness, TEXT_MAX_BYTES, allocation_bytes};
+use schemas::{Import, Schema, SchemaError, Strictness, TEXT_MAX_BYTES, allocation_bytes};
 
 use crate::definition::{Definition, Guid, Reference, SchemaType};
 use crate::store::{Store, Version};
-use crate::subject::{Name, as_seen_from};
+use crate::subject::{QualifiedName, qualify_relative_to};
 
 /// The maximum number of transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
 /// Half of the cache's memory. One larger schema is also kept, because consecutive records of a topic need it
 /// repeatedly.
-const HALF_BYTES: usize = 3 * 1024 * 1024;
+const GENERATION_BYTES: usize = 3 * 1024 * 1024;
 /// The overhead per entry: its share of the table, and its `Arc`.
 const ENTRY_BYTES: usize = 256;
 
-type Understood = Result<Arc<Schema>, Invalid>;
+type ParseResult = Result<Arc<Schema>, SchemaError>;
 /// Includes the context, because references resolve differently in each context.
 type CacheKey = (Guid, Box<str>);
 
 /// A two-generation cache. When the younger half is full, the older half is dropped. A hit in the older half moves the
 /// entry to the younger.
 #[derive(Debug, Default)]
-struct Halves {
-    younger: HashMap<CacheKey, (Understood, usize)>,
+struct TwoGenerationCache {
+    younger: HashMap<CacheKey, (ParseResult, usize)>,
     younger_bytes: usize,
-    older: HashMap<CacheKey, (Understood, usize)>,
+    older: HashMap<CacheKey, (ParseResult, usize)>,
     older_bytes: usize,
     generation: u64,
 }
 
-impl Halves {
-    fn get(&mut self, key: &CacheKey, generation: u64) -> Option<Understood> {
+impl TwoGenerationCache {
+    fn get(&mut self, key: &CacheKey, generation: u64) -> Option<ParseResult> {
         if self.generation != generation {
-            *self = Halves { generation, ..Halves::default() };
+            *self = TwoGenerationCache { generation, ..TwoGenerationCache::default() };
         }
         if let Some((schema, _)) = self.younger.get(key) {
             return Some(schema.clone());
@@ -46,12 +46,12 @@ impl Halves {
         Some(schema)
     }
 
-    fn put(&mut self, key: CacheKey, schema: Understood, bytes: usize) {
-        if self.younger_bytes + bytes > HALF_BYTES {
+    fn put(&mut self, key: CacheKey, schema: ParseResult, bytes: usize) {
+        if self.younger_bytes + bytes > GENERATION_BYTES {
             self.older = std::mem::take(&mut self.younger);
             self.older_bytes = std::mem::take(&mut self.younger_bytes);
         }
-        if bytes > HALF_BYTES && self.older_bytes > HALF_BYTES {
+        if bytes > GENERATION_BYTES && self.older_bytes > GENERATION_BYTES {
             (self.older, self.older_bytes) = (HashMap::new(), 0);
         }
         // Two readers may have parsed the same schema at once.
@@ -62,55 +62,55 @@ impl Halves {
 
 /// The cache of parsed schemas, shared by concurrent requests.
 #[derive(Debug, Default)]
-pub(crate) struct SchemaCache(Mutex<Halves>);
+pub(crate) struct SchemaCache(Mutex<TwoGenerationCache>);
 
 impl SchemaCache {
     pub(crate) fn retained_bytes(&self) -> usize {
-        let halves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        halves.younger_bytes + halves.older_bytes
+        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.younger_bytes + cache.older_bytes
     }
 
     /// Returns the parsed form of a definition stored under `subject`.
-    pub(crate) fn schema(&self, store: &Store, subject: &str, definition: &Definition) -> Understood {
-        let context = if definition.references.is_empty() { "" } else { Name::parse(subject).context };
+    pub(crate) fn schema(&self, store: &Store, subject: &str, definition: &Definition) -> ParseResult {
+        let context = if definition.references.is_empty() { "" } else { QualifiedName::parse(subject).context };
         let key = (definition.guid, context.into());
         let generation = store.generation();
-        let mut halves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(schema) = halves.get(&key, generation) {
+        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(schema) = cache.get(&key, generation) {
             return schema;
         }
         // Release the lock while parsing.
-        drop(halves);
-        let schema = imports(store, subject, &definition.references, Strictness::Known)
-            .and_then(|imports| parse(&definition.schema_type, &definition.text, &imports, Strictness::Known));
+        drop(cache);
+        let schema = imports(store, subject, &definition.references, Strictness::Stored)
+            .and_then(|imports| parse(&definition.schema_type, &definition.text, &imports, Strictness::Stored));
         let bytes =
-            schema.as_ref().map_or_else(|why| allocation_bytes(why.0.capacity()), |schema| schema.retained_bytes());
+            schema.as_ref().map_or_else(|error| allocation_bytes(error.0.capacity()), |schema| schema.retained_bytes());
         let bytes = bytes + ENTRY_BYTES + allocation_bytes(context.len());
-        let mut halves = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        halves.put(key, schema.clone(), bytes);
+        let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.put(key, schema.clone(), bytes);
         schema
     }
 }
 
 /// Parses a schema of any supported type.
-pub(crate) fn parse(schema_type: &SchemaType, text: &str, imports: &[Import], strictness: Strictness) -> Understood {
+pub(crate) fn parse(schema_type: &SchemaType, text: &str, imports: &[Import], strictness: Strictness) -> ParseResult {
     match schema_type {
-        SchemaType::Known(kind) => Schema::parse(*kind, text, imports, strictness).map(Arc::new),
-        SchemaType::Foreign(name) => Err(Invalid(format!("Invalid schema type {name}"))),
+        SchemaType::Supported(kind) => Schema::parse(*kind, text, imports, strictness).map(Arc::new),
+        SchemaType::Unsupported(name) => Err(SchemaError(format!("Invalid schema type {name}"))),
     }
 }
 
 /// Resolves a reference to its subject and version.
-pub(crate) fn referenced<'a>(
+pub(crate) fn resolve_reference<'a>(
     store: &'a Store,
     subject: &str,
     reference: &Reference,
     strictness: Strictness,
 ) -> Option<(String, &'a Version)> {
-    let target = as_seen_from(subject, &reference.subject);
+    let target = qualify_relative_to(subject, &reference.subject);
     let version = match u32::try_from(reference.version) {
         Ok(number) => {
-            store.version(&target, number).filter(|version| version.is_live() || strictness == Strictness::Known)
+            store.version(&target, number).filter(|version| version.is_live() || strictness == Strictness::Stored)
         }
         Err(_) => store.latest(&target).filter(|_| reference.version == -1),
     };
@@ -123,33 +123,35 @@ pub(crate) fn imports(
     subject: &str,
     references: &[Reference],
     strictness: Strictness,
-) -> Result<Vec<Import>, Invalid> {
+) -> Result<Vec<Import>, SchemaError> {
     let mut imports = Vec::new();
     let mut names = HashSet::new();
     let (mut bytes, mut names_bytes) = (0, 0);
-    let mut open = vec![(subject.to_owned(), references, None::<Import>)];
-    while let Some((parent, rest, _)) = open.last_mut() {
+    let mut stack = vec![(subject.to_owned(), references, None::<Import>)];
+    while let Some((parent, rest, _)) = stack.last_mut() {
         let Some((reference, after)) = rest.split_first() else {
-            imports.extend(open.pop().and_then(|(_, _, import)| import));
+            imports.extend(stack.pop().and_then(|(_, _, import)| import));
             continue;
         };
         *rest = after;
         if !names.insert(reference.name.as_str()) {
             continue;
         }
-        let Some((target, version)) = referenced(store, parent, reference, strictness) else {
+        let Some((target, version)) = resolve_reference(store, parent, reference, strictness) else {
             let Reference { subject, version, .. } = reference;
-            let subject = as_seen_from(parent, subject);
-            return Err(Invalid(format!("No schema reference found for subject \"{subject}\" and version {version}")));
+            let subject = qualify_relative_to(parent, subject);
+            return Err(SchemaError(format!(
+                "No schema reference found for subject \"{subject}\" and version {version}"
+            )));
         };
         bytes += version.definition.text.len();
         names_bytes += reference.name.len();
         if names.len() > REFERENCES_MAX || bytes.max(names_bytes) > TEXT_MAX_BYTES {
             let limits = format!("{REFERENCES_MAX} schemas and {TEXT_MAX_BYTES} bytes");
-            return Err(Invalid(format!("the schema's references exceed the total limit of {limits}")));
+            return Err(SchemaError(format!("the schema's references exceed the total limit of {limits}")));
         }
         let import = Import { name: reference.name.clone(), text: version.definition.text.to_string() };
-        open.push((target, &version.definition.references, Some(import)));
+        stack.push((target, &version.definition.references, Some(import)));
     }
     Ok(imports)
 }

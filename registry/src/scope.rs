@@ -2,7 +2,7 @@
 
 use crate::Registry;
 use crate::config::{Config, Mode};
-use crate::subject::{GLOBAL_CONTEXT, GLOBAL_SCOPE, Name};
+use crate::subject::{GLOBAL_CONTEXT, GLOBAL_SCOPE, QualifiedName};
 
 impl Registry {
     /// Returns the config of exactly this scope. Global scopes always have one.
@@ -10,7 +10,7 @@ impl Registry {
         let default = self.default_config();
         let mut config = match self.store.config(scope) {
             Some(config) => config.clone(),
-            None => return is_for_everybody(scope).then_some(default),
+            None => return is_global(scope).then_some(default),
         };
         config.level = config.level.or(default.level);
         Some(config)
@@ -22,26 +22,26 @@ impl Registry {
     }
 
     /// Returns the config of the nearest scope that has one. Fields are not merged across scopes.
-    pub(crate) fn config_in_scope(&self, subject: &str) -> Config {
-        let scopes = [subject, &Name::parse(subject).scope(), GLOBAL_SCOPE];
+    pub(crate) fn effective_config(&self, subject: &str) -> Config {
+        let scopes = [subject, &QualifiedName::parse(subject).scope(), GLOBAL_SCOPE];
         let nearest = scopes.into_iter().find(|scope| self.store.config(scope).is_some());
         nearest.and_then(|scope| self.config_of(scope)).unwrap_or_else(|| self.default_config())
     }
 
     pub(crate) fn mode_of(&self, scope: &str) -> Option<Mode> {
-        self.store.mode(scope).or_else(|| is_for_everybody(scope).then_some(Mode::ReadWrite))
+        self.store.mode(scope).or_else(|| is_global(scope).then_some(Mode::ReadWrite))
     }
 
-    pub(crate) fn mode_in_scope(&self, subject: &str) -> Mode {
-        let scopes = [subject, &Name::parse(subject).scope(), GLOBAL_SCOPE];
+    pub(crate) fn effective_mode(&self, subject: &str) -> Mode {
+        let scopes = [subject, &QualifiedName::parse(subject).scope(), GLOBAL_SCOPE];
         scopes.into_iter().find_map(|scope| self.store.mode(scope)).unwrap_or(Mode::ReadWrite)
     }
 
     /// Returns the alias target of a subject, or the subject itself if it is not an alias.
-    pub(crate) fn unaliased(&self, subject: &str) -> String {
+    pub(crate) fn resolve_alias(&self, subject: &str) -> String {
         let alias = self.store.config(subject).and_then(|config| config.alias.as_deref());
         match alias.filter(|alias| !alias.is_empty() && !subject.is_empty()) {
-            Some(alias) => crate::subject::as_seen_from(subject, alias),
+            Some(alias) => crate::subject::qualify_relative_to(subject, alias),
             None => subject.to_owned(),
         }
     }
@@ -49,6 +49,6 @@ impl Registry {
 
 /// Whether a scope is global: either the default context, whose settings the API calls global, or the fallback context
 /// `.__GLOBAL`.
-fn is_for_everybody(scope: &str) -> bool {
-    scope.is_empty() || Name::parse(scope).context == GLOBAL_CONTEXT
+fn is_global(scope: &str) -> bool {
+    scope.is_empty() || QualifiedName::parse(scope).context == GLOBAL_CONTEXT
 }

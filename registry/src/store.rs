@@ -9,12 +9,12 @@ use schemas::document::Value;
 
 use crate::Record;
 use crate::config::{Config, Mode};
-use crate::context::{Context, Holder};
+use crate::context::{Context, IdUser};
 use crate::definition::{Definition, Guid};
-use crate::footprint::{table_entry_bytes, text_bytes, tree_entry_bytes, tree_root_bytes};
+use crate::heap_size::{table_entry_bytes, text_bytes, tree_entry_bytes, tree_root_bytes};
 use crate::json::Fields;
 use crate::records::{Key, SchemaValue, read_id, read_ids};
-use crate::subject::{DEFAULT_CONTEXT, GLOBAL_SCOPE, Name, as_seen_from, is_within};
+use crate::subject::{DEFAULT_CONTEXT, GLOBAL_SCOPE, QualifiedName, is_within, qualify_relative_to};
 
 /// Whether a version is soft-deleted, and by which record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) struct Version {
     pub(crate) timestamp_ms: i64,
     pub(crate) deletion: Deletion,
     /// Karapace stores a different text than clients send: it sorts JSON keys and has its own Protobuf formatting.
-    pub(crate) is_of_karapace: bool,
+    pub(crate) is_from_karapace: bool,
 }
 
 impl Version {
@@ -45,7 +45,7 @@ impl Version {
 }
 
 /// A version by its subject and number.
-type VersionOf<Name> = (Name, u32);
+type SubjectVersion<Name> = (Name, u32);
 
 /// The registry's in-memory state.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ pub(crate) struct Store {
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
     /// For each referenced version, the versions that refer to it.
-    referrers: HashMap<VersionOf<String>, BTreeSet<VersionOf<Arc<str>>>>,
+    referrers: HashMap<SubjectVersion<String>, BTreeSet<SubjectVersion<Arc<str>>>>,
     /// Live keys that other registries serialized differently. Compaction compares bytes, so each form needs its own
     /// tombstone.
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
@@ -83,11 +83,11 @@ impl Store {
                 None => return,
             },
         };
-        let fields = document.as_ref().and_then(|document| Fields::of(document, "a value").ok());
+        let fields = document.as_ref().and_then(|document| Fields::from_value(document, "a value").ok());
         if document.is_some() && fields.is_none() {
             return;
         }
-        self.remember_form(&key, key_bytes, fields.is_some());
+        self.track_key_encoding(&key, key_bytes, fields.is_some());
         match key {
             Key::Schema { subject, version } => self.apply_schema(&subject, version, timestamp_ms, fields),
             Key::Config { scope } => match fields.map(|fields| Config::read(fields, "compatibilityLevel")) {
@@ -98,7 +98,7 @@ impl Store {
             Key::Mode { scope } => match fields.map(|fields| fields.text("mode").ok().flatten()) {
                 None => self.set_mode(&scope, None),
                 Some(name) => {
-                    if let Some(mode) = name.and_then(|name| Mode::named(&name)) {
+                    if let Some(mode) = name.and_then(|name| Mode::from_name(&name)) {
                         self.set_mode(&scope, Some(mode));
                     }
                 }
@@ -108,7 +108,7 @@ impl Store {
                     fields.and_then(|fields| fields.number("version").ok()?).and_then(|last| last.try_into().ok());
                 self.delete_versions(&subject, last.unwrap_or(0));
             }
-            Key::ClearSubject { scope } if fields.is_some() => self.forget_deleted(&scope),
+            Key::ClearSubject { scope } if fields.is_some() => self.purge_soft_deleted(&scope),
             Key::ClearSubject { .. } => {}
             Key::Context { context } => {
                 let bytes = tree_entry_bytes::<String>() + text_bytes(&context);
@@ -118,7 +118,7 @@ impl Store {
                 }
             }
             Key::LastId { scope } => {
-                self.context_mut(Name::parse(&scope).context).apply(fields.map(read_ids).unwrap_or_default());
+                self.context_mut(QualifiedName::parse(&scope).context).apply(fields.map(read_ids).unwrap_or_default());
             }
         }
     }
@@ -139,16 +139,17 @@ impl Store {
         }
     }
 
-    fn remember_form(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
-        if let Some(forms) = self.foreign_keys.get_mut(key) {
-            self.entries_bytes -= forms.extract_if(.., |form| form == bytes).count() * form_bytes(bytes);
-            if forms.is_empty() {
+    fn track_key_encoding(&mut self, key: &Key, bytes: &[u8], has_value: bool) {
+        if let Some(encodings) = self.foreign_keys.get_mut(key) {
+            self.entries_bytes -=
+                encodings.extract_if(.., |encoding| encoding == bytes).count() * key_encoding_bytes(bytes);
+            if encodings.is_empty() {
                 self.foreign_keys.remove(key);
                 shrink_if_sparse(&mut self.foreign_keys);
             }
         }
         if has_value && key.bytes() != bytes {
-            self.entries_bytes += form_bytes(bytes);
+            self.entries_bytes += key_encoding_bytes(bytes);
             self.foreign_keys.entry(key.clone()).or_default().push(bytes.to_vec());
         }
     }
@@ -158,19 +159,18 @@ impl Store {
             self.remove_version(subject, version);
             return;
         };
-        let Some(SchemaValue { id, definition, is_deleted, is_of_karapace }) = SchemaValue::read(fields) else {
+        let Some(SchemaValue { id, definition, is_deleted, is_from_karapace }) = SchemaValue::read(fields) else {
             // Earlier releases acknowledged some schemas whose records cannot be read. A client may have used the id.
             if let Some(id) = read_id(fields, "id") {
-                self.context_mut(Name::parse(subject).context).mark_issued(id);
+                self.context_mut(QualifiedName::parse(subject).context).mark_issued(id);
             }
             return;
         };
         let context = self.context(subject);
         // If an ID mapped to two texts, old records would become unreadable. The first text keeps the ID.
         let is_taken = context.is_some_and(|context| {
-            let mut others =
-                context.holders(id).filter(|holder| **holder.subject != *subject || holder.version != version);
-            others.any(|holder| holder.definition.text != definition.text)
+            let mut others = context.id_users(id).filter(|user| **user.subject != *subject || user.version != version);
+            others.any(|user| user.definition.text != definition.text)
         });
         if is_taken {
             return;
@@ -178,14 +178,17 @@ impl Store {
         let known = self.shared_definition(subject, &definition).cloned();
         let deletion = if is_deleted { Deletion::ByVersion } else { Deletion::Live };
         let definition = known.unwrap_or_else(|| Arc::new(definition));
-        self.put_version(subject, Version { number: version, id, definition, timestamp_ms, deletion, is_of_karapace });
+        self.put_version(
+            subject,
+            Version { number: version, id, definition, timestamp_ms, deletion, is_from_karapace },
+        );
     }
 
     /// An equal definition that the store already holds.
     fn shared_definition(&self, subject: &str, definition: &Definition) -> Option<&Arc<Definition>> {
         [self.context(subject), self.contexts.get(DEFAULT_CONTEXT)].into_iter().flatten().find_map(|context| {
             let id = context.id_of(definition.guid)?;
-            context.holders(id).map(|holder| holder.definition).find(|known| ***known == *definition)
+            context.id_users(id).map(|user| user.definition).find(|known| ***known == *definition)
         })
     }
 
@@ -212,10 +215,15 @@ impl Store {
             self.entries_bytes += subject_bytes(subject);
             name
         });
-        self.context_mut(Name::parse(subject).context).add(version.id, &name, version.number, &version.definition);
+        self.context_mut(QualifiedName::parse(subject).context).add(
+            version.id,
+            &name,
+            version.number,
+            &version.definition,
+        );
         for reference in &version.definition.references {
             let Ok(target) = u32::try_from(reference.version) else { continue };
-            let target = (as_seen_from(subject, &reference.subject), target);
+            let target = (qualify_relative_to(subject, &reference.subject), target);
             self.referrers.entry(target).or_default().insert((Arc::clone(&name), version.number));
         }
         let versions = self.subjects.entry(name).or_default();
@@ -242,14 +250,14 @@ impl Store {
             shrink_if_sparse(&mut self.subjects);
         }
         self.generation += 1;
-        self.context_mut(Name::parse(subject).context).remove(version.id, &name, number);
+        self.context_mut(QualifiedName::parse(subject).context).remove(version.id, &name, number);
         self.entries_bytes -= version_bytes(subject, &version.definition);
         if Arc::strong_count(&version.definition) == 1 {
             self.entries_bytes -= version.definition.retained_bytes();
         }
         for reference in &version.definition.references {
             let Ok(target) = u32::try_from(reference.version) else { continue };
-            let target = (as_seen_from(subject, &reference.subject), target);
+            let target = (qualify_relative_to(subject, &reference.subject), target);
             if let Some(referrers) = self.referrers.get_mut(&target) {
                 referrers.remove(&(Arc::clone(&name), number));
                 if referrers.is_empty() {
@@ -267,7 +275,7 @@ impl Store {
         }
     }
 
-    fn forget_deleted(&mut self, scope: &str) {
+    fn purge_soft_deleted(&mut self, scope: &str) {
         let scope = if scope.is_empty() { GLOBAL_SCOPE } else { scope };
         let deleted: Vec<(Arc<str>, u32)> = self
             .subjects_within(scope)
@@ -304,12 +312,14 @@ fn subject_bytes(subject: &str) -> usize {
 
 /// The memory of a version, excluding its definition, which may be shared.
 fn version_bytes(subject: &str, definition: &Definition) -> usize {
-    let context_bytes = Name::parse(subject).context.len() + 2;
+    let context_bytes = QualifiedName::parse(subject).context.len() + 2;
     let referrers = definition.references.iter().map(|reference| {
-        let entry = table_entry_bytes::<(VersionOf<String>, BTreeSet<VersionOf<Arc<str>>>)>();
-        entry + tree_root_bytes::<VersionOf<Arc<str>>>() + 2 * allocation_bytes(context_bytes + reference.subject.len())
+        let entry = table_entry_bytes::<(SubjectVersion<String>, BTreeSet<SubjectVersion<Arc<str>>>)>();
+        entry
+            + tree_root_bytes::<SubjectVersion<Arc<str>>>()
+            + 2 * allocation_bytes(context_bytes + reference.subject.len())
     });
-    size_of::<Version>() * 5 / 2 + Context::holder_bytes() + referrers.sum::<usize>()
+    size_of::<Version>() * 5 / 2 + Context::id_user_bytes() + referrers.sum::<usize>()
 }
 
 fn config_bytes(scope: &str, config: &Config) -> usize {
@@ -320,8 +330,8 @@ fn mode_bytes(scope: &str) -> usize {
     tree_entry_bytes::<(String, Mode)>() + text_bytes(scope)
 }
 
-fn form_bytes(form: &[u8]) -> usize {
-    table_entry_bytes::<(Key, Vec<Vec<u8>>)>() + 4 * size_of::<Vec<u8>>() + 2 * allocation_bytes(form.len())
+fn key_encoding_bytes(encoding: &[u8]) -> usize {
+    table_entry_bytes::<(Key, Vec<Vec<u8>>)>() + 4 * size_of::<Vec<u8>>() + 2 * allocation_bytes(encoding.len())
 }
 
 /// Memory accounting.
@@ -335,7 +345,7 @@ impl Store {
     }
 
     /// Builds a store from only these records.
-    pub(crate) fn of_records(records: &[Record]) -> Store {
+    pub(crate) fn from_records(records: &[Record]) -> Store {
         let mut store = Store::default();
         records.iter().for_each(|record| store.apply(0, &record.key, record.value.as_deref()));
         store
@@ -343,7 +353,7 @@ impl Store {
 
     /// Returns an upper bound on the increase of [`Store::retained_bytes`] from applying these records.
     pub(crate) fn growth_bytes(&self, records: &[Record]) -> usize {
-        let added = Store::of_records(records);
+        let added = Store::from_records(records);
         // Subtract the entries that replace or share existing ones.
         let configs = added.configs().filter_map(|(scope, _)| Some(config_bytes(scope, self.config(scope)?)));
         let modes = added.modes().filter(|scope| self.mode(scope).is_some()).map(mode_bytes);
@@ -362,7 +372,7 @@ impl Store {
 impl Store {
     /// Returns the subject's context, if it has ever been used.
     pub(crate) fn context(&self, subject: &str) -> Option<&Context> {
-        self.contexts.get(Name::parse(subject).context)
+        self.contexts.get(QualifiedName::parse(subject).context)
     }
 
     /// The contexts that have a CONTEXT record, and are therefore searched and listed. Excludes the default context.
@@ -395,7 +405,7 @@ impl Store {
 
     /// Returns the subject that `scope` names, or all subjects of the context that it names.
     pub(crate) fn subjects_within(&self, scope: &str) -> impl Iterator<Item = (&Arc<str>, &Vec<Version>)> {
-        let parts = Name::parse(scope);
+        let parts = QualifiedName::parse(scope);
         let is_range = !parts.is_in_default_context() && parts.context != crate::subject::GLOBAL_CONTEXT;
         let start = if is_range || !parts.subject.is_empty() { scope } else { "" };
         let is_bounded = !start.is_empty();
@@ -406,13 +416,13 @@ impl Store {
 
     /// Whether a subject or context has any versions.
     pub(crate) fn has_subject(&self, scope: &str, with_deleted: bool) -> bool {
-        let counts = |version: &Version| with_deleted || version.is_live();
-        self.subjects_within(scope).any(|(_, versions)| versions.iter().any(counts))
+        let is_included = |version: &Version| with_deleted || version.is_live();
+        self.subjects_within(scope).any(|(_, versions)| versions.iter().any(is_included))
     }
 
     /// Returns the versions that use `id` in the context of `subject`.
-    pub(crate) fn holders(&self, subject: &str, id: u32) -> impl Iterator<Item = Holder<'_>> {
-        self.context(subject).into_iter().flat_map(move |context| context.holders(id))
+    pub(crate) fn id_users(&self, subject: &str, id: u32) -> impl Iterator<Item = IdUser<'_>> {
+        self.context(subject).into_iter().flat_map(move |context| context.id_users(id))
     }
 
     pub(crate) fn id_of(&self, subject: &str, guid: Guid) -> Option<u32> {
@@ -453,7 +463,7 @@ impl Store {
     /// Returns tombstones for every live byte form of a key.
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let foreign = self.foreign_keys.get(key).into_iter().flatten();
-        let foreign = foreign.map(|form| Record { key: form.clone(), value: None });
+        let foreign = foreign.map(|encoding| Record { key: encoding.clone(), value: None });
         std::iter::once(key.tombstone()).chain(foreign).collect()
     }
 

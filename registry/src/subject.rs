@@ -7,27 +7,27 @@ pub(crate) const GLOBAL_CONTEXT: &str = ".__GLOBAL";
 /// The scope of [`GLOBAL_CONTEXT`], as a name without a subject.
 pub(crate) const GLOBAL_SCOPE: &str = ":.__GLOBAL:";
 /// The wildcard context in a subject prefix.
-pub(crate) const EVERY_CONTEXT: &str = ":*:";
+pub(crate) const WILDCARD_CONTEXT: &str = ":*:";
 
 /// A name split into context and subject. `subject` is empty if the name denotes a context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Name<'a> {
+pub(crate) struct QualifiedName<'a> {
     pub(crate) context: &'a str,
     pub(crate) subject: &'a str,
 }
 
-impl<'a> Name<'a> {
-    pub(crate) fn parse(name: &'a str) -> Name<'a> {
+impl<'a> QualifiedName<'a> {
+    pub(crate) fn parse(name: &'a str) -> QualifiedName<'a> {
         if name.starts_with(":.") {
             let inner = &name[1..];
             return match inner.split_once(':') {
-                Some((context, subject)) => Name { context, subject },
-                None => Name { context: inner, subject: "" },
+                Some((context, subject)) => QualifiedName { context, subject },
+                None => QualifiedName { context: inner, subject: "" },
             };
         }
-        match name.strip_prefix(EVERY_CONTEXT) {
-            Some(subject) => Name { context: "*", subject },
-            None => Name { context: DEFAULT_CONTEXT, subject: name },
+        match name.strip_prefix(WILDCARD_CONTEXT) {
+            Some(subject) => QualifiedName { context: "*", subject },
+            None => QualifiedName { context: DEFAULT_CONTEXT, subject: name },
         }
     }
 
@@ -36,7 +36,7 @@ impl<'a> Name<'a> {
     }
 
     /// The canonical form, as stored.
-    pub(crate) fn full(self) -> String {
+    pub(crate) fn canonical(self) -> String {
         if self.is_in_default_context() {
             self.subject.to_owned()
         } else {
@@ -46,22 +46,22 @@ impl<'a> Name<'a> {
 
     /// The scope of the name's context. Empty for the default context.
     pub(crate) fn scope(self) -> String {
-        Name { subject: "", ..self }.full()
+        QualifiedName { subject: "", ..self }.canonical()
     }
 }
 
 /// The stored form of a name.
 pub(crate) fn normalized(name: &str) -> String {
-    Name::parse(name).full()
+    QualifiedName::parse(name).canonical()
 }
 
 /// Qualifies `name` with the context of `parent`, unless it has its own.
-pub(crate) fn as_seen_from(parent: &str, name: &str) -> String {
-    let name = Name::parse(name);
+pub(crate) fn qualify_relative_to(parent: &str, name: &str) -> String {
+    let name = QualifiedName::parse(name);
     if name.is_in_default_context() {
-        Name { context: Name::parse(parent).context, ..name }.full()
+        QualifiedName { context: QualifiedName::parse(parent).context, ..name }.canonical()
     } else {
-        name.full()
+        name.canonical()
     }
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn scope_of_context(context: &str) -> Option<String> {
 
 /// Whether a name is valid for registering schemas or, with `for_config`, for configuration.
 pub(crate) fn is_valid(name: &str, for_config: bool) -> bool {
-    let parts = Name::parse(name);
+    let parts = QualifiedName::parse(name);
     !name.chars().any(char::is_control)
         && !matches!(parts.subject, "__GLOBAL" | "__EMPTY")
         && (for_config || parts.context != GLOBAL_CONTEXT)
@@ -87,13 +87,13 @@ pub(crate) fn is_valid(name: &str, for_config: bool) -> bool {
 
 /// Whether a stored name matches a `subjectPrefix`.
 pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
-    let parts = Name::parse(name);
-    if let Some(prefix) = prefix.strip_prefix(EVERY_CONTEXT) {
+    let parts = QualifiedName::parse(name);
+    if let Some(prefix) = prefix.strip_prefix(WILDCARD_CONTEXT) {
         return parts.subject.starts_with(prefix);
     }
-    let wanted = Name::parse(prefix);
-    let is_open = prefix.starts_with(":.") && !prefix[1..].contains(':');
-    if is_open {
+    let wanted = QualifiedName::parse(prefix);
+    let is_context_prefix = prefix.starts_with(":.") && !prefix[1..].contains(':');
+    if is_context_prefix {
         parts.context.starts_with(wanted.context)
     } else {
         parts.context == wanted.context && parts.subject.starts_with(wanted.subject)
@@ -102,9 +102,10 @@ pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
 
 /// Whether a stored name equals `scope` or is in the context that `scope` denotes.
 pub(crate) fn is_within(name: &str, scope: &str) -> bool {
-    let parts = Name::parse(scope);
+    let parts = QualifiedName::parse(scope);
     name == scope
-        || parts.subject.is_empty() && (parts.context == GLOBAL_CONTEXT || parts.context == Name::parse(name).context)
+        || parts.subject.is_empty()
+            && (parts.context == GLOBAL_CONTEXT || parts.context == QualifiedName::parse(name).context)
 }
 
 #[cfg(test)]
@@ -129,9 +130,9 @@ mod tests {
 
     #[test]
     fn references_and_aliases_stay_in_their_context() {
-        assert_eq!(as_seen_from(":.c:a", "b"), ":.c:b");
-        assert_eq!(as_seen_from(":.c:a", ":.d:b"), ":.d:b");
-        assert_eq!(as_seen_from("a", "b"), "b");
+        assert_eq!(qualify_relative_to(":.c:a", "b"), ":.c:b");
+        assert_eq!(qualify_relative_to(":.c:a", ":.d:b"), ":.d:b");
+        assert_eq!(qualify_relative_to("a", "b"), "b");
     }
 
     #[test]
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_look_into_one_context_or_all() {
+    fn prefix_matches_one_context_or_all_with_wildcard() {
         assert!(has_prefix("ab", "a") && !has_prefix(":.c:ab", "a"));
         assert!(has_prefix("ab", ":*:") && has_prefix(":.c:ab", ":*:a") && !has_prefix(":.c:ab", ":*:b"));
         assert!(has_prefix(":.c:ab", ":.c:") && !has_prefix(":.cd:ab", ":.c:") && has_prefix(":.cd:ab", ":.c"));

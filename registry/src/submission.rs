@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use schemas::document::Value;
-use schemas::{Budget, Invalid, Kind, Schema, Strictness, check_size, without_bom};
+use schemas::{Budget, Schema, SchemaError, SchemaKind, Strictness, check_size, without_bom};
 
 use crate::Registry;
 use crate::definition::{Definition, Reference, SchemaType};
@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::json::Fields;
 use crate::metadata::Metadata;
 use crate::rules::RuleSet;
-use crate::schema_cache::{imports, parse, referenced};
+use crate::schema_cache::{imports, parse, resolve_reference};
 use crate::store::Version;
 use crate::tags::TagChanges;
 
@@ -39,17 +39,17 @@ pub(crate) struct Submission {
 }
 
 /// Parses a required JSON request body.
-pub(crate) fn body(bytes: &[u8]) -> Result<Value, Error> {
+pub(crate) fn parse_body(bytes: &[u8]) -> Result<Value, Error> {
     if bytes.trim_ascii().is_empty() {
         return Err(Error::no_body());
     }
-    let text = std::str::from_utf8(bytes).map_err(|_| Error::malformed("The body is not UTF-8"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| Error::bad_request("The body is not UTF-8"))?;
     let budget = Budget::new(2 * text.len() + 128 * BODY_VALUES_MAX);
-    let value = Value::parse_within(without_bom(text), &budget);
-    match value.map_err(|error| Error::malformed(&format!("The body is not JSON: {error}")))? {
+    let value = Value::parse_with_budget(without_bom(text), &budget);
+    match value.map_err(|error| Error::bad_request(&format!("The body is not JSON: {error}")))? {
         Value::Null => Err(Error::no_body()),
         value if count_values(&value) > BODY_VALUES_MAX => {
-            Err(Error::malformed(&format!("The body has more than {BODY_VALUES_MAX} JSON values")))
+            Err(Error::bad_request(&format!("The body has more than {BODY_VALUES_MAX} JSON values")))
         }
         value => Ok(value),
     }
@@ -67,8 +67,8 @@ pub(crate) fn check_attachments(bytes: usize) -> Result<(), Error> {
 
 impl Submission {
     pub(crate) fn read(bytes: &[u8]) -> Result<Submission, Error> {
-        let body = body(bytes)?;
-        let fields = Fields::of(&body, "the body")?;
+        let body = parse_body(bytes)?;
+        let fields = Fields::from_value(&body, "the body")?;
         let tags = TagChanges::read(fields, "schemaTagsToAdd", "schemaTagsToRemove")?;
         let rules = fields.object("ruleSet")?.map(RuleSet::read).transpose()?.filter(|rules| !rules.is_empty());
         rules.as_ref().map_or(Ok(()), RuleSet::check)?;
@@ -78,8 +78,8 @@ impl Submission {
             id: fields.number("id")?.and_then(|id| u32::try_from(id).ok()),
             schema_type: match fields.text("schemaType")?.as_deref() {
                 // An empty type is invalid. Only an absent type defaults to Avro.
-                Some("") => SchemaType::Foreign("".into()),
-                name => SchemaType::named(name),
+                Some("") => SchemaType::Unsupported("".into()),
+                name => SchemaType::from_name(name),
             },
             references: fields.list("references")?.iter().map(Reference::read).collect::<Result<_, _>>()?,
             metadata: fields.object("metadata")?.map(Metadata::read).transpose()?,
@@ -117,7 +117,7 @@ pub(crate) struct Candidate {
 }
 
 impl Registry {
-    pub(crate) fn understood(
+    pub(crate) fn parse_candidate(
         &self,
         subject: &str,
         submission: &Submission,
@@ -125,18 +125,18 @@ impl Registry {
         normalize: bool,
     ) -> Result<Candidate, Error> {
         let Submission { schema_type, references, text, .. } = submission;
-        let invalid = |why| schema_type.invalid(&why);
+        let invalid = |error| schema_type.invalid(&error);
         if !submission.has_text() {
             return Err(Error::invalid_schema("Empty schema"));
         }
         let imports = imports(&self.store, subject, references, strictness).map_err(invalid)?;
-        let normalize = normalize && !self.mode_in_scope(subject).takes_as_is();
+        let normalize = normalize && !self.effective_mode(subject).is_import_or_forward();
         let has_legacy = self.store.versions(subject).iter().any(|version| self.may_have_legacy_text(subject, version));
         let legacy_text = has_legacy.then(|| schemas::protobuf::legacy_text(text, &imports, normalize)).flatten();
         let schema = parse(schema_type, text, &imports, strictness).map_err(invalid)?;
         let mut references = references.clone();
         for reference in references.iter_mut().filter(|reference| reference.version == -1) {
-            if let Some((_, version)) = referenced(&self.store, subject, reference, strictness) {
+            if let Some((_, version)) = resolve_reference(&self.store, subject, reference, strictness) {
                 reference.version = version.number.cast_signed();
             }
         }
@@ -156,8 +156,8 @@ impl Registry {
             return Err(Error::invalid_schema("Empty schema"));
         }
         // The stored text must also be within the parser's size limit.
-        check_size(&text, &imports).map_err(|why| schema_type.invalid(&why))?;
-        if self.config_in_scope(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
+        check_size(&text, &imports).map_err(|error| schema_type.invalid(&error))?;
+        if self.effective_config(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
             return Err(Error::invalid_schema("Invalid schema, details: #: Field names cannot start with $$ prefix"));
         }
         let (metadata, rules) = (submission.metadata.clone(), submission.rules.clone());
@@ -167,7 +167,7 @@ impl Registry {
 
     pub(crate) fn may_have_legacy_text(&self, subject: &str, version: &Version) -> bool {
         let exact_from = || self.store.context(subject).and_then(|context| context.id_record().exact_protobuf_from);
-        version.definition.schema_type == SchemaType::Known(Kind::Protobuf)
+        version.definition.schema_type == SchemaType::Supported(SchemaKind::Protobuf)
             && exact_from().is_none_or(|first| version.id < first)
     }
 
@@ -175,16 +175,16 @@ impl Registry {
     /// a Protobuf descriptor can have names that are invalid in text form.
     pub(crate) fn check_readable(&self, subject: &str, definition: &Definition) -> Result<(), Error> {
         let Definition { schema_type, text, references, .. } = definition;
-        imports(&self.store, subject, references, Strictness::Known)
-            .and_then(|imports| parse(schema_type, text, &imports, Strictness::Known))
+        imports(&self.store, subject, references, Strictness::Stored)
+            .and_then(|imports| parse(schema_type, text, &imports, Strictness::Stored))
             .map(drop)
-            .map_err(|why| schema_type.invalid(&Invalid(format!("its canonical form cannot be parsed: {why}"))))
+            .map_err(|error| schema_type.invalid(&SchemaError(format!("its canonical form cannot be parsed: {error}"))))
     }
 }
 
 /// Field names starting with `$$` are reserved for Confluent's tools. Only JSON Schema allows such names.
 fn has_reserved_prefix(schema_type: &SchemaType, text: &str) -> bool {
-    let document = (*schema_type == SchemaType::Known(Kind::Json)).then(|| Value::parse(text).ok()).flatten();
+    let document = (*schema_type == SchemaType::Supported(SchemaKind::Json)).then(|| Value::parse(text).ok()).flatten();
     let properties = document.as_ref().and_then(|document| document.get("properties"));
     properties.is_some_and(|properties| properties.members().iter().any(|(name, _)| name.starts_with("$$")))
 }

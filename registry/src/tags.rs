@@ -3,26 +3,26 @@
 use std::collections::BTreeSet;
 
 use schemas::document::Value;
-use schemas::{Entity, Invalid, Strictness, Tagged};
+use schemas::{Entity, SchemaError, Strictness, TaggedEntity};
 
-use crate::answer::Found;
 use crate::error::Error;
 use crate::http::{Request, Response};
-use crate::json::{Fields, Object, text, texts};
+use crate::json::{Fields, ObjectBuilder, string_array, text};
 use crate::metadata::{CONFLUENT_VERSION, Metadata};
 use crate::query::Query;
 use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse};
 use crate::store::Version;
-use crate::submission::{Submission, body};
+use crate::submission::{Submission, parse_body};
 use crate::version::VersionId;
+use crate::version_response::VersionView;
 use crate::{Outcome, Registry};
 
 /// The tags that a request adds and removes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TagChanges {
-    add: Vec<Tagged>,
-    remove: Vec<Tagged>,
+    add: Vec<TaggedEntity>,
+    remove: Vec<TaggedEntity>,
 }
 
 impl TagChanges {
@@ -36,22 +36,26 @@ impl TagChanges {
     }
 }
 
-fn read_tagged(value: &Value) -> Result<Tagged, Error> {
-    let fields = Fields::of(value, "a change of tags")?;
-    let entity = fields.object("schemaEntity")?.ok_or_else(|| Error::malformed("schemaEntity is missing"))?;
-    let path = entity.text("entityPath")?.ok_or_else(|| Error::malformed("entityPath is missing"))?;
-    let unknown = || Error::malformed("entityType must be sr_record or sr_field");
+fn read_tagged(value: &Value) -> Result<TaggedEntity, Error> {
+    let fields = Fields::from_value(value, "a change of tags")?;
+    let entity = fields.object("schemaEntity")?.ok_or_else(|| Error::bad_request("schemaEntity is missing"))?;
+    let path = entity.text("entityPath")?.ok_or_else(|| Error::bad_request("entityPath is missing"))?;
+    let unknown = || Error::bad_request("entityType must be sr_record or sr_field");
     let entity = match entity.text("entityType")? {
-        Some(name) => Entity::named(&name).ok_or_else(unknown)?,
+        Some(name) => Entity::from_name(&name).ok_or_else(unknown)?,
         None => Entity::Field,
     };
     let tags = fields.list("tags")?.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?;
-    Ok(Tagged { entity, path, tags })
+    Ok(TaggedEntity { entity, path, tags })
 }
 
-fn json(tagged: &Tagged) -> String {
-    let entity = Object::new().text("entityPath", &tagged.path).text("entityType", tagged.entity.name()).end();
-    Object::new().value("schemaEntity", entity).value("tags", texts(tagged.tags.iter().map(String::as_str))).end()
+fn json(tagged: &TaggedEntity) -> String {
+    let entity =
+        ObjectBuilder::new().text("entityPath", &tagged.path).text("entityType", tagged.entity.name()).finish();
+    ObjectBuilder::new()
+        .value("schemaEntity", entity)
+        .value("tags", string_array(tagged.tags.iter().map(String::as_str)))
+        .finish()
 }
 
 impl Registry {
@@ -66,11 +70,11 @@ impl Registry {
             return Err(Error::invalid_schema("Empty schema"));
         }
         let Submission { schema_type, references, text, .. } = submission;
-        let schema = imports(&self.store, subject, references, Strictness::Known)
-            .and_then(|imports| parse(schema_type, text, &imports, Strictness::Known))
-            .map_err(|why| schema_type.invalid(&why))?;
+        let schema = imports(&self.store, subject, references, Strictness::Stored)
+            .and_then(|imports| parse(schema_type, text, &imports, Strictness::Stored))
+            .map_err(|reason| schema_type.invalid(&reason))?;
         let changed = schema.text_with_tags(&changes.add, &changes.remove);
-        *text = changed.map_err(|Invalid(why)| Error::invalid_schema(&why))?;
+        *text = changed.map_err(|SchemaError(reason)| Error::invalid_schema(&reason))?;
         Ok(())
     }
 
@@ -82,31 +86,33 @@ impl Registry {
         latest: &Version,
     ) -> Result<(), Error> {
         let schema = self.schemas.schema(&self.store, subject, &latest.definition);
-        let tags = schema.and_then(|schema| schema.tags()).map_err(|Invalid(why)| Error::invalid_schema(&why))?;
+        let tags =
+            schema.and_then(|schema| schema.tags()).map_err(|SchemaError(reason)| Error::invalid_schema(&reason))?;
         let changes = TagChanges { add: tags, remove: Vec::new() };
         if changes.is_empty() { Ok(()) } else { self.change_tags(subject, submission, &changes) }
     }
 
     /// Adds the entities that have a tag listed in `findTags` to the response. `*` matches any tag.
-    pub(crate) fn find_tags(&self, mut found: Found, query: &Query) -> Result<Found, Error> {
+    pub(crate) fn find_tags(&self, mut found: VersionView, query: &Query) -> Result<VersionView, Error> {
         if query.get("findTags").is_none() {
             return Ok(found);
         }
         let wanted: BTreeSet<&str> = query.all("findTags").collect();
         let is_wanted = |tag: &String| wanted.contains("*") || wanted.contains(tag.as_str());
         let schema = self.schemas.schema(&self.store, &found.subject, &found.definition);
-        let tags = schema.and_then(|schema| schema.tags()).map_err(|Invalid(why)| Error::invalid_schema(&why))?;
-        found.tags = tags.iter().filter(|one| one.tags.iter().any(is_wanted)).map(json).collect();
+        let tags =
+            schema.and_then(|schema| schema.tags()).map_err(|SchemaError(reason)| Error::invalid_schema(&reason))?;
+        found.tags = tags.iter().filter(|tagged| tagged.tags.iter().any(is_wanted)).map(json).collect();
         Ok(found)
     }
 
     /// `POST /subjects/{subject}/versions/{version}/tags`: registers a copy of a version with changed tags.
     pub(crate) fn post_tags(&self, subject: &str, version: &str, request: &Request<'_>) -> Result<Outcome, Error> {
-        let body = body(request.body)?;
-        let fields = Fields::of(&body, "the body")?;
+        let body = parse_body(request.body)?;
+        let fields = Fields::from_value(&body, "the body")?;
         let changes = TagChanges::read(fields, "tagsToAdd", "tagsToRemove")?;
         let new_version = fields.number("newVersion")?;
-        let (_, earlier) = self.version_anywhere(subject, VersionId::parse(version)?, false, request)?;
+        let (_, earlier) = self.find_version_in_any_context(subject, VersionId::parse(version)?, false, request)?;
         let definition = &earlier.definition;
         let metadata = fields.object("metadata")?.map(Metadata::read).transpose()?;
         let mut metadata = metadata.or_else(|| definition.metadata.as_deref().cloned()).unwrap_or_default();
@@ -126,7 +132,7 @@ impl Registry {
         submission.check_attachments()?;
         self.change_tags(subject, &mut submission, &changes)?;
         let (found, plan) = self.register_new(subject, submission, false, false)?;
-        Ok(plan.outcome(&self.store, Response::json(found.registered_json(&found.definition.text, request))))
+        Ok(plan.into_outcome(&self.store, Response::json(found.registration_json(&found.definition.text, request))))
     }
 
     /// Returns the request's `ruleSet`, or the previous version's rules with `rulesToMerge` and `rulesToRemove`
@@ -148,8 +154,8 @@ impl Registry {
             return Ok(rules);
         }
         if rules.is_some() {
-            let why = "ruleSet should be omitted if specifying rulesToMerge or rulesToRemove";
-            return Err(Error::invalid_rules(why));
+            let reason = "ruleSet should be omitted if specifying rulesToMerge or rulesToRemove";
+            return Err(Error::invalid_rules(reason));
         }
         let before = match new_version {
             None => self.store.latest(subject),

@@ -6,37 +6,37 @@
 mod heap;
 
 use heap::{freed_bytes, peak_bytes};
-use registry::{Level, MemoryLimits, Outcome, Registry, Request, Response, SchemaId, Settings};
+use registry::{CompatibilityLevel, MemoryLimits, Outcome, Registry, Request, Response, SchemaId, Settings};
 use schemas::document::Quoted;
 
 const MIB: usize = 1 << 20;
 
 fn empty() -> Registry {
-    Registry::new(Settings { cluster_id: String::new(), compatibility: Level::Backward })
+    Registry::new(Settings { cluster_id: String::new(), compatibility: CompatibilityLevel::Backward })
 }
 
 /// Sends a request such as `PUT /config`, and applies what it writes.
-fn send_within(registry: &mut Registry, line: &str, body: &str, limits: MemoryLimits) -> Response {
+fn send_with_limits(registry: &mut Registry, line: &str, body: &str, limits: MemoryLimits) -> Response {
     let (method, url) = line.split_once(' ').unwrap();
     let (path, query) = url.split_once('?').unwrap_or((url, ""));
     let (accept, content_type, body) = (None, None, body.as_bytes());
     let request =
         Request { method, path, query, accept, content_type, accepts_unknown_properties: false, body, may_read: None };
-    match registry.handle_within(&request, true, limits) {
-        Outcome::Answer(answer) => answer,
-        Outcome::Write { records, answer } => {
+    match registry.handle_with_limits(&request, true, limits) {
+        Outcome::Respond(response) => response,
+        Outcome::Write { records, response } => {
             for record in records {
                 registry.apply(registry.next_offset(), 0, &record.key, record.value.as_deref());
             }
-            answer
+            response
         }
-        Outcome::Leader => panic!("{line} was not answered by the leader"),
+        Outcome::ForwardToLeader => panic!("{line} was not answered by the leader"),
     }
 }
 
 fn send(registry: &mut Registry, line: &str, body: &str) {
-    let answer = send_within(registry, line, body, MemoryLimits::NONE);
-    assert_eq!(answer.status, 200, "{line}: {:.300}", answer.body);
+    let response = send_with_limits(registry, line, body, MemoryLimits::NONE);
+    assert_eq!(response.status, 200, "{line}: {:.300}", response.body);
 }
 
 fn joined(count: usize, separator: &str, item: impl Fn(usize) -> String) -> String {
@@ -88,7 +88,7 @@ const WRITES: [fn(usize) -> (String, String); 8] = [
 ];
 
 #[test]
-fn the_estimate_is_above_the_real_memory_and_near_it() {
+fn memory_estimate_is_a_close_upper_bound() {
     for (kind, write) in WRITES.iter().enumerate() {
         for (count, deleted) in [(1, 0), (900, 0), (900, 700)] {
             let mut registry = empty();
@@ -99,7 +99,7 @@ fn the_estimate_is_above_the_real_memory_and_near_it() {
                 for line in
                     [format!("DELETE /subjects/s{at}"), format!("DELETE /subjects/s{at}?permanent={}", at % 8 > 0)]
                 {
-                    send_within(&mut registry, &line, "", MemoryLimits::NONE);
+                    send_with_limits(&mut registry, &line, "", MemoryLimits::NONE);
                 }
             }
             let estimate = registry.retained_bytes() + registry.cached_bytes();
@@ -116,26 +116,26 @@ fn the_estimate_is_above_the_real_memory_and_near_it() {
 fn no_write_exceeds_the_available_memory() {
     for write in WRITES {
         let (mut registry, share_bytes) = (empty(), 100_000);
-        let refusal = (0..5000).map(write).find_map(|(line, body)| {
+        let rejection = (0..5000).map(write).find_map(|(line, body)| {
             let limits = MemoryLimits { growth_bytes: share_bytes - registry.retained_bytes(), ..MemoryLimits::NONE };
-            Some(send_within(&mut registry, &line, &body, limits)).filter(|answer| answer.status != 200)
+            Some(send_with_limits(&mut registry, &line, &body, limits)).filter(|response| response.status != 200)
         });
-        let refusal = refusal.unwrap();
-        assert!(refusal.is_over_memory_limit() && refusal.body.contains("ottla.memory.limit"), "{refusal:?}");
+        let rejection = rejection.unwrap();
+        assert!(rejection.is_over_memory_limit() && rejection.body.contains("ottla.memory.limit"), "{rejection:?}");
         assert!((share_bytes * 3 / 4..=share_bytes).contains(&registry.retained_bytes()));
     }
 }
 
 #[test]
-fn a_full_registry_finds_changes_and_deletes_what_it_has() {
+fn full_registry_still_serves_lookups_updates_and_deletes() {
     let mut registry = empty();
     send(&mut registry, "POST /subjects/first/versions", &titled(0, ""));
     let before = registry.retained_bytes();
     send(&mut registry, "POST /subjects/s/versions", &titled(1, ""));
     send(&mut registry, "PUT /config/s", r#"{"compatibility":"FULL"}"#);
     let full = MemoryLimits { growth_bytes: 0, list_bytes: 0 };
-    assert!(send_within(&mut registry, "POST /subjects/t/versions", &titled(2, ""), full).is_over_memory_limit());
-    assert!(send_within(&mut registry, "GET /schemas", "", full).body.contains("limit and offset"));
+    assert!(send_with_limits(&mut registry, "POST /subjects/t/versions", &titled(2, ""), full).is_over_memory_limit());
+    assert!(send_with_limits(&mut registry, "GET /schemas", "", full).body.contains("limit and offset"));
     for (line, body) in [
         ("POST /subjects/s/versions", titled(1, "")),
         ("POST /subjects/s", titled(1, "")),
@@ -144,7 +144,7 @@ fn a_full_registry_finds_changes_and_deletes_what_it_has() {
         ("DELETE /subjects/s/versions/1", String::new()),
         ("DELETE /subjects/s?permanent=true", String::new()),
     ] {
-        assert_eq!(send_within(&mut registry, line, &body, full).status, 200, "{line}");
+        assert_eq!(send_with_limits(&mut registry, line, &body, full).status, 200, "{line}");
     }
     assert_eq!(registry.retained_bytes(), before);
 }
@@ -198,7 +198,7 @@ fn the_cache_of_parsed_schemas_is_bounded_by_bytes() {
 }
 
 #[test]
-fn a_dense_request_body_is_refused_before_it_takes_much_memory() {
+fn dense_request_body_is_rejected_before_using_much_memory() {
     let list = |count, item: &str| vec![item; count].join(",");
     for (line, body) in [
         ("POST /subjects/s", titled(0, &format!(r#","x":[{}]"#, list(500_000, "[0]")))),
@@ -206,7 +206,11 @@ fn a_dense_request_body_is_refused_before_it_takes_much_memory() {
         ("POST /subjects/s/versions", titled(0, &format!(r#","metadata":{}"#, metadata(13_000)))),
         ("PUT /config/s", format!(r#"{{"defaultMetadata":{}}}"#, metadata(13_000))),
     ] {
-        let (peak, answer) = peak_bytes(|| send_within(&mut empty(), line, &body, MemoryLimits::NONE));
-        assert!(matches!(answer.status, 400 | 422) && peak < 20 * MIB, "{line}: {peak} bytes, {:.200}", answer.body);
+        let (peak, response) = peak_bytes(|| send_with_limits(&mut empty(), line, &body, MemoryLimits::NONE));
+        assert!(
+            matches!(response.status, 400 | 422) && peak < 20 * MIB,
+            "{line}: {peak} bytes, {:.200}",
+            response.body
+        );
     }
 }

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::fmt::{self, Write as _};
 
-use crate::Invalid;
+use crate::SchemaError;
 
 /// The minimum budget, regardless of input size.
 const BASE_BYTES: usize = 4 << 20;
@@ -45,12 +45,12 @@ impl Budget {
     }
 
     /// Charges an allocation. Once a charge has failed, all later ones fail.
-    pub(crate) fn spend(&self, bytes: usize) -> Result<(), Invalid> {
+    pub(crate) fn spend(&self, bytes: usize) -> Result<(), SchemaError> {
         self.spent_bytes.set(self.spent_bytes.get().saturating_add(bytes));
         if self.spent_bytes.get() <= self.limit_bytes {
             return Ok(());
         }
-        Err(Invalid(format!(
+        Err(SchemaError(format!(
             "the schema is too complex: parsing it takes more than {} bytes of memory",
             self.limit_bytes
         )))
@@ -68,13 +68,13 @@ pub fn allocation_bytes(bytes: usize) -> usize {
 }
 
 /// The first `max_bytes` of a formatted value, with an ellipsis if there is more. The rest is never formatted.
-pub(crate) fn clipped(value: impl fmt::Display, max_bytes: usize) -> String {
-    struct Clipped {
+pub(crate) fn truncate_display(value: impl fmt::Display, max_bytes: usize) -> String {
+    struct TruncatingWriter {
         text: String,
         max_bytes: usize,
     }
 
-    impl fmt::Write for Clipped {
+    impl fmt::Write for TruncatingWriter {
         fn write_str(&mut self, piece: &str) -> fmt::Result {
             let end = piece.floor_char_boundary(self.max_bytes - self.text.len());
             self.text.push_str(&piece[..end]);
@@ -82,7 +82,7 @@ pub(crate) fn clipped(value: impl fmt::Display, max_bytes: usize) -> String {
         }
     }
 
-    let mut out = Clipped { text: String::new(), max_bytes };
+    let mut out = TruncatingWriter { text: String::new(), max_bytes };
     if write!(out, "{value}").is_err() {
         out.text.push('…');
     }
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn clipping_keeps_whole_characters() {
-        assert_eq!(clipped("abc", 3), "abc");
-        assert_eq!(clipped(format_args!("{}{}", 1, "éé"), 4), "1é…");
+        assert_eq!(truncate_display("abc", 3), "abc");
+        assert_eq!(truncate_display(format_args!("{}{}", 1, "éé"), 4), "1é…");
     }
 }

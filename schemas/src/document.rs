@@ -11,7 +11,7 @@ use crate::budget::{Budget, allocation_bytes};
 /// The maximum nesting depth, which bounds the stack use of recursive traversals.
 pub const DEPTH_MAX: usize = 256;
 /// Larger objects use a hash table to find duplicate names.
-const FEW_MEMBERS: usize = 16;
+const LINEAR_SEARCH_MAX: usize = 16;
 
 /// A JSON value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,12 +38,12 @@ pub struct SyntaxError {
     /// 1-based, in characters.
     pub column: usize,
     /// A description of the error.
-    pub why: String,
+    pub reason: String,
 }
 
 impl fmt::Display for SyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, column {}: {}", self.line, self.column, self.why)
+        write!(f, "line {}, column {}: {}", self.line, self.column, self.reason)
     }
 }
 
@@ -55,20 +55,20 @@ impl Value {
     /// # Errors
     /// The text is not JSON, or is nested deeper than [`DEPTH_MAX`].
     pub fn parse(text: &str) -> Result<Value, SyntaxError> {
-        Value::parse_within(text, &Budget::new(usize::MAX))
+        Value::parse_with_budget(text, &Budget::new(usize::MAX))
     }
 
     /// Reads an untrusted document, and charges its memory to a budget.
     ///
     /// # Errors
     /// When it is not JSON, is nested deeper than [`DEPTH_MAX`], or exceeds the budget.
-    pub fn parse_within(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
-        read(Reader { text, at: 0, has_comments: false, budget })
+    pub fn parse_with_budget(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
+        read(Parser { text, position: 0, allows_comments: false, budget })
     }
 
-    /// Like `parse_within`, but allows Java-style comments, as Avro's library does.
+    /// Like `parse_with_budget`, but allows Java-style comments, as Avro's library does.
     pub fn parse_with_comments(text: &str, budget: &Budget) -> Result<Value, SyntaxError> {
-        read(Reader { text, at: 0, has_comments: true, budget })
+        read(Parser { text, position: 0, allows_comments: true, budget })
     }
 
     /// The heap memory of a copy of this value.
@@ -178,53 +178,53 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-fn read(mut reader: Reader<'_>) -> Result<Value, SyntaxError> {
-    let read = reader.value(0).and_then(|value| {
-        reader.skip_space()?;
-        if reader.at == reader.text.len() {
+fn read(mut parser: Parser<'_>) -> Result<Value, SyntaxError> {
+    let read = parser.value(0).and_then(|value| {
+        parser.skip_space()?;
+        if parser.position == parser.text.len() {
             Ok(value)
         } else {
             Err("unexpected characters after the JSON value".to_owned())
         }
     });
-    read.map_err(|why| reader.error(why))
+    read.map_err(|reason| parser.error(reason))
 }
 
-struct Reader<'a> {
+struct Parser<'a> {
     text: &'a str,
-    at: usize,
-    has_comments: bool,
+    position: usize,
+    allows_comments: bool,
     budget: &'a Budget,
 }
 
-impl Reader<'_> {
-    fn error(&self, why: String) -> SyntaxError {
-        let before = &self.text[..self.text.floor_char_boundary(self.at)];
-        let line_start = before.rfind('\n').map_or(0, |at| at + 1);
+impl Parser<'_> {
+    fn error(&self, reason: String) -> SyntaxError {
+        let before = &self.text[..self.text.floor_char_boundary(self.position)];
+        let line_start = before.rfind('\n').map_or(0, |position| position + 1);
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
-        SyntaxError { line, column: before[line_start..].chars().count() + 1, why }
+        SyntaxError { line, column: before[line_start..].chars().count() + 1, reason }
     }
 
     fn spend(&self, bytes: usize) -> Result<(), String> {
-        self.budget.spend(bytes).map_err(|why| why.0)
+        self.budget.spend(bytes).map_err(|reason| reason.0)
     }
 
     fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.as_bytes().get(self.position).copied()
     }
 
     fn skip_space(&mut self) -> Result<(), String> {
         loop {
             match self.peek() {
-                Some(b' ' | b'\t' | b'\n' | b'\r') => self.at += 1,
-                Some(b'/') if self.has_comments => self.skip_comment()?,
+                Some(b' ' | b'\t' | b'\n' | b'\r') => self.position += 1,
+                Some(b'/') if self.allows_comments => self.skip_comment()?,
                 _ => return Ok(()),
             }
         }
     }
 
     fn skip_comment(&mut self) -> Result<(), String> {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.position..];
         let length = if rest.starts_with("//") {
             rest.find(['\n', '\r']).unwrap_or(rest.len())
         } else if rest.starts_with("/*") {
@@ -232,7 +232,7 @@ impl Reader<'_> {
         } else {
             return Err("expected a value, found /".to_owned());
         };
-        self.at += length;
+        self.position += length;
         Ok(())
     }
 
@@ -246,17 +246,17 @@ impl Reader<'_> {
             Some(b'[') => self.array(depth),
             Some(b'"') => Ok(Value::String(self.string()?)),
             Some(b'-' | b'0'..=b'9') => self.number(),
-            Some(_) => self.word(),
+            Some(_) => self.literal(),
             None => Err("expected a value, found the end of the input".to_owned()),
         }
     }
 
-    fn word(&mut self) -> Result<Value, String> {
-        for (word, value) in [("null", Value::Null), ("true", Value::Bool(true)), ("false", Value::Bool(false))] {
-            let rest = &self.text.as_bytes()[self.at..];
-            let goes_on = rest.get(word.len()).is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
-            if rest.starts_with(word.as_bytes()) && !goes_on {
-                self.at += word.len();
+    fn literal(&mut self) -> Result<Value, String> {
+        for (literal, value) in [("null", Value::Null), ("true", Value::Bool(true)), ("false", Value::Bool(false))] {
+            let rest = &self.text.as_bytes()[self.position..];
+            let continues = rest.get(literal.len()).is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
+            if rest.starts_with(literal.as_bytes()) && !continues {
+                self.position += literal.len();
                 return Ok(value);
             }
         }
@@ -264,11 +264,11 @@ impl Reader<'_> {
     }
 
     fn array(&mut self, depth: usize) -> Result<Value, String> {
-        self.at += 1;
+        self.position += 1;
         let mut items = Vec::new();
         self.skip_space()?;
         if self.peek() == Some(b']') {
-            self.at += 1;
+            self.position += 1;
             return Ok(Value::Array(items));
         }
         loop {
@@ -276,9 +276,9 @@ impl Reader<'_> {
             items.push(self.value(depth + 1)?);
             self.skip_space()?;
             match self.peek() {
-                Some(b',') => self.at += 1,
+                Some(b',') => self.position += 1,
                 Some(b']') => {
-                    self.at += 1;
+                    self.position += 1;
                     items.shrink_to_fit();
                     return Ok(Value::Array(items));
                 }
@@ -288,11 +288,11 @@ impl Reader<'_> {
     }
 
     fn object(&mut self, depth: usize) -> Result<Value, String> {
-        self.at += 1;
+        self.position += 1;
         let mut members = Vec::new();
         self.skip_space()?;
         if self.peek() == Some(b'}') {
-            self.at += 1;
+            self.position += 1;
             return Ok(Value::Object(members));
         }
         loop {
@@ -305,15 +305,15 @@ impl Reader<'_> {
             if self.peek() != Some(b':') {
                 return Err("expected a colon".to_owned());
             }
-            self.at += 1;
+            self.position += 1;
             self.spend(size_of::<(String, Value)>())?;
             members.push((name, self.value(depth + 1)?));
             self.skip_space()?;
             match self.peek() {
-                Some(b',') => self.at += 1,
+                Some(b',') => self.position += 1,
                 Some(b'}') => {
-                    self.at += 1;
-                    return Ok(Value::Object(last_of_each(members)));
+                    self.position += 1;
+                    return Ok(Value::Object(dedup_members(members)));
                 }
                 _ => return Err("expected a comma or }".to_owned()),
             }
@@ -321,9 +321,9 @@ impl Reader<'_> {
     }
 
     fn number(&mut self) -> Result<Value, String> {
-        let start = self.at;
+        let start = self.position;
         if self.peek() == Some(b'-') {
-            self.at += 1;
+            self.position += 1;
         }
         let leading_zero = self.peek() == Some(b'0');
         let whole = self.digits();
@@ -331,44 +331,44 @@ impl Reader<'_> {
             return Err("invalid number".to_owned());
         }
         if self.peek() == Some(b'.') {
-            self.at += 1;
+            self.position += 1;
             if self.digits() == 0 {
                 return Err("expected digits after the decimal point".to_owned());
             }
         }
         if let Some(b'e' | b'E') = self.peek() {
-            self.at += 1;
+            self.position += 1;
             if let Some(b'+' | b'-') = self.peek() {
-                self.at += 1;
+                self.position += 1;
             }
             if self.digits() == 0 {
                 return Err("expected digits in the exponent".to_owned());
             }
         }
-        self.spend(allocation_bytes(self.at - start))?;
-        Ok(Value::Number(self.text[start..self.at].to_owned()))
+        self.spend(allocation_bytes(self.position - start))?;
+        Ok(Value::Number(self.text[start..self.position].to_owned()))
     }
 
     fn digits(&mut self) -> usize {
-        let start = self.at;
+        let start = self.position;
         while self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
-            self.at += 1;
+            self.position += 1;
         }
-        self.at - start
+        self.position - start
     }
 
     fn string(&mut self) -> Result<String, String> {
-        self.at += 1;
+        self.position += 1;
         let mut text = String::new();
         loop {
-            let rest = &self.text[self.at..];
+            let rest = &self.text[self.position..];
             let end = rest.bytes().position(|byte| byte < 0x20 || matches!(byte, b'"' | b'\\'));
             let end = end.ok_or("unterminated string")?;
             text.push_str(&rest[..end]);
-            self.at += end;
+            self.position += end;
             match self.peek() {
                 Some(b'"') => {
-                    self.at += 1;
+                    self.position += 1;
                     text.shrink_to_fit();
                     self.spend(allocation_bytes(text.len()))?;
                     return Ok(text);
@@ -380,8 +380,8 @@ impl Reader<'_> {
     }
 
     fn escape(&mut self) -> Result<char, String> {
-        let letter = self.text.as_bytes().get(self.at + 1).copied();
-        self.at += 2;
+        let letter = self.text.as_bytes().get(self.position + 1).copied();
+        self.position += 2;
         Ok(match letter {
             Some(letter @ (b'"' | b'\\' | b'/')) => char::from(letter),
             Some(b'b') => '\u{8}',
@@ -390,37 +390,37 @@ impl Reader<'_> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => {
-                let unit = self.unit()?;
-                let is_first_half = (0xd800..0xdc00).contains(&unit);
-                if is_first_half && self.text.as_bytes()[self.at..].starts_with(b"\\u") {
-                    self.at += 2;
-                    let second = self.unit()?;
-                    let pair = char::decode_utf16([unit, second]).next().and_then(Result::ok);
+                let utf16_unit = self.utf16_unit()?;
+                let is_high_surrogate = (0xd800..0xdc00).contains(&utf16_unit);
+                if is_high_surrogate && self.text.as_bytes()[self.position..].starts_with(b"\\u") {
+                    self.position += 2;
+                    let second = self.utf16_unit()?;
+                    let pair = char::decode_utf16([utf16_unit, second]).next().and_then(Result::ok);
                     return pair.ok_or_else(|| "unpaired surrogate in a Unicode escape".to_owned());
                 }
-                char::from_u32(u32::from(unit)).ok_or("unpaired surrogate in a Unicode escape")?
+                char::from_u32(u32::from(utf16_unit)).ok_or("unpaired surrogate in a Unicode escape")?
             }
             _ => {
-                self.at -= 1;
+                self.position -= 1;
                 return Err("invalid escape sequence".to_owned());
             }
         })
     }
 
-    fn unit(&mut self) -> Result<u16, String> {
-        let digits = self.text.as_bytes().get(self.at..self.at + 4);
+    fn utf16_unit(&mut self) -> Result<u16, String> {
+        let digits = self.text.as_bytes().get(self.position..self.position + 4);
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
-        let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
-        let unit = unit.ok_or("expected four hexadecimal digits")?;
-        self.at += 4;
-        Ok(unit)
+        let utf16_unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
+        let utf16_unit = utf16_unit.ok_or("expected four hexadecimal digits")?;
+        self.position += 4;
+        Ok(utf16_unit)
     }
 }
 
 /// Removes duplicate names as an insertion-ordered map would: the last value takes the first position.
-fn last_of_each(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
-    if members.len() > FEW_MEMBERS {
+fn dedup_members(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
+    if members.len() > LINEAR_SEARCH_MAX {
         // Avoid the copy in the common case of a large object without duplicates.
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
         if names.len() == members.len() {
@@ -429,7 +429,7 @@ fn last_of_each(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
         }
     }
     let mut kept: Vec<(String, Value)> = Vec::with_capacity(members.len());
-    if members.len() <= FEW_MEMBERS {
+    if members.len() <= LINEAR_SEARCH_MAX {
         for (name, value) in members {
             match kept.iter_mut().find(|(other, _)| *other == name) {
                 Some((_, earlier)) => *earlier = value,
@@ -438,15 +438,15 @@ fn last_of_each(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
         }
         return kept;
     }
-    let mut places = HashMap::with_capacity(members.len());
+    let mut indexes = HashMap::with_capacity(members.len());
     for (name, value) in members {
-        match places.get(&name) {
-            Some(place) => {
-                let (_, earlier): &mut (String, Value) = &mut kept[*place];
+        match indexes.get(&name) {
+            Some(index) => {
+                let (_, earlier): &mut (String, Value) = &mut kept[*index];
                 *earlier = value;
             }
             None => {
-                places.insert(name.clone(), kept.len());
+                indexes.insert(name.clone(), kept.len());
                 kept.push((name, value));
             }
         }
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn order_and_digits_stay() {
+    fn member_order_and_number_digits_are_preserved() {
         assert_eq!(
             printed(" { \"b\" : 1.10 , \"a\" : [ -0 , 1e2, true , null ] } "),
             r#"{"b":1.10,"a":[-0,1e2,true,null]}"#
@@ -472,12 +472,12 @@ mod tests {
     }
 
     #[test]
-    fn escapes_shrink_to_those_that_are_needed() {
+    fn only_required_escapes_are_printed() {
         assert_eq!(printed(r#""\u00e9\/\u0001\n\ud83d\ude00\"""#), "\"é/\\u0001\\n😀\\\"\"");
     }
 
     #[test]
-    fn many_members_with_one_name_are_found_as_few_are() {
+    fn duplicate_names_are_removed_in_large_objects() {
         let many: Vec<String> = (0..40).map(|at| format!("\"{}\":{at}", at % 20)).collect();
         let value = Value::parse(&format!("{{{}}}", many.join(","))).unwrap();
         assert_eq!(value.members().len(), 20);
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_is_refused_with_its_place() {
+    fn invalid_json_is_rejected_with_line_and_column() {
         let cases = [
             ("", 1, 1),
             ("{", 1, 2),
@@ -506,11 +506,11 @@ mod tests {
             assert_eq!((error.line, error.column), (line, column), "{text}: {error}");
         }
         let deep = "[".repeat(100_000);
-        assert!(Value::parse(&deep).unwrap_err().why.contains("levels"));
+        assert!(Value::parse(&deep).unwrap_err().reason.contains("levels"));
     }
 
     #[test]
-    fn comments_where_they_are_taken() {
+    fn comments_are_skipped_when_allowed() {
         let parse = |text| Value::parse_with_comments(text, &Budget::for_input(0));
         assert_eq!(parse("/* a */ [1, // one\n 2]").unwrap().to_string(), "[1,2]");
         assert_eq!(parse("// a\r[1, // one\r\n 2]").unwrap().to_string(), "[1,2]");

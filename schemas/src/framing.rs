@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{Budget, Invalid, Kind, LogicalScope, Schema};
+use crate::{Budget, LogicalScope, Schema, SchemaError, SchemaKind};
 
 /// The magic byte that precedes a 4-byte schema ID and the payload.
 const MAGIC: u8 = 0;
@@ -40,26 +40,26 @@ impl fmt::Display for SchemaId {
 
 /// A payload and the ID of its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Framed<'a> {
+pub struct FramedPayload<'a> {
     /// The ID of the writer's schema.
     pub id: SchemaId,
     /// The Protobuf message indexes, if the ID came from a header.
-    in_header: Option<&'a [u8]>,
+    header_indexes: Option<&'a [u8]>,
     payload: &'a [u8],
 }
 
 /// Extracts the schema ID of a key or value, or returns `None` if it has none. `header` is the value of the
 /// corresponding schema ID header.
-pub fn framed<'a>(payload: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<'a>> {
+pub fn parse_framed<'a>(payload: &'a [u8], header: Option<&'a [u8]>) -> Option<FramedPayload<'a>> {
     if let Some((&HEADER_MAGIC, rest)) = header.and_then(<[u8]>::split_first) {
         let (guid, indexes) = rest.split_first_chunk()?;
-        return Some(Framed { id: SchemaId::Guid(*guid), in_header: Some(indexes), payload });
+        return Some(FramedPayload { id: SchemaId::Guid(*guid), header_indexes: Some(indexes), payload });
     }
     let (id, payload) = payload.strip_prefix(&[MAGIC])?.split_first_chunk()?;
-    Some(Framed { id: SchemaId::Number(u32::from_be_bytes(*id)), in_header: None, payload })
+    Some(FramedPayload { id: SchemaId::Number(u32::from_be_bytes(*id)), header_indexes: None, payload })
 }
 
-impl Framed<'_> {
+impl FramedPayload<'_> {
     /// The length of the payload.
     pub fn payload_bytes(&self) -> usize {
         self.payload.len()
@@ -69,24 +69,24 @@ impl Framed<'_> {
     ///
     /// # Errors
     /// The payload does not match the schema.
-    pub fn decode(&self, schema: &Schema) -> Result<String, Invalid> {
-        self.decode_within(schema, &Budget::for_input(self.payload.len()))
+    pub fn decode(&self, schema: &Schema) -> Result<String, SchemaError> {
+        self.decode_with_budget(schema, &Budget::for_input(self.payload.len()))
     }
 
-    /// [`Framed::decode`] with another limit on memory.
+    /// [`FramedPayload::decode`] with another limit on memory.
     ///
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
-    pub fn decode_within(&self, schema: &Schema, budget: &Budget) -> Result<String, Invalid> {
+    pub fn decode_with_budget(&self, schema: &Schema, budget: &Budget) -> Result<String, SchemaError> {
         let (indexes, payload) = self.message(schema)?;
-        schema.decode_within(&indexes, payload, budget)
+        schema.decode_with_budget(&indexes, payload, budget)
     }
 
-    /// [`Framed::decode_within`], with Avro's logical types in readable form; see [`Schema::decode_logical`].
+    /// [`FramedPayload::decode_with_budget`], with Avro's logical types in readable form; see [`Schema::decode_logical`].
     ///
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
-    pub fn decode_logical(&self, schema: &Schema, budget: &Budget, scope: LogicalScope) -> Result<String, Invalid> {
+    pub fn decode_logical(&self, schema: &Schema, budget: &Budget, scope: LogicalScope) -> Result<String, SchemaError> {
         let (indexes, payload) = self.message(schema)?;
         schema.decode_logical(&indexes, payload, budget, scope)
     }
@@ -95,16 +95,16 @@ impl Framed<'_> {
     ///
     /// # Errors
     /// When the indexes are malformed.
-    pub fn message(&self, schema: &Schema) -> Result<(Vec<usize>, &[u8]), Invalid> {
+    pub fn message(&self, schema: &Schema) -> Result<(Vec<usize>, &[u8]), SchemaError> {
         let mut payload = self.payload;
-        if schema.kind() != Kind::Protobuf {
+        if schema.kind() != SchemaKind::Protobuf {
             return Ok((Vec::new(), payload));
         }
-        let wrong = || Invalid("the Protobuf message indexes are missing or malformed".to_owned());
-        let indexes = match self.in_header {
+        let malformed = || SchemaError("the Protobuf message indexes are missing or malformed".to_owned());
+        let indexes = match self.header_indexes {
             Some([]) => Vec::new(),
-            Some(mut header) => message_indexes(&mut header).ok_or_else(wrong)?,
-            None => message_indexes(&mut payload).ok_or_else(wrong)?,
+            Some(mut header) => message_indexes(&mut header).ok_or_else(malformed)?,
+            None => message_indexes(&mut payload).ok_or_else(malformed)?,
         };
         Ok((indexes, payload))
     }
@@ -114,19 +114,19 @@ impl Framed<'_> {
 ///
 /// # Errors
 /// The JSON does not match the schema. The message gives the location and what was expected.
-pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, Invalid> {
-    encode_within(id, schema, json, &Budget::for_input(json.len()))
+pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, SchemaError> {
+    encode_with_budget(id, schema, json, &Budget::for_input(json.len()))
 }
 
 /// [`encode`] with another limit on memory.
 ///
 /// # Errors
 /// When the text does not fit the schema, or exceeds the budget.
-pub fn encode_within(id: u32, schema: &Schema, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+pub fn encode_with_budget(id: u32, schema: &Schema, json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
     encode_message(id, schema, &[], json, budget)
 }
 
-/// [`encode_within`] for the Protobuf message at `indexes`. Other formats ignore the indexes.
+/// [`encode_with_budget`] for the Protobuf message at `indexes`. Other formats ignore the indexes.
 ///
 /// # Errors
 /// When there is no such message, or the text does not fit it or exceeds the budget.
@@ -136,10 +136,10 @@ pub fn encode_message(
     indexes: &[usize],
     json: &str,
     budget: &Budget,
-) -> Result<Vec<u8>, Invalid> {
+) -> Result<Vec<u8>, SchemaError> {
     let mut bytes = vec![MAGIC];
     bytes.extend(id.to_be_bytes());
-    if schema.kind() == Kind::Protobuf {
+    if schema.kind() == SchemaKind::Protobuf {
         for number in std::iter::once(&indexes.len()).chain(indexes) {
             // A zigzag varint.
             let mut bits = number << 1;
@@ -150,7 +150,7 @@ pub fn encode_message(
             bytes.push(bits as u8);
         }
     }
-    bytes.extend(schema.encode_within(indexes, json, budget)?);
+    bytes.extend(schema.encode_with_budget(indexes, json, budget)?);
     Ok(bytes)
 }
 
@@ -184,31 +184,34 @@ mod tests {
     use crate::Strictness;
 
     #[test]
-    fn schemas_are_named_before_payloads_and_in_headers() {
-        let found = framed(&[0, 0, 0, 1, 2, 9], None).unwrap();
+    fn schema_id_is_read_from_prefix_or_header() {
+        let found = parse_framed(&[0, 0, 0, 1, 2, 9], None).unwrap();
         assert_eq!((found.id, found.payload), (SchemaId::Number(258), &[9][..]));
         for plain in [&[][..], &[0, 0, 0, 1], b"{}", &[1, 0, 0, 0, 1, 9]] {
-            assert_eq!(framed(plain, None), None);
+            assert_eq!(parse_framed(plain, None), None);
         }
         let header = [&[HEADER_MAGIC][..], &[7; 17]].concat();
-        let found = framed(b"x", Some(&header)).unwrap();
-        assert_eq!((found.id, found.in_header, found.payload), (SchemaId::Guid([7; 16]), Some(&[7][..]), &b"x"[..]));
-        assert_eq!(framed(b"x", Some(&header[..16])), None);
+        let found = parse_framed(b"x", Some(&header)).unwrap();
+        assert_eq!(
+            (found.id, found.header_indexes, found.payload),
+            (SchemaId::Guid([7; 16]), Some(&[7][..]), &b"x"[..])
+        );
+        assert_eq!(parse_framed(b"x", Some(&header[..16])), None);
         let guid = SchemaId::Guid(std::array::from_fn(|at| at as u8));
         assert_eq!(guid.to_string(), "00010203-0405-0607-0809-0a0b0c0d0e0f");
     }
 
     #[test]
-    fn what_is_written_can_be_read() {
+    fn encoded_payload_round_trips() {
         let texts = [
-            (Kind::Avro, r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"}]}"#),
-            (Kind::Protobuf, r#"syntax = "proto3"; message R { int32 id = 1; }"#),
-            (Kind::Json, r#"{"type":"object"}"#),
+            (SchemaKind::Avro, r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"}]}"#),
+            (SchemaKind::Protobuf, r#"syntax = "proto3"; message R { int32 id = 1; }"#),
+            (SchemaKind::Json, r#"{"type":"object"}"#),
         ];
         for (kind, text) in texts {
-            let schema = Schema::parse(kind, text, &[], Strictness::Known).unwrap();
+            let schema = Schema::parse(kind, text, &[], Strictness::Stored).unwrap();
             let bytes = encode(258, &schema, r#"{"id":7}"#).unwrap();
-            let found = framed(&bytes, None).unwrap();
+            let found = parse_framed(&bytes, None).unwrap();
             assert_eq!((found.id, found.decode(&schema).unwrap()), (SchemaId::Number(258), r#"{"id":7}"#.to_owned()));
             assert!(encode(258, &schema, "{").is_err());
         }
@@ -217,19 +220,19 @@ mod tests {
     #[test]
     fn a_later_protobuf_message_keeps_its_indexes() {
         let text = r#"syntax = "proto3"; message A { int32 a = 1; } message B { int32 b = 1; }"#;
-        let schema = Schema::parse(Kind::Protobuf, text, &[], Strictness::Known).unwrap();
+        let schema = Schema::parse(SchemaKind::Protobuf, text, &[], Strictness::Stored).unwrap();
         let bytes = encode_message(1, &schema, &[1], r#"{"b":7}"#, &Budget::for_input(0)).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 2, 2, 8, 7]);
-        assert_eq!(framed(&bytes, None).unwrap().message(&schema).unwrap(), (vec![1], &[8, 7][..]));
+        assert_eq!(parse_framed(&bytes, None).unwrap().message(&schema).unwrap(), (vec![1], &[8, 7][..]));
     }
 
     #[test]
-    fn messages_are_found_by_their_places() {
+    fn protobuf_message_indexes_are_parsed() {
         let read = |mut bytes: &[u8]| message_indexes(&mut bytes).map(|indexes| (indexes, bytes.len()));
         assert_eq!(read(&[0, 9]), Some((vec![], 1)));
         assert_eq!(read(&[4, 2, 0x80, 2, 9]), Some((vec![1, 128], 1)));
-        for wrong in [&[][..], &[1], &[4, 2], &[2, 1], &[0xff; 9], &[0xfe, 0xff, 0xff, 0xff, 0x0f, 0]] {
-            assert_eq!(read(wrong), None, "{wrong:?}");
+        for malformed in [&[][..], &[1], &[4, 2], &[2, 1], &[0xff; 9], &[0xfe, 0xff, 0xff, 0xff, 0x0f, 0]] {
+            assert_eq!(read(malformed), None, "{malformed:?}");
         }
     }
 }

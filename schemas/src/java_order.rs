@@ -6,64 +6,64 @@ use std::hash::Hash;
 use crate::document::Value;
 
 /// A key with Java's `hashCode`.
-pub(crate) trait Key: Copy + Eq + Hash {
+pub(crate) trait JavaHash: Copy + Eq + Hash {
     fn java_hash(self) -> u32;
 }
 
-impl Key for &str {
+impl JavaHash for &str {
     fn java_hash(self) -> u32 {
         self.encode_utf16().fold(0, |hash: u32, unit| hash.wrapping_mul(31).wrapping_add(u32::from(unit)))
     }
 }
 
-impl Key for i32 {
+impl JavaHash for i32 {
     fn java_hash(self) -> u32 {
         self.cast_unsigned()
     }
 }
 
 /// The initial number of buckets.
-const PLACES_MIN: usize = 16;
+const BUCKETS_MIN: usize = 16;
 
 /// Returns distinct keys in the iteration order of a `HashMap` into which they were inserted.
-pub(crate) fn of_map<K: Key>(keys: Vec<K>) -> Vec<K> {
-    let places = places_for(keys.len(), PLACES_MIN);
-    sorted(keys, places)
+pub(crate) fn map_order<K: JavaHash>(keys: Vec<K>) -> Vec<K> {
+    let buckets = bucket_count(keys.len(), BUCKETS_MIN);
+    sorted(keys, buckets)
 }
 
 /// Returns an object's members in `HashMap` order.
-pub(crate) fn of_members(members: &[(String, Value)]) -> Vec<&(String, Value)> {
-    let places = places_for(members.len(), PLACES_MIN);
+pub(crate) fn member_order(members: &[(String, Value)]) -> Vec<&(String, Value)> {
+    let buckets = bucket_count(members.len(), BUCKETS_MIN);
     let mut members: Vec<_> = members.iter().collect();
-    members.sort_by_cached_key(|(name, _)| place(name.as_str(), places));
+    members.sort_by_cached_key(|(name, _)| bucket_index(name.as_str(), buckets));
     members
 }
 
 /// Returns the order of a `HashSet` that is constructed from `first` and then extended with `second`.
-pub(crate) fn of_sets<K: Key>(first: &[K], second: &[K]) -> Vec<K> {
+pub(crate) fn set_union_order<K: JavaHash>(first: &[K], second: &[K]) -> Vec<K> {
     let mut seen = HashSet::new();
     let keys: Vec<_> = first.iter().chain(second).copied().filter(|key| seen.insert(*key)).collect();
     let wanted = first.len() * 4 / 3 + 1;
-    let places = places_for(keys.len(), wanted.max(PLACES_MIN).next_power_of_two());
-    sorted(keys, places)
+    let buckets = bucket_count(keys.len(), wanted.max(BUCKETS_MIN).next_power_of_two());
+    sorted(keys, buckets)
 }
 
 /// Returns the bucket count, which doubles at a load factor of 0.75.
-fn places_for(keys: usize, mut places: usize) -> usize {
-    while keys > places / 4 * 3 {
-        places *= 2;
+fn bucket_count(keys: usize, mut buckets: usize) -> usize {
+    while keys > buckets / 4 * 3 {
+        buckets *= 2;
     }
-    places
+    buckets
 }
 
-fn sorted<K: Key>(mut keys: Vec<K>, places: usize) -> Vec<K> {
-    keys.sort_by_cached_key(|key| place(*key, places));
+fn sorted<K: JavaHash>(mut keys: Vec<K>, buckets: usize) -> Vec<K> {
+    keys.sort_by_cached_key(|key| bucket_index(*key, buckets));
     keys
 }
 
-fn place(key: impl Key, places: usize) -> usize {
+fn bucket_index(key: impl JavaHash, buckets: usize) -> usize {
     let hash = key.java_hash();
-    (hash ^ (hash >> 16)) as usize & (places - 1)
+    (hash ^ (hash >> 16)) as usize & (buckets - 1)
 }
 
 #[cfg(test)]
@@ -71,11 +71,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_come_as_java_has_them() {
+    fn key_order_matches_java_hash_map() {
         assert_eq!("hello".java_hash(), 99_162_322);
-        assert_eq!(of_map(vec!["name", "id", "email"]), ["name", "id", "email"]);
-        assert_eq!(of_map(vec!["b", "a", "c"]), ["a", "b", "c"]);
-        assert_eq!(of_sets(&["id", "email"], &["name", "id"]), ["name", "id", "email"]);
-        assert_eq!(of_map(vec![17, 3, 1, 33]), [17, 1, 33, 3]);
+        assert_eq!(map_order(vec!["name", "id", "email"]), ["name", "id", "email"]);
+        assert_eq!(map_order(vec!["b", "a", "c"]), ["a", "b", "c"]);
+        assert_eq!(set_union_order(&["id", "email"], &["name", "id"]), ["name", "id", "email"]);
+        assert_eq!(map_order(vec![17, 3, 1, 33]), [17, 1, 33, 3]);
     }
 }

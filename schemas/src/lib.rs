@@ -16,7 +16,7 @@ use std::fmt;
 
 pub use avro::LogicalScope;
 pub use budget::{Budget, allocation_bytes};
-pub use tags::{Entity, Tagged};
+pub use tags::{Entity, TaggedEntity};
 
 /// The maximum size of a schema, including all schemas that it references.
 pub const TEXT_MAX_BYTES: usize = 1024 * 1024;
@@ -27,7 +27,7 @@ pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 4 * 1024 * 1024 } els
 
 /// A schema language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Kind {
+pub enum SchemaKind {
     /// Apache Avro.
     Avro,
     /// JSON Schema.
@@ -36,19 +36,19 @@ pub enum Kind {
     Protobuf,
 }
 
-impl Kind {
+impl SchemaKind {
     /// The `schemaType` name in the REST API.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Avro => "AVRO",
-            Kind::Json => "JSON",
-            Kind::Protobuf => "PROTOBUF",
+            SchemaKind::Avro => "AVRO",
+            SchemaKind::Json => "JSON",
+            SchemaKind::Protobuf => "PROTOBUF",
         }
     }
 
     /// Parses a `schemaType` name.
-    pub fn named(name: &str) -> Option<Kind> {
-        [Kind::Avro, Kind::Json, Kind::Protobuf].into_iter().find(|kind| kind.name() == name)
+    pub fn from_name(name: &str) -> Option<SchemaKind> {
+        [SchemaKind::Avro, SchemaKind::Json, SchemaKind::Protobuf].into_iter().find(|kind| kind.name() == name)
     }
 }
 
@@ -67,20 +67,20 @@ pub enum Strictness {
     /// For new registrations: names and default values must be valid.
     New,
     /// For lookups and already stored schemas: accepts anything that can be parsed.
-    Known,
+    Stored,
 }
 
 /// An error in a schema or payload: a message that includes the location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Invalid(pub String);
+pub struct SchemaError(pub String);
 
-impl fmt::Display for Invalid {
+impl fmt::Display for SchemaError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for Invalid {}
+impl std::error::Error for SchemaError {}
 
 /// One reason why a reader schema cannot read data written with a writer schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,11 +98,11 @@ pub struct Difference {
 
 /// Checks a schema and its imports against the size limit. A canonical text may be longer than the original, so it
 /// needs its own check.
-pub fn check_size(text: &str, imports: &[Import]) -> Result<(), Invalid> {
+pub fn check_size(text: &str, imports: &[Import]) -> Result<(), SchemaError> {
     let bytes = input_bytes(text, imports);
     if bytes > TEXT_MAX_BYTES {
-        let why = format!("the schema has {bytes} bytes with its references; {TEXT_MAX_BYTES} are allowed");
-        return Err(Invalid(why));
+        let reason = format!("the schema has {bytes} bytes with its references; {TEXT_MAX_BYTES} are allowed");
+        return Err(SchemaError(reason));
     }
     Ok(())
 }
@@ -139,22 +139,27 @@ impl Schema {
     ///
     /// # Errors
     /// The text is not a valid schema of this kind, refers to something missing from `imports`, or exceeds a limit.
-    pub fn parse(kind: Kind, text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
+    pub fn parse(
+        kind: SchemaKind,
+        text: &str,
+        imports: &[Import],
+        strictness: Strictness,
+    ) -> Result<Schema, SchemaError> {
         check_size(text, imports)?;
         let text = without_bom(text);
         Ok(match kind {
-            Kind::Avro => Schema::Avro(avro::Schema::parse(text, imports, strictness)?),
-            Kind::Json => Schema::Json(json::Schema::parse(text, imports, strictness)?),
-            Kind::Protobuf => Schema::Protobuf(protobuf::Schema::parse(text, imports, strictness)?),
+            SchemaKind::Avro => Schema::Avro(avro::Schema::parse(text, imports, strictness)?),
+            SchemaKind::Json => Schema::Json(json::Schema::parse(text, imports, strictness)?),
+            SchemaKind::Protobuf => Schema::Protobuf(protobuf::Schema::parse(text, imports, strictness)?),
         })
     }
 
     /// The schema's language.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> SchemaKind {
         match self {
-            Schema::Avro(_) => Kind::Avro,
-            Schema::Json(_) => Kind::Json,
-            Schema::Protobuf(_) => Kind::Protobuf,
+            Schema::Avro(_) => SchemaKind::Avro,
+            Schema::Json(_) => SchemaKind::Json,
+            Schema::Protobuf(_) => SchemaKind::Protobuf,
         }
     }
 
@@ -200,7 +205,7 @@ impl Schema {
     ///
     /// # Errors
     /// The result exceeds a size limit.
-    pub fn tags(&self) -> Result<Vec<Tagged>, Invalid> {
+    pub fn tags(&self) -> Result<Vec<TaggedEntity>, SchemaError> {
         match self {
             Schema::Avro(schema) => schema.tags(),
             Schema::Json(schema) => schema.tags(),
@@ -212,7 +217,7 @@ impl Schema {
     ///
     /// # Errors
     /// A path matches nothing, or there are too many changes.
-    pub fn text_with_tags(&self, add: &[Tagged], remove: &[Tagged]) -> Result<String, Invalid> {
+    pub fn text_with_tags(&self, add: &[TaggedEntity], remove: &[TaggedEntity]) -> Result<String, SchemaError> {
         let changes = tags::changes(add, remove)?;
         match self {
             Schema::Avro(schema) => schema.text_with_tags(&changes),
@@ -249,15 +254,20 @@ impl Schema {
     ///
     /// # Errors
     /// The payload does not match this schema, or exceeds [`Budget::for_input`].
-    pub fn decode(&self, indexes: &[usize], payload: &[u8]) -> Result<String, Invalid> {
-        self.decode_within(indexes, payload, &Budget::for_input(payload.len()))
+    pub fn decode(&self, indexes: &[usize], payload: &[u8]) -> Result<String, SchemaError> {
+        self.decode_with_budget(indexes, payload, &Budget::for_input(payload.len()))
     }
 
     /// [`Schema::decode`] with another limit on the JSON text and on the parsed payload.
     ///
     /// # Errors
     /// When the payload was not written with this schema, or exceeds the budget.
-    pub fn decode_within(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+    pub fn decode_with_budget(
+        &self,
+        indexes: &[usize],
+        payload: &[u8],
+        budget: &Budget,
+    ) -> Result<String, SchemaError> {
         match self {
             Schema::Avro(schema) => schema.decode(payload, budget),
             Schema::Json(schema) => schema.decode(payload, budget),
@@ -265,7 +275,7 @@ impl Schema {
         }
     }
 
-    /// [`Schema::decode_within`], with Avro's logical types in readable form: decimals as exact numbers, dates and times in
+    /// [`Schema::decode_with_budget`], with Avro's logical types in readable form: decimals as exact numbers, dates and times in
     /// ISO 8601. [`Schema::encode`] accepts both forms.
     ///
     /// # Errors
@@ -276,10 +286,10 @@ impl Schema {
         payload: &[u8],
         budget: &Budget,
         scope: LogicalScope,
-    ) -> Result<String, Invalid> {
+    ) -> Result<String, SchemaError> {
         match self {
             Schema::Avro(schema) => schema.decode_logical(payload, budget, scope),
-            _ => self.decode_within(indexes, payload, budget),
+            _ => self.decode_with_budget(indexes, payload, budget),
         }
     }
 
@@ -287,15 +297,15 @@ impl Schema {
     ///
     /// # Errors
     /// The JSON does not match the schema. The message gives the location and what was expected.
-    pub fn encode(&self, indexes: &[usize], json: &str) -> Result<Vec<u8>, Invalid> {
-        self.encode_within(indexes, json, &Budget::for_input(json.len()))
+    pub fn encode(&self, indexes: &[usize], json: &str) -> Result<Vec<u8>, SchemaError> {
+        self.encode_with_budget(indexes, json, &Budget::for_input(json.len()))
     }
 
     /// [`Schema::encode`] with another limit on the parsed text and on the payload.
     ///
     /// # Errors
     /// When the text does not fit the schema, or exceeds the budget.
-    pub fn encode_within(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
+    pub fn encode_with_budget(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
         match self {
             Schema::Avro(schema) => schema.encode(json, budget),
             Schema::Json(schema) => schema.encode(json, budget),

@@ -8,9 +8,9 @@ mod generated;
 #[path = "support/heap.rs"]
 mod heap;
 
-use generated::{SHAPES, Shape};
+use generated::{GENERATORS, Generator};
 use heap::{freed_bytes, peak_bytes};
-use schemas::{Kind, Schema, Strictness, TEXT_MAX_BYTES};
+use schemas::{Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
 
 const MIB: usize = 1 << 20;
 /// The stack size of broker threads in a release build, whose frames are smaller than this test's.
@@ -24,15 +24,15 @@ fn allowed_bytes(input_bytes: usize) -> usize {
 }
 
 /// Runs every operation on an input, and returns the highest peak with its operation.
-fn exercise(shape: &Shape, text: &str, payload: &[u8]) -> (usize, &'static str) {
-    let parse = |text: &str, strictness| Schema::parse(shape.kind, text, &[], strictness);
+fn exercise(generator: &Generator, text: &str, payload: &[u8]) -> (usize, &'static str) {
+    let parse = |text: &str, strictness| Schema::parse(generator.kind, text, &[], strictness);
     let (bytes, _) = peak_bytes(|| parse(text, Strictness::New).is_ok());
     let mut peaks = vec![(bytes, "parse")];
     // Imported and previously stored schemas have not passed the checks for new schemas.
-    if let Ok(schema) = parse(text, Strictness::Known) {
+    if let Ok(schema) = parse(text, Strictness::Stored) {
         let other = parse(
             &text.replace("string", "integer").replace(r#""p"#, r#""q"#).replace("qrop", "prop"),
-            Strictness::Known,
+            Strictness::Stored,
         );
         let other = other.unwrap_or_else(|_| schema.clone());
         let estimate = schema.retained_bytes();
@@ -49,59 +49,68 @@ fn exercise(shape: &Shape, text: &str, payload: &[u8]) -> (usize, &'static str) 
         peaks.extend(operations.map(|(name, operation)| (peak_bytes(operation).0, name)));
         drop(other);
         let retained = freed_bytes(schema);
-        assert!(estimate >= retained, "{}: {retained} bytes were estimated as {estimate}", shape.name);
+        assert!(estimate >= retained, "{}: {retained} bytes were estimated as {estimate}", generator.name);
     }
     peaks.into_iter().max().unwrap_or_default()
 }
 
-fn try_shape(shape: &Shape, max_bytes: usize) {
-    let length = |size| (shape.schema)(size).len().max((shape.payload)(size).len());
+fn check_generator(generator: &Generator, max_bytes: usize) {
+    let length = |size| (generator.schema)(size).len().max((generator.payload)(size).len());
     let bytes_per_size = (length(4000) - length(2000)).div_ceil(2000).max(2);
     let largest = max_bytes.saturating_sub(length(1)) / bytes_per_size * 9 / 10;
     let mut highest = (0, "", 0);
     for size in DEPTHS.into_iter().filter(|size| *size < largest).chain([largest]) {
-        let (text, payload) = ((shape.schema)(size), (shape.payload)(size));
+        let (text, payload) = ((generator.schema)(size), (generator.payload)(size));
         let input_bytes = text.len() + payload.len();
-        let (peak, operation) = exercise(shape, &text, &payload);
-        assert!(peak <= allowed_bytes(input_bytes), "{}: {operation} takes {peak} bytes for {input_bytes}", shape.name);
+        let (peak, operation) = exercise(generator, &text, &payload);
+        assert!(
+            peak <= allowed_bytes(input_bytes),
+            "{}: {operation} takes {peak} bytes for {input_bytes}",
+            generator.name
+        );
         highest = highest.max((peak, operation, input_bytes));
     }
-    println!("{}: {} takes {} KiB for {} KiB", shape.name, highest.1, highest.0 / 1024, highest.2 / 1024);
+    println!("{}: {} takes {} KiB for {} KiB", generator.name, highest.1, highest.0 / 1024, highest.2 / 1024);
 }
 
-fn try_shapes(kind: Kind) {
+fn check_generators(kind: SchemaKind) {
     let max_bytes =
         std::env::var("INPUT_MAX_BYTES").map_or(TEXT_MAX_BYTES / 4, |bytes| bytes.parse().expect("a number"));
-    let fails = |shape: &&'static Shape| {
-        let (shape, thread) = (*shape, std::thread::Builder::new().name(shape.name.to_owned()).stack_size(STACK_BYTES));
-        thread.spawn(move || try_shape(shape, max_bytes)).expect("a thread").join().is_err()
+    let fails = |generator: &&'static Generator| {
+        let (generator, thread) =
+            (*generator, std::thread::Builder::new().name(generator.name.to_owned()).stack_size(STACK_BYTES));
+        thread.spawn(move || check_generator(generator, max_bytes)).expect("a thread").join().is_err()
     };
-    let failed: Vec<&str> =
-        SHAPES.iter().filter(|shape| shape.kind == kind).filter(fails).map(|shape| shape.name).collect();
+    let failed: Vec<&str> = GENERATORS
+        .iter()
+        .filter(|generator| generator.kind == kind)
+        .filter(fails)
+        .map(|generator| generator.name)
+        .collect();
     assert!(failed.is_empty(), "{failed:?}");
 }
 
 #[test]
-fn avro() {
-    try_shapes(Kind::Avro);
+fn avro_memory_and_stack_are_bounded() {
+    check_generators(SchemaKind::Avro);
 }
 
 #[test]
-fn json_schema() {
-    try_shapes(Kind::Json);
+fn json_schema_memory_and_stack_are_bounded() {
+    check_generators(SchemaKind::Json);
 }
 
 #[test]
-fn protobuf() {
-    try_shapes(Kind::Protobuf);
+fn protobuf_memory_and_stack_are_bounded() {
+    check_generators(SchemaKind::Protobuf);
 }
 
 #[test]
-fn a_record_is_written_by_a_schema_with_thousands_of_patterns() {
+fn encoding_with_thousands_of_patterns_uses_bounded_memory() {
     let patterns: Vec<String> =
         (0..3000).map(|at| format!(r#""^p{at}_[a-z]{{1,60}}$":{{"type":"integer"}}"#)).collect();
     let text = format!(r#"{{"patternProperties":{{{}}}}}"#, patterns.join(","));
-    let schema = Schema::parse(Kind::Json, &text, &[], Strictness::New).unwrap();
+    let schema = Schema::parse(SchemaKind::Json, &text, &[], Strictness::New).unwrap();
     let (peak, written) = peak_bytes(|| schema.encode(&[], r#"{"p2999_a":1}"#));
     assert_eq!(written.unwrap(), br#"{"p2999_a":1}"#);
     assert!(peak < 6 * MIB, "{peak}");

@@ -1,6 +1,6 @@
 //! Checks that the deepest accepted schemas fit in the stack of a broker thread.
 
-use schemas::{Entity, Import, Kind, STACK_BYTES, Schema, Strictness, Tagged};
+use schemas::{Entity, Import, STACK_BYTES, Schema, SchemaKind, Strictness, TaggedEntity};
 
 /// The other half is reserved for callers.
 const STACK_FOR_SCHEMAS_BYTES: usize = STACK_BYTES / 2;
@@ -11,13 +11,13 @@ fn nested(open: &str, inner: &str, close: &str, depth: usize) -> String {
 }
 
 /// Runs every operation on two schemas. Returns whether both were accepted.
-fn works(kind: Kind, old: &str, new: &str) -> bool {
+fn run_all_operations(kind: SchemaKind, old: &str, new: &str) -> bool {
     let parse = |text: &str| Schema::parse(kind, text, &[] as &[Import], Strictness::New);
     let (Ok(old), Ok(new)) = (parse(old), parse(new)) else { return false };
     for schema in [&old, &new] {
         schema.normalized_text();
         let _ = (schema.formatted_text("resolved"), schema.formatted_text("serialized"));
-        let tag = Tagged { entity: Entity::Record, path: "R0".to_owned(), tags: vec!["T".to_owned()] };
+        let tag = TaggedEntity { entity: Entity::Record, path: "R0".to_owned(), tags: vec!["T".to_owned()] };
         let _ = (schema.tags(), schema.text_with_tags(&[tag], &[]));
         let _ = (schema.decode(&[], &[2; 10_000]), schema.encode(&[], "{}"));
     }
@@ -26,47 +26,53 @@ fn works(kind: Kind, old: &str, new: &str) -> bool {
 }
 
 /// Tests a schema at the maximum accepted depth, with a difference at the innermost level.
-fn try_deepest(kind: Kind, schema: impl Fn(&str, usize) -> String + Send + 'static, inner: [&'static str; 2]) {
+fn check_deepest(kind: SchemaKind, schema: impl Fn(&str, usize) -> String + Send + 'static, inner: [&'static str; 2]) {
     let thread = std::thread::Builder::new().stack_size(STACK_FOR_SCHEMAS_BYTES).spawn(move || {
-        let is_taken = |depth| works(kind, &schema(inner[0], depth), &schema(inner[1], depth));
-        let (mut taken, mut refused) = (20, 1100);
-        assert!(is_taken(taken) && !is_taken(refused), "{}", schema(inner[0], 1));
-        while taken + 1 < refused {
-            let depth = usize::midpoint(taken, refused);
-            if is_taken(depth) { taken = depth } else { refused = depth }
+        let is_accepted = |depth| run_all_operations(kind, &schema(inner[0], depth), &schema(inner[1], depth));
+        let (mut accepted, mut rejected) = (20, 1100);
+        assert!(is_accepted(accepted) && !is_accepted(rejected), "{}", schema(inner[0], 1));
+        while accepted + 1 < rejected {
+            let depth = usize::midpoint(accepted, rejected);
+            if is_accepted(depth) { accepted = depth } else { rejected = depth }
         }
     });
     thread.expect("a thread").join().expect("the deepest schemas fit into the stack");
 }
 
 #[test]
-fn avro() {
+fn deepest_avro_schemas_fit_the_stack() {
     let types = [r#""int""#, r#""string""#];
-    try_deepest(Kind::Avro, |inner, depth| nested(r#"{"type":"array","items":"#, inner, "}", depth), types);
-    try_deepest(Kind::Avro, |inner, depth| nested(r#"["null",{"type":"map","values":"#, inner, "}]", depth), types);
-    let record =
-        |at: usize, of: &str| format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"f","type":{of}}}]}}"#);
-    let inside = move |inner: &str, depth| (0..depth).rev().fold(inner.to_owned(), |of, at| record(at, &of));
-    try_deepest(Kind::Avro, inside, types);
+    check_deepest(SchemaKind::Avro, |inner, depth| nested(r#"{"type":"array","items":"#, inner, "}", depth), types);
+    check_deepest(
+        SchemaKind::Avro,
+        |inner, depth| nested(r#"["null",{"type":"map","values":"#, inner, "}]", depth),
+        types,
+    );
+    let record = |at: usize, field_type: &str| {
+        format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"f","type":{field_type}}}]}}"#)
+    };
+    let inside =
+        move |inner: &str, depth| (0..depth).rev().fold(inner.to_owned(), |field_type, at| record(at, &field_type));
+    check_deepest(SchemaKind::Avro, inside, types);
     // A schema that is flat as submitted but deeply nested when printed.
     let flat = move |inner: &str, depth| {
         let named = (0..depth).map(|at| record(at, &format!("\"R{}\"", at + 1)));
         format!("[{},{}]", named.collect::<Vec<_>>().join(","), record(depth, inner))
     };
-    try_deepest(Kind::Avro, flat, types);
+    check_deepest(SchemaKind::Avro, flat, types);
 }
 
 #[test]
-fn json_schema() {
+fn deepest_json_schemas_fit_the_stack() {
     let types = [r#"{"type":"integer"}"#, r#"{"type":"string"}"#];
     for open in [r#"{"type":"object","properties":{"f":"#, r#"{"definitions":{"f":"#] {
-        try_deepest(Kind::Json, |inner, depth| nested(open, inner, "}}", depth), types);
+        check_deepest(SchemaKind::Json, |inner, depth| nested(open, inner, "}}", depth), types);
     }
     for open in [r#"{"type":"array","items":"#, r#"{"not":"#, r#"{"additionalProperties":"#] {
-        try_deepest(Kind::Json, |inner, depth| nested(open, inner, "}", depth), types);
+        check_deepest(SchemaKind::Json, |inner, depth| nested(open, inner, "}", depth), types);
     }
     for open in [r#"{"oneOf":[{"type":"null"},"#, r#"{"properties":{},"allOf":["#, r#"{"type":"string","anyOf":["#] {
-        try_deepest(Kind::Json, |inner, depth| nested(open, inner, "]}", depth), types);
+        check_deepest(SchemaKind::Json, |inner, depth| nested(open, inner, "]}", depth), types);
     }
     let later = |inner: &str, depth| {
         let inner = nested(r#"{"properties":{"f":"#, inner, "}}", depth);
@@ -74,21 +80,21 @@ fn json_schema() {
             r##"{{"$schema":"https://json-schema.org/draft/2020-12/schema","$defs":{{"a":{inner}}},"$ref":"#/$defs/a"}}"##
         )
     };
-    try_deepest(Kind::Json, later, types);
+    check_deepest(SchemaKind::Json, later, types);
 }
 
 #[test]
-fn protobuf() {
+fn deepest_protobuf_schemas_fit_the_stack() {
     let fields = ["int32 f = 1;", "string f = 1;"];
     let messages = |inner: &str, depth| format!("syntax = \"proto3\"; {}", nested("message M { ", inner, "}", depth));
-    try_deepest(Kind::Protobuf, messages, fields);
+    check_deepest(SchemaKind::Protobuf, messages, fields);
     let groups = |inner: &str, depth| {
         format!("message M {{ {} }}", nested("optional group G = 1 { ", &format!("optional {inner}"), "}", depth))
     };
-    try_deepest(Kind::Protobuf, groups, fields);
+    check_deepest(SchemaKind::Protobuf, groups, fields);
     let options = |inner: &str, depth| {
         let value = nested("{ a: ", "1", "}", depth);
         format!("syntax = \"proto3\"; message M {{ option (o) = {value}; {inner} }}")
     };
-    try_deepest(Kind::Protobuf, options, fields);
+    check_deepest(SchemaKind::Protobuf, options, fields);
 }

@@ -9,11 +9,11 @@ const COUNT: u64 = 8000;
 const BYTES: &[u8] = b"{}[]\"\\:,0-1e.#/ \n;=<>anrsy\x80\xc3\xff";
 
 #[test]
-fn changed_schemas_do_no_harm() {
+fn mutated_schemas_keep_invariants() {
     let seeds = inputs::seeds();
     let schemas = seeds.iter().filter(|seed| inputs::check(seed)).count();
     assert!(schemas > seeds.len() / 2, "of {} inputs to start from only {schemas} begin with a schema", seeds.len());
-    let mut understood = 0;
+    let mut parsed = 0;
     for seed in 0..COUNT {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut bytes = seeds[random.usize(..seeds.len())].clone();
@@ -27,7 +27,7 @@ fn changed_schemas_do_no_harm() {
                 _ => drop(bytes.splice(at..at, bytes[at..end].to_vec())),
             }
         }
-        understood += u64::from(inputs::check(&bytes));
+        parsed += u64::from(inputs::check(&bytes));
     }
-    assert!(understood > COUNT / 10, "only {understood} were schemas");
+    assert!(parsed > COUNT / 10, "only {parsed} were schemas");
 }

@@ -4,12 +4,12 @@
 use std::time::{Duration, Instant};
 
 use schemas::document::Value;
-use schemas::{Difference, Import, Invalid, Kind, Schema, Strictness};
+use schemas::{Difference, Import, Schema, SchemaError, SchemaKind, Strictness};
 
 const GOLDEN: &str = include_str!("golden/json_schema.jsonl");
 
-fn parse(text: &str, imports: &[Import]) -> Result<Schema, Invalid> {
-    Schema::parse(Kind::Json, text, imports, Strictness::New)
+fn parse(text: &str, imports: &[Import]) -> Result<Schema, SchemaError> {
+    Schema::parse(SchemaKind::Json, text, imports, Strictness::New)
 }
 
 fn schema(text: &str) -> Schema {
@@ -29,7 +29,7 @@ fn texts(value: &Value) -> Vec<String> {
 }
 
 #[test]
-fn answers_are_those_of_the_registry() {
+fn results_match_confluent() {
     let mut counts = [0; 3];
     for line in GOLDEN.lines() {
         let case = Value::parse(line).unwrap();
@@ -61,7 +61,7 @@ fn answers_are_those_of_the_registry() {
 }
 
 #[test]
-fn who_adds_a_property_to_an_open_schema_is_told_how_it_passes() {
+fn adding_a_property_to_an_open_schema_gives_advice() {
     let old = schema(r#"{"type":"object","properties":{"a":{"type":"string"}}}"#);
     let new = schema(r#"{"type":"object","properties":{"a":{"type":"string"},"b":{"type":"string"}}}"#);
     let found = new.differences(&old);
@@ -74,7 +74,7 @@ fn who_adds_a_property_to_an_open_schema_is_told_how_it_passes() {
 }
 
 #[test]
-fn a_schema_that_is_refused_says_where_and_what_helps() {
+fn invalid_schema_errors_give_location_and_remedy() {
     let cases = [
         (r#"{"properties":{"a":{"type":"strnig"}}}"#, "#/properties/a/type: unknown type strnig"),
         (
@@ -97,9 +97,9 @@ fn a_schema_that_is_refused_says_where_and_what_helps() {
         let error = parse(text, &[]).unwrap_err().0;
         assert!(error.contains(expected), "{text}: {error}");
     }
-    let known = Schema::parse(Kind::Json, r#"{"type": "strnig"}"#, &[], Strictness::Known).unwrap();
-    assert_eq!(known.text(), r#"{"type":"strnig"}"#);
-    assert_eq!(schema("true").differences(&known)[0].error_type, "SCHEMA_UNREADABLE");
+    let stored = Schema::parse(SchemaKind::Json, r#"{"type": "strnig"}"#, &[], Strictness::Stored).unwrap();
+    assert_eq!(stored.text(), r#"{"type":"strnig"}"#);
+    assert_eq!(schema("true").differences(&stored)[0].error_type, "SCHEMA_UNREADABLE");
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn payloads_are_checked_and_keep_their_digits() {
 }
 
 #[test]
-fn properties_that_no_keyword_has_described_may_be_forbidden() {
+fn unevaluated_properties_can_be_forbidden() {
     let schema = schema(
         r##"{"$schema":"https://json-schema.org/draft/2020-12/schema","allOf":[{"properties":{"a":{}}}],
             "anyOf":[{"properties":{"b":{"type":"integer"}},"required":["b"]},true],"unevaluatedProperties":false}"##,
@@ -146,7 +146,7 @@ fn properties_that_no_keyword_has_described_may_be_forbidden() {
 
 /// Schemas that would make a naive parser hang or overflow its stack.
 #[test]
-fn hostile_schemas_take_neither_long_nor_the_stack() {
+fn pathological_schemas_use_bounded_time_and_stack() {
     let started = Instant::now();
     let branches = |at: usize, extra: &str| {
         let refs: Vec<String> = (0..30).map(|to| format!(r##"{{"$ref":"#/definitions/d{to}"}}"##)).collect();
@@ -191,12 +191,12 @@ fn hostile_schemas_take_neither_long_nor_the_stack() {
 /// Most branches are unchanged or in the same position. A pairwise comparison would take nine million steps.
 #[test]
 fn long_lists_of_branches_are_compared() {
-    let list = |keyword: &str, places: &mut dyn Iterator<Item = usize>, title: &str, last: &str| {
+    let list = |keyword: &str, indexes: &mut dyn Iterator<Item = usize>, title: &str, last: &str| {
         let branch = |at: usize| {
-            let of = if at == 2999 { last } else { "string" };
-            format!(r#"{{"title":"{title}","type":"object","properties":{{"p{at}":{{"type":"{of}"}}}}}}"#)
+            let property_type = if at == 2999 { last } else { "string" };
+            format!(r#"{{"title":"{title}","type":"object","properties":{{"p{at}":{{"type":"{property_type}"}}}}}}"#)
         };
-        schema(&format!(r#"{{"{keyword}":[{}]}}"#, places.map(branch).collect::<Vec<_>>().join(",")))
+        schema(&format!(r#"{{"{keyword}":[{}]}}"#, indexes.map(branch).collect::<Vec<_>>().join(",")))
     };
     for keyword in ["oneOf", "anyOf", "allOf"] {
         let old = list(keyword, &mut (0..3000), "a", "string");
@@ -210,7 +210,7 @@ fn long_lists_of_branches_are_compared() {
 
 /// The client controls the patterns, their number, and the property names that they are matched against.
 #[test]
-fn expressions_cost_as_much_as_they_take() {
+fn pattern_matching_counts_against_the_step_limit() {
     let object = |patterns: usize, properties: usize, expression: &str| {
         let list = |count: usize, name: &dyn Fn(usize) -> String| {
             (0..count).map(|at| format!(r#""{}":{{"type":"string"}}"#, name(at))).collect::<Vec<_>>().join(",")

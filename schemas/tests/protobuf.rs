@@ -3,7 +3,7 @@
 
 use schemas::document::Value;
 use schemas::protobuf::legacy_text;
-use schemas::{Difference, Import, Kind, Schema, Strictness};
+use schemas::{Difference, Import, Schema, SchemaKind, Strictness};
 
 const GOLDEN: &str = include_str!("protobuf/golden.jsonl");
 
@@ -11,8 +11,8 @@ fn text<'a>(json: &'a Value, name: &str) -> Option<&'a str> {
     json.get(name).and_then(Value::as_str)
 }
 
-fn imports(question: &Value) -> Vec<Import> {
-    let imports = question.get("imports").and_then(Value::as_array).unwrap_or_default().iter();
+fn imports(case: &Value) -> Vec<Import> {
+    let imports = case.get("imports").and_then(Value::as_array).unwrap_or_default().iter();
     let import = |import: &Value| Import {
         name: text(import, "name").expect("a name").to_owned(),
         text: text(import, "text").expect("a text").to_owned(),
@@ -20,23 +20,23 @@ fn imports(question: &Value) -> Vec<Import> {
     imports.map(import).collect()
 }
 
-fn parse(question: &Value, strictness: Strictness) -> Result<Schema, schemas::Invalid> {
-    Schema::parse(Kind::Protobuf, text(question, "schema").expect("a schema"), &imports(question), strictness)
+fn parse(case: &Value, strictness: Strictness) -> Result<Schema, schemas::SchemaError> {
+    Schema::parse(SchemaKind::Protobuf, text(case, "schema").expect("a schema"), &imports(case), strictness)
 }
 
 fn base64(bytes: &[u8]) -> String {
-    const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::new();
     for chunk in bytes.chunks(3) {
         let group = (0..3).fold(0, |group, at| group << 8 | usize::from(chunk.get(at).copied().unwrap_or(0)));
         for at in 0..4 {
-            text.push(if at <= chunk.len() { char::from(LETTERS[group >> (18 - 6 * at) & 63]) } else { '=' });
+            text.push(if at <= chunk.len() { char::from(ALPHABET[group >> (18 - 6 * at) & 63]) } else { '=' });
         }
     }
     text
 }
 
-fn bytes(text: &str) -> Vec<u8> {
+fn decode_base64(text: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     let (mut group, mut bits) = (0_u32, 0);
     for letter in text.trim_end_matches('=').bytes() {
@@ -57,80 +57,83 @@ fn bytes(text: &str) -> Vec<u8> {
 }
 
 /// Formats a difference as Confluent does, leaving the `%s` placeholders.
-fn told(difference: &Difference) -> String {
+fn format_difference(difference: &Difference) -> String {
     assert!(difference.advice.as_ref().is_some_and(|advice| !advice.is_empty()), "{difference:?} has no advice");
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
-/// Where protoc would reject or misread Confluent's result, the members of `ours` override those of `expected`.
+/// Where protoc would reject or misread Confluent's result, the members of `actual` override those of `expected`.
 /// Confluent's texts must still be reproducible, because they have IDs.
 #[test]
-fn answers_are_those_of_the_registry() {
-    let mut wrong = Vec::new();
+fn texts_match_confluent() {
+    let mut mismatches = Vec::new();
     for (number, line) in GOLDEN.lines().enumerate() {
-        let question = Value::parse(line).unwrap();
-        let theirs = question.get("expected").unwrap();
-        let expected = |name| question.get("ours").and_then(|ours| ours.get(name)).or_else(|| theirs.get(name));
-        let mut check = |name, ours: Value| {
-            if *expected(name).unwrap_or(&Value::Bool(false)) != ours {
-                wrong.push(format!("line {}, {name}: {ours}", number + 1));
+        let case = Value::parse(line).unwrap();
+        let confluent = case.get("expected").unwrap();
+        let expected = |name| case.get("ours").and_then(|actual| actual.get(name)).or_else(|| confluent.get(name));
+        let mut check = |name, actual: Value| {
+            if *expected(name).unwrap_or(&Value::Bool(false)) != actual {
+                mismatches.push(format!("line {}, {name}: {actual}", number + 1));
             }
         };
-        let schema = parse(&question, Strictness::Known);
+        let schema = parse(&case, Strictness::Stored);
         check("is_refused", Value::Bool(schema.is_err()));
-        let Some(schema) = schema.ok().filter(|_| question.get("writer").is_none()) else { continue };
-        check("is_new_refused", Value::Bool(parse(&question, Strictness::New).is_err()));
+        let Some(schema) = schema.ok().filter(|_| case.get("writer").is_none()) else { continue };
+        check("is_new_refused", Value::Bool(parse(&case, Strictness::New).is_err()));
         let texts = [
             ("text", Some(schema.text())),
             ("normalized", Some(schema.normalized_text())),
             ("serialized", schema.formatted_text("serialized")),
             ("ignore_extensions", schema.formatted_text("ignore_extensions")),
         ];
-        for (name, ours) in texts.into_iter().filter(|(name, _)| theirs.get(name).is_some()) {
-            check(name, ours.map_or(Value::Null, Value::String));
+        for (name, actual) in texts.into_iter().filter(|(name, _)| confluent.get(name).is_some()) {
+            check(name, actual.map_or(Value::Null, Value::String));
         }
         for (name, normalize) in [("text", false), ("normalized", true)] {
-            let legacy = legacy_text(text(&question, "schema").unwrap(), &imports(&question), normalize);
-            assert!(theirs.get(name).is_none() || legacy.as_deref() == text(theirs, name), "{legacy:?} of {line}");
+            let legacy = legacy_text(text(&case, "schema").unwrap(), &imports(&case), normalize);
+            assert!(
+                confluent.get(name).is_none() || legacy.as_deref() == text(confluent, name),
+                "{legacy:?} of {line}"
+            );
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
-fn differences_are_those_of_the_registry() {
+fn differences_match_confluent() {
     let mut kinds = std::collections::BTreeSet::new();
     for line in GOLDEN.lines() {
-        let question = Value::parse(line).unwrap();
-        let Some(writer) = question.get("writer") else { continue };
-        let reader = parse(&question, Strictness::Known).unwrap();
-        let differences = reader.differences(&parse(writer, Strictness::Known).unwrap());
+        let case = Value::parse(line).unwrap();
+        let Some(writer) = case.get("writer") else { continue };
+        let reader = parse(&case, Strictness::Stored).unwrap();
+        let differences = reader.differences(&parse(writer, Strictness::Stored).unwrap());
         kinds.extend(differences.iter().map(|difference| difference.error_type));
-        let mut told: Vec<String> = differences.iter().map(told).collect();
-        let expected = question.get("expected").and_then(|expected| expected.get("differences")?.as_array()).unwrap();
+        let mut actual: Vec<String> = differences.iter().map(format_difference).collect();
+        let expected = case.get("expected").and_then(|expected| expected.get("differences")?.as_array()).unwrap();
         let mut expected: Vec<&str> = expected.iter().filter_map(Value::as_str).collect();
-        told.sort();
+        actual.sort();
         expected.sort_unstable();
-        assert_eq!(told, expected, "{line}");
+        assert_eq!(actual, expected, "{line}");
     }
     assert_eq!(kinds.len(), 11, "{kinds:?}");
 }
 
 #[test]
-fn payloads_are_those_of_the_library() {
+fn payloads_match_the_protobuf_library() {
     let mut count = 0;
     for line in GOLDEN.lines() {
-        let question = Value::parse(line).unwrap();
-        let Some(pairs) = question.get("pairs").and_then(Value::as_array) else { continue };
-        let schema = parse(&question, Strictness::Known).unwrap();
-        let indexes = question.get("indexes").and_then(Value::as_array).unwrap().iter();
+        let case = Value::parse(line).unwrap();
+        let Some(pairs) = case.get("pairs").and_then(Value::as_array) else { continue };
+        let schema = parse(&case, Strictness::Stored).unwrap();
+        let indexes = case.get("indexes").and_then(Value::as_array).unwrap().iter();
         let indexes: Vec<usize> = indexes.map(|index| index.to_string().parse().unwrap()).collect();
         for pair in pairs {
             let payload = text(pair, "payload").unwrap();
             if let Some(json) = text(pair, "json") {
                 assert_eq!(base64(&schema.encode(&indexes, json).unwrap()), payload, "{json}");
             }
-            let decoded = schema.decode(&indexes, &bytes(payload)).unwrap();
+            let decoded = schema.decode(&indexes, &decode_base64(payload)).unwrap();
             assert_eq!(Value::parse(&decoded), Value::parse(text(pair, "decoded").unwrap()), "{payload}");
             count += 1;
         }
@@ -138,16 +141,16 @@ fn payloads_are_those_of_the_library() {
     assert!(count > 30, "{count}");
 }
 
-fn refusal(schema: &str) -> String {
-    match Schema::parse(Kind::Protobuf, schema, &[], Strictness::New) {
+fn parse_error(schema: &str) -> String {
+    match Schema::parse(SchemaKind::Protobuf, schema, &[], Strictness::New) {
         Ok(schema) => format!("taken: {}", schema.text()),
-        Err(why) => why.0,
+        Err(error) => error.0,
     }
 }
 
 #[test]
-fn refusals_name_the_place_and_what_is_missing() {
-    for (schema, why) in [
+fn parse_errors_give_location_and_cause() {
+    for (schema, expected) in [
         ("syntax = \"proto3\";\nmessage M {\n  int32 a 1;\n}", "line 3, column 11: expected '=', found '1'"),
         (
             "message M {\n  string a = 1;\n}",
@@ -160,13 +163,13 @@ fn refusals_name_the_place_and_what_is_missing() {
             "Gone, which is used in M, is neither in the schema nor in its references",
         ),
     ] {
-        assert_eq!(refusal(schema), why);
+        assert_eq!(parse_error(schema), expected);
     }
 }
 
 #[test]
-fn little_text_cannot_make_much_work() {
-    for (schema, why) in [
+fn small_inputs_cannot_cause_unbounded_work() {
+    for (schema, expected) in [
         ("message A {".repeat(50_000), "nested"),
         (format!("option a = {};", "{a: ".repeat(50_000)), "nested"),
         (format!("option a = {};", "[".repeat(50_000)), "nested"),
@@ -177,11 +180,11 @@ fn little_text_cannot_make_much_work() {
             "too many options",
         ),
     ] {
-        let refusal = refusal(&schema);
-        assert!(refusal.contains(why), "{why}: {refusal:.200}");
+        let parse_error = parse_error(&schema);
+        assert!(parse_error.contains(expected), "{expected}: {parse_error:.200}");
     }
     let schema = "syntax = \"proto3\"; message M { M m = 1; repeated int32 i = 2; }";
-    let schema = Schema::parse(Kind::Protobuf, schema, &[], Strictness::New).unwrap();
+    let schema = Schema::parse(SchemaKind::Protobuf, schema, &[], Strictness::New).unwrap();
     let nested = (0..60).fold(Vec::new(), |inner: Vec<u8>, _| [vec![10, inner.len() as u8], inner].concat());
     assert!(schema.decode(&[0], &nested).is_ok());
     let nested = (0..2000).fold(nested, |inner: Vec<u8>, _| {
@@ -196,7 +199,7 @@ fn little_text_cannot_make_much_work() {
 
 /// Mutates a few bytes of every case and checks that nothing panics or hangs.
 #[test]
-fn damaged_schemas_and_payloads_are_answered() {
+fn mutated_schemas_and_payloads_do_not_panic() {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let mut random = |below: usize| {
         state ^= state << 13;
@@ -204,10 +207,10 @@ fn damaged_schemas_and_payloads_are_answered() {
         state ^= state << 17;
         (state % below.max(1) as u64) as usize
     };
-    let mut taken = 0;
+    let mut accepted = 0;
     for line in GOLDEN.lines() {
-        let question = Value::parse(line).unwrap();
-        let original = text(&question, "schema").unwrap();
+        let case = Value::parse(line).unwrap();
+        let original = text(&case, "schema").unwrap();
         for _ in 0..20 {
             let mut letters: Vec<char> = original.chars().collect();
             for _ in 0..=random(3) {
@@ -219,15 +222,15 @@ fn damaged_schemas_and_payloads_are_answered() {
                 }
             }
             let damaged: String = letters.into_iter().collect();
-            if let Ok(schema) = Schema::parse(Kind::Protobuf, &damaged, &[], Strictness::Known) {
-                taken += 1;
+            if let Ok(schema) = Schema::parse(SchemaKind::Protobuf, &damaged, &[], Strictness::Stored) {
+                accepted += 1;
                 let printed = (schema.normalized_text(), schema.formatted_text("serialized"));
                 assert!(schema.differences(&schema).is_empty(), "{damaged}: {printed:?}");
             }
         }
-        let schema = parse(&question, Strictness::Known);
-        for pair in question.get("pairs").and_then(Value::as_array).unwrap_or_default() {
-            let payload = bytes(text(pair, "payload").unwrap());
+        let schema = parse(&case, Strictness::Stored);
+        for pair in case.get("pairs").and_then(Value::as_array).unwrap_or_default() {
+            let payload = decode_base64(text(pair, "payload").unwrap());
             for _ in 0..20 {
                 let mut damaged = payload.clone();
                 let at = random(damaged.len());
@@ -238,5 +241,5 @@ fn damaged_schemas_and_payloads_are_answered() {
             }
         }
     }
-    assert!(taken > 100, "{taken}");
+    assert!(accepted > 100, "{accepted}");
 }

@@ -4,18 +4,18 @@
 //! checks that protoc reads all three texts alike.
 
 use schemas::document::{Quoted, Value};
-use schemas::{Entity, Import, Kind, Schema, Strictness, Tagged};
+use schemas::{Entity, Import, Schema, SchemaKind, Strictness, TaggedEntity};
 
 const CASES_PATH: &str = "tests/protobuf/protoc.jsonl";
 const RULES: &str = include_str!("protobuf/rules.proto");
 
-fn try_parse(text: &str) -> Result<Schema, schemas::Invalid> {
+fn try_parse(text: &str) -> Result<Schema, schemas::SchemaError> {
     let imports = [Import { name: "rules.proto".to_owned(), text: RULES.to_owned() }];
-    Schema::parse(Kind::Protobuf, text, &imports, Strictness::New)
+    Schema::parse(SchemaKind::Protobuf, text, &imports, Strictness::New)
 }
 
 fn parse(text: &str) -> Schema {
-    try_parse(text).unwrap_or_else(|why| panic!("{why}: {text}"))
+    try_parse(text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
 fn cases() -> Vec<Value> {
@@ -28,14 +28,14 @@ fn member<'a>(case: &'a Value, name: &str) -> &'a str {
 }
 
 #[test]
-fn files_that_protoc_accepts_have_the_texts_that_it_confirmed() {
+fn printed_texts_match_those_verified_with_protoc() {
     let cases = cases();
     assert!(cases.len() > 80);
     let line = |case: &Value| {
         let (name, source) = (member(case, "name"), member(case, "schema"));
         let (text, normalized) = match try_parse(source) {
             Ok(schema) => (schema.text(), schema.normalized_text()),
-            Err(why) => (format!("refused: {why}"), String::new()),
+            Err(error) => (format!("refused: {error}"), String::new()),
         };
         let [name, source, text, normalized] = [name, source, &text, &normalized].map(Quoted);
         format!(r#"{{"name":{name},"schema":{source},"text":{text},"normalized":{normalized}}}"#)
@@ -65,12 +65,12 @@ fn stored_texts_are_read_back_unchanged() {
 fn line_endings_and_a_byte_order_mark_do_not_change_a_schema() {
     let sources = [
         (
-            Kind::Protobuf,
+            SchemaKind::Protobuf,
             "// Orders\nsyntax = \"proto3\";\nmessage M {\n  int32 a = 1; /* id */\n  int32 b = 2; // n\n}",
         ),
-        (Kind::Protobuf, "CgdkZWZhdWx0IgwKAU0SBwoB\ncxgBKAliBnByb3RvMw=="),
-        (Kind::Avro, "// Orders\n{\"type\": \"array\", // of ids\n \"items\": \"long\"}"),
-        (Kind::Json, "{\n  \"type\": \"object\"\n}"),
+        (SchemaKind::Protobuf, "CgdkZWZhdWx0IgwKAU0SBwoB\ncxgBKAliBnByb3RvMw=="),
+        (SchemaKind::Avro, "// Orders\n{\"type\": \"array\", // of ids\n \"items\": \"long\"}"),
+        (SchemaKind::Json, "{\n  \"type\": \"object\"\n}"),
     ];
     for (kind, source) in sources {
         let text = |source: &str| Schema::parse(kind, source, &[], Strictness::New).map(|schema| schema.text());
@@ -105,7 +105,7 @@ fn payloads_follow_the_features_of_an_edition() {
 fn adding_a_tag_keeps_the_rules_of_a_field() {
     let rules = ["(rules.field).string.min_len = 1", "(rules.field).string.(rules.slug) = true"];
     let schema = parse(&format!(r#"syntax = "proto3"; message M {{ string a = 1 [{}]; }}"#, rules.join(", ")));
-    let tag = Tagged { entity: Entity::Field, path: "M.a".to_owned(), tags: vec!["PII".to_owned()] };
+    let tag = TaggedEntity { entity: Entity::Field, path: "M.a".to_owned(), tags: vec!["PII".to_owned()] };
     let text = schema.text_with_tags(&[tag], &[]).unwrap();
     assert!(text.contains("PII") && rules.iter().all(|rule| text.contains(rule)), "{text}");
 }

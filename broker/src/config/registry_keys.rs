@@ -89,13 +89,15 @@ impl BrokerConfig {
     }
 
     /// Returns the default compatibility level.
-    pub(crate) fn schema_compatibility(&self) -> registry::Level {
+    pub(crate) fn schema_compatibility(&self) -> registry::CompatibilityLevel {
         let level = self.layers.value("schema.compatibility.level").and_then(|level| level.to_string().parse().ok());
         // The key has a default and was validated, so the fallback is never used.
-        level.unwrap_or(registry::Level::Backward)
+        level.unwrap_or(registry::CompatibilityLevel::Backward)
     }
 }
 
 fn check_level(text: &str) -> Result<(), String> {
-    text.parse::<registry::Level>().map(|_| ()).map_err(|_| format!("{text} is not a valid compatibility level"))
+    text.parse::<registry::CompatibilityLevel>()
+        .map(|_| ())
+        .map_err(|_| format!("{text} is not a valid compatibility level"))
 }

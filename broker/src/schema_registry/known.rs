@@ -191,7 +191,7 @@ mod tests {
 
         let known = lock(&registry.known).clone().unwrap();
         let outcome = registry.workers.run(&known, &register("long"), || panic!("planned")).await;
-        assert!(matches!(outcome, Outcome::Answer(response) if response.status == 500) && !known.is_broken());
+        assert!(matches!(outcome, Outcome::Respond(response) if response.status == 500) && !known.is_broken());
         let applied: Result<(), _> = panics::contain(|| {
             let mut state = known.registry.write().unwrap();
             *state = Registry::new(registry.settings());

@@ -32,11 +32,11 @@ pub(super) fn handle(
     if request.body.len() > UNCHECKED_BODY_BYTES && !memory.has_room(needed_bytes) {
         warn!(needed_bytes, "request refused: no memory for more schemas of this size; raise ottla.memory.limit");
         let message = "The broker has too little free memory to parse a schema of this size; raise ottla.memory.limit";
-        return Outcome::Answer(Response::error(422, 42290, message));
+        return Outcome::Respond(Response::error(422, 42290, message));
     }
     let limits = MemoryLimits { growth_bytes: account.headroom().new_bytes, list_bytes: memory.list_max_bytes() };
-    let outcome = registry.handle_within(request, leads, limits);
-    if let Outcome::Answer(response) = &outcome {
+    let outcome = registry.handle_with_limits(request, leads, limits);
+    if let Outcome::Respond(response) = &outcome {
         memory.will_allocate(response.body.len());
         if response.is_over_memory_limit() {
             account.log_refusal();

@@ -82,7 +82,11 @@ impl Schemas {
             SchemaId::Guid(_) => format!("/schemas/guids/{id}"),
         };
         let asked = Asked::get(path);
-        self.0.registry().rights(&asked.request(None)).iter().all(|right| rights::has(access, caller, right))
+        self.0
+            .registry()
+            .required_permissions(&asked.request(None))
+            .iter()
+            .all(|right| rights::has(access, caller, right))
     }
 }
 
@@ -145,7 +149,7 @@ impl SchemaRegistry {
         if let Some(replica) = self.cluster.partitions().open_by_id(topic.id, 0) {
             let known = self.known(topic, Some(&replica));
             known.catch_up(&replica).await?;
-            if let Outcome::Answer(response) = self.ask(&known, asked, caller, false).await {
+            if let Outcome::Respond(response) = self.ask(&known, asked, caller, false).await {
                 if response.status == 200 && asked.is_about_an_id() {
                     return Ok(response);
                 }
@@ -174,7 +178,7 @@ impl SchemaRegistry {
     /// Handles a request while `_schemas` does not exist. Only a write creates the topic.
     async fn begin(&self, asked: &Asked, caller: Caller<'_>) -> Result<Response, NotNow> {
         let nothing = Known::new(protocol::Uuid::default(), self.settings(), self.cluster.memory());
-        if let Outcome::Answer(response) = self.ask(&nothing, asked, caller, false).await {
+        if let Outcome::Respond(response) = self.ask(&nothing, asked, caller, false).await {
             return Ok(response);
         }
         match uncontained(self.cluster.internal_topic(SCHEMAS_TOPIC)).await {
@@ -197,13 +201,13 @@ impl SchemaRegistry {
     ) -> Result<Response, NotNow> {
         let known = self.known(topic, Some(partition));
         known.catch_up(partition).await?;
-        if let Outcome::Answer(mut response) = self.ask(&known, asked, caller, false).await {
+        if let Outcome::Respond(mut response) = self.ask(&known, asked, caller, false).await {
             if response.status >= 400 && partition.high_watermark() < partition.log_end_offset() {
                 // A new leader's high watermark may not yet cover the last committed records.
                 self.settle(partition).await?;
                 known.catch_up(partition).await?;
                 match self.ask(&known, asked, caller, false).await {
-                    Outcome::Answer(settled) => response = settled,
+                    Outcome::Respond(settled) => response = settled,
                     _ => return Err(NotNow),
                 }
             }
@@ -229,9 +233,9 @@ impl SchemaRegistry {
             return Ok(Response::error(500, 50003, &why));
         }
         match self.ask(&known, asked, caller, true).await {
-            Outcome::Answer(response) => Ok(response),
-            Outcome::Leader => Err(NotNow),
-            Outcome::Write { records, answer } => {
+            Outcome::Respond(response) => Ok(response),
+            Outcome::ForwardToLeader => Err(NotNow),
+            Outcome::Write { records, response: answer } => {
                 let refused = self.write(partition, (next_offset, leader_epoch), &records, turn).await?;
                 known.catch_up(partition).await?;
                 Ok(refused.unwrap_or(answer))
@@ -315,7 +319,7 @@ impl SchemaRegistry {
     fn ask_here(&self, known: &Known, asked: &Asked, caller: Caller<'_>, leads: bool) -> Outcome {
         if registry::changes_mode(&asked.request(None)) && !self.cluster.config().is_registry_mode_mutable() {
             let why = "Mode changes are not allowed: ottla.registry.mode.mutability is false";
-            return Outcome::Answer(Response::error(422, 42205, why));
+            return Outcome::Respond(Response::error(422, 42205, why));
         }
         let access = self.cluster.access();
         let registry = known.registry();
@@ -333,11 +337,11 @@ impl SchemaRegistry {
             )
         };
         let request = asked.request(Some(&may_read));
-        if registry.rights(&request).iter().all(|right| rights::has(access, caller, right)) {
+        if registry.required_permissions(&request).iter().all(|right| rights::has(access, caller, right)) {
             return handle(&request);
         }
         let who = caller.principal.as_str();
-        Outcome::Answer(Response::error(403, 40301, &format!("{who} is not authorized to perform this operation")))
+        Outcome::Respond(Response::error(403, 40301, &format!("{who} is not authorized to perform this operation")))
     }
 
     /// Whether the schema is registered under `subject` in the local state, which may lag behind the leader.

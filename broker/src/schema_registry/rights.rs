@@ -1,6 +1,6 @@
 //! Authorizes access to a subject with the ACLs of the topic that it describes.
 
-use registry::{Operation as Action, Right};
+use registry::{Operation as Action, Permission};
 use state::acl::{Operation, Resource};
 
 use crate::access::{Access, Caller};
@@ -14,7 +14,7 @@ pub(super) fn topic_of(subject: &str) -> &str {
 }
 
 /// Whether the caller has the given permission.
-pub(super) fn has(access: &Access, caller: Caller<'_>, right: &Right) -> bool {
+pub(super) fn has(access: &Access, caller: Caller<'_>, right: &Permission) -> bool {
     // Reading needs only Describe, which producers and consumers have on their topics. The other actions map to the
     // matching topic operations.
     let (of_topic, of_cluster) = match right.operation {

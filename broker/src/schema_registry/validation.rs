@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::{Batch, Headers};
-use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use storage::spill::DecompressError;
@@ -181,7 +181,7 @@ fn named(batch: &[u8], wanted: SchemaValidation, memory: &Memory) -> Result<Vec<
 
 fn id_of(payload: &[u8], headers: Headers<'_>, header: &str) -> Option<SchemaId> {
     let header = headers.iter().find(|one| one.key == header.as_bytes()).and_then(|one| one.value);
-    framed(payload, header).map(|framed| framed.id)
+    parse_framed(payload, header).map(|framed| framed.id)
 }
 
 #[cfg(test)]

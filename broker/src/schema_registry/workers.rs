@@ -59,7 +59,7 @@ impl Workers {
                 block_in_place(|| panics::contain(work))
             }
         };
-        if matches!(&outcome, Ok(Outcome::Answer(response)) if response.body.len() > SMALL_BODY_MAX_BYTES) {
+        if matches!(&outcome, Ok(Outcome::Respond(response)) if response.body.len() > SMALL_BODY_MAX_BYTES) {
             let mut paths = lock(&self.bulky_paths);
             if paths.len() >= BULKY_PATHS_MAX {
                 paths.clear();
@@ -67,7 +67,7 @@ impl Workers {
             paths.insert(crc32c::crc32c(asked.path.as_bytes()));
         }
         // A broken state may have produced a wrong answer, such as an id that is already taken.
-        outcome.ok().filter(|_| !known.is_broken()).unwrap_or_else(|| Outcome::Answer(internal_error()))
+        outcome.ok().filter(|_| !known.is_broken()).unwrap_or_else(|| Outcome::Respond(internal_error()))
     }
 }
 

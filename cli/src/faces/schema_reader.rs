@@ -1,6 +1,6 @@
 //! Confluent's message readers, which encode JSON input lines with a schema.
 
-use schemas::Kind;
+use schemas::SchemaKind;
 
 use super::flags::Parsed;
 use super::properties::Properties;
@@ -29,9 +29,9 @@ impl SchemaReader {
         parses_key: bool,
     ) -> Result<Option<SchemaReader>, Failure> {
         let kind = match class {
-            "AvroMessageReader" => Kind::Avro,
-            "JsonSchemaMessageReader" => Kind::Json,
-            "ProtobufMessageReader" => Kind::Protobuf,
+            "AvroMessageReader" => SchemaKind::Avro,
+            "JsonSchemaMessageReader" => SchemaKind::Json,
+            "ProtobufMessageReader" => SchemaKind::Protobuf,
             _ => return Ok(None),
         };
         let registry = registry(parsed, settings)?;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
-use schemas::Kind;
+use schemas::SchemaKind;
 
 use super::versions::Reference;
 use crate::arguments::OutputArgs;
@@ -171,11 +171,11 @@ pub(crate) enum SchemaType {
 
 impl SchemaFileArgs {
     /// Returns the schema type from `--type`, or else from the file extension.
-    pub(crate) fn kind(&self) -> Result<Kind, Failure> {
+    pub(crate) fn kind(&self) -> Result<SchemaKind, Failure> {
         match self.schema_type {
-            Some(SchemaType::Avro) => Ok(Kind::Avro),
-            Some(SchemaType::Json) => Ok(Kind::Json),
-            Some(SchemaType::Protobuf) => Ok(Kind::Protobuf),
+            Some(SchemaType::Avro) => Ok(SchemaKind::Avro),
+            Some(SchemaType::Json) => Ok(SchemaKind::Json),
+            Some(SchemaType::Protobuf) => Ok(SchemaKind::Protobuf),
             None => kind_of(&self.file).ok_or_else(|| {
                 let file = self.file.display();
                 Failure::Input(format!(
@@ -188,11 +188,11 @@ impl SchemaFileArgs {
 }
 
 /// Infers the schema type from a file extension.
-pub(crate) fn kind_of(file: &Path) -> Option<Kind> {
+pub(crate) fn kind_of(file: &Path) -> Option<SchemaKind> {
     match file.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-        "avsc" | "avro" => Some(Kind::Avro),
-        "json" => Some(Kind::Json),
-        "proto" => Some(Kind::Protobuf),
+        "avsc" | "avro" => Some(SchemaKind::Avro),
+        "json" => Some(SchemaKind::Json),
+        "proto" => Some(SchemaKind::Protobuf),
         _ => None,
     }
 }
@@ -228,6 +228,6 @@ mod tests {
     #[test]
     fn endings_say_what_a_file_is() {
         let kinds = ["a.avsc", "a.JSON", "a.proto", "a.txt", "a"].map(|name| kind_of(Path::new(name)));
-        assert_eq!(kinds, [Some(Kind::Avro), Some(Kind::Json), Some(Kind::Protobuf), None, None]);
+        assert_eq!(kinds, [Some(SchemaKind::Avro), Some(SchemaKind::Json), Some(SchemaKind::Protobuf), None, None]);
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use client::{FetchedRecord, Target};
-use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope, Schema};
 use serde::Deserialize;
 
@@ -89,7 +89,7 @@ impl Decoder {
         let Some(payload) = part.of(record) else { return Ok(None) };
         let header =
             record.headers.iter().find(|(name, _)| name == part.header()).and_then(|(_, value)| value.as_deref());
-        let Some(framed) = framed(payload, header) else { return Ok(None) };
+        let Some(framed) = parse_framed(payload, header) else { return Ok(None) };
         let id = framed.id;
         if !self.schemas.contains_key(&id) && !self.learn(id)? {
             return Ok(None);
@@ -98,7 +98,7 @@ impl Decoder {
         let budget = Budget::for_tool(framed.payload_bytes());
         let decoded = match scope {
             Some(scope) => framed.decode_logical(schema, &budget, scope),
-            None => framed.decode_within(schema, &budget),
+            None => framed.decode_with_budget(schema, &budget),
         };
         match decoded {
             Ok(json) => Ok(Some((id, json))),

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use schemas::framing::encode_within;
-use schemas::{Budget, Kind, Schema};
+use schemas::framing::encode_with_budget;
+use schemas::{Budget, Schema, SchemaKind};
 use security::percent_encoded;
 use serde_json::json;
 
@@ -49,7 +49,7 @@ impl Encoder {
     pub(crate) fn of_text(
         registry: &Registry,
         subject: &str,
-        kind: Kind,
+        kind: SchemaKind,
         text: &str,
         references: Vec<Reference>,
     ) -> Result<Encoder, Failure> {
@@ -66,7 +66,7 @@ impl Encoder {
     /// where.
     pub(crate) fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
         let json = std::str::from_utf8(json).map_err(|_| "invalid JSON: the input is not UTF-8".to_owned())?;
-        encode_within(self.id, &self.schema, json, &Budget::for_tool(json.len()))
+        encode_with_budget(self.id, &self.schema, json, &Budget::for_tool(json.len()))
             .map(Bytes::from)
             .map_err(|why| why.to_string())
     }

@@ -18,7 +18,7 @@ mod versions;
 use std::collections::BTreeMap;
 
 use client::Target;
-use schemas::Kind;
+use schemas::SchemaKind;
 use security::percent_encoded;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -157,7 +157,7 @@ fn submission(file: &SchemaFileArgs) -> Result<Value, Failure> {
         // schema.
         return Err(Failure::Input(format!("{}: the file is empty", file.file.display())));
     }
-    let kind: Kind = file.kind()?;
+    let kind: SchemaKind = file.kind()?;
     Ok(json!({"schemaType": kind.name(), "references": file.references, "schema": text}))
 }
 

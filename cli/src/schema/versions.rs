@@ -1,6 +1,6 @@
 //! The registry's JSON representation of schemas.
 
-use schemas::{Kind, Schema, Strictness};
+use schemas::{Schema, SchemaKind, Strictness};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -50,14 +50,14 @@ fn is_zero(number: &u32) -> bool {
 impl Version {
     /// Returns the registry's name for the schema type.
     pub(crate) fn kind_name(&self) -> &str {
-        self.schema_type.as_deref().unwrap_or(Kind::Avro.name())
+        self.schema_type.as_deref().unwrap_or(SchemaKind::Avro.name())
     }
 
     /// Parses the schema, fetching its references from the registry.
     pub(crate) fn understood(&self, registry: &Registry) -> Result<Schema, Failure> {
-        let kind = Kind::named(self.kind_name())
+        let kind = SchemaKind::from_name(self.kind_name())
             .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", self.kind_name())))?;
         let imports = imports(registry, &self.subject, &self.references)?;
-        Schema::parse(kind, &self.schema, &imports, Strictness::Known).map_err(|why| Failure::Input(why.to_string()))
+        Schema::parse(kind, &self.schema, &imports, Strictness::Stored).map_err(|why| Failure::Input(why.to_string()))
     }
 }

@@ -50,13 +50,13 @@ fn main() -> io::Result<()> {
     write_all(&root.join("schemas"), schemas_inputs::seeds())?;
     write_all(&root.join("certificate_chain"), certificate_chain::seeds())?;
     write_all(&root.join("tls_records"), tls_records::seeds())?;
-    write_all(&root.join("store"), stores()?)
+    write_all(&root.join("store"), keystores()?)
 }
 
 /// The keystores of the TLS tests.
-fn stores() -> io::Result<Vec<Vec<u8>>> {
-    let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/tests/tls/stores");
-    fs::read_dir(stores)?.map(|entry| fs::read(entry?.path())).collect()
+fn keystores() -> io::Result<Vec<Vec<u8>>> {
+    let keystores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/tests/tls/stores");
+    fs::read_dir(keystores)?.map(|entry| fs::read(entry?.path())).collect()
 }
 
 fn write_all(dir: &Path, inputs: Vec<Vec<u8>>) -> io::Result<()> {

@@ -7,11 +7,11 @@ const COUNT: u64 = 1000;
 const BYTES: &[u8] = b"{}[]\"\\:,0-1 \n\t/?&=%.an\x80";
 
 #[test]
-fn changed_records_and_requests_do_no_harm() {
+fn mutated_records_and_requests_keep_invariants() {
     let seeds = inputs::seeds();
-    let answered: usize = seeds.iter().map(|seed| inputs::check(seed)).sum();
-    assert!(answered > 10 * seeds.len(), "only {answered} requests got what they wanted");
-    let mut answered = 0;
+    let succeeded: usize = seeds.iter().map(|seed| inputs::check(seed)).sum();
+    assert!(succeeded > 10 * seeds.len(), "only {succeeded} requests got what they wanted");
+    let mut succeeded = 0;
     for seed in 0..COUNT {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut lines: Vec<&[u8]> = seeds[random.usize(..seeds.len())].split(|byte| *byte == b'\n').collect();
@@ -24,7 +24,7 @@ fn changed_records_and_requests_do_no_harm() {
             let at = random.usize(..bytes.len());
             bytes[at] = BYTES[random.usize(..BYTES.len())];
         }
-        answered += inputs::check(&bytes);
+        succeeded += inputs::check(&bytes);
     }
-    assert!(answered > COUNT as usize, "only {answered}");
+    assert!(succeeded > COUNT as usize, "only {succeeded}");
 }

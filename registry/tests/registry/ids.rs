@@ -1,10 +1,10 @@
 //! An ID permanently identifies one schema: it is stored before it is acknowledged, is never reused, and survives an
 //! upgrade.
 
-use registry::{Operation, Record, Request, Right};
+use registry::{Operation, Permission, Record, Request};
 use schemas::document::{Quoted, Value};
 
-use crate::node::{Node, compacted, replayed};
+use crate::harness::{TestRegistry, compacted, replayed};
 
 const ID_MAX: u32 = 2_147_483_647;
 
@@ -16,25 +16,25 @@ fn fixed(size: u32) -> String {
     format!(r#"{{"schema":"{{\"type\":\"fixed\",\"name\":\"F\",\"size\":{size}}}"}}"#)
 }
 
-fn id_of(node: &mut Node, url: &str, body: &str) -> u32 {
-    let (status, answer) = node.send("POST", url, body);
-    assert_eq!(status, 200, "{answer}");
-    Value::parse(&answer).unwrap().get("id").unwrap().to_string().parse().unwrap()
+fn id_of(node: &mut TestRegistry, url: &str, body: &str) -> u32 {
+    let (status, response) = node.send("POST", url, body);
+    assert_eq!(status, 200, "{response}");
+    Value::parse(&response).unwrap().get("id").unwrap().to_string().parse().unwrap()
 }
 
-fn restarted(node: &Node) -> Node {
+fn restarted(node: &TestRegistry) -> TestRegistry {
     let topic = compacted(&node.topic);
-    Node { registry: replayed(&topic), topic }
+    TestRegistry { registry: replayed(&topic), topic }
 }
 
 /// Builds a node whose topic has these version 1 records, as written by an earlier release.
-fn upgraded(values: &[(&str, String)]) -> Node {
+fn upgraded(values: &[(&str, String)]) -> TestRegistry {
     let record = |(subject, value): &(&str, String)| Record {
         key: format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#).into_bytes(),
         value: Some(value.clone().into_bytes()),
     };
     let topic: Vec<Record> = values.iter().map(record).collect();
-    Node { registry: replayed(&topic), topic }
+    TestRegistry { registry: replayed(&topic), topic }
 }
 
 fn with_id(id: u32, body: &str) -> String {
@@ -42,8 +42,8 @@ fn with_id(id: u32, body: &str) -> String {
 }
 
 #[test]
-fn what_could_not_be_read_back_is_refused() {
-    let mut node = Node::new();
+fn schema_that_cannot_be_read_back_is_rejected() {
+    let mut node = TestRegistry::new();
     assert_eq!(id_of(&mut node, "/subjects/f/versions", &fixed(1)), 1);
     let link =
         |at| format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"f","type":"R{}"}}]}}"#, (at + 1) % 200);
@@ -55,8 +55,8 @@ fn what_could_not_be_read_back_is_refused() {
     for body in bodies.into_iter().chain([unnamed_reference, format!(r#"{{"schema":{}}}"#, Quoted(&deep_when_printed))])
     {
         for url in ["/subjects/s/versions", "/subjects/s/versions?normalize=true"] {
-            let (status, answer) = node.send("POST", url, &body);
-            assert!(status == 422 && answer.contains("42201"), "{body:.200}: {answer}");
+            let (status, response) = node.send("POST", url, &body);
+            assert!(status == 422 && response.contains("42201"), "{body:.200}: {response}");
         }
     }
     assert_eq!(node.send("POST", "/compatibility/subjects/s/versions", &protobuf(&nested_groups)).0, 422);
@@ -67,7 +67,7 @@ fn what_could_not_be_read_back_is_refused() {
 }
 
 #[test]
-fn an_id_that_an_earlier_release_acknowledged_without_a_text_is_not_issued_again() {
+fn id_of_an_unreadable_legacy_record_is_not_reused() {
     let mut node =
         upgraded(&[("s", r#"{"subject":"s","version":1,"id":1,"schemaType":"PROTOBUF","deleted":false}"#.to_owned())]);
     assert_eq!(id_of(&mut node, "/subjects/s/versions", &fixed(1)), 2);
@@ -75,7 +75,7 @@ fn an_id_that_an_earlier_release_acknowledged_without_a_text_is_not_issued_again
 
 #[test]
 fn a_request_body_may_start_with_a_byte_order_mark() {
-    assert_eq!(id_of(&mut Node::new(), "/subjects/s/versions", &format!("\u{feff}{}\r\n", fixed(1))), 1);
+    assert_eq!(id_of(&mut TestRegistry::new(), "/subjects/s/versions", &format!("\u{feff}{}\r\n", fixed(1))), 1);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn the_highest_id_does_not_block_new_schemas() {
 
 #[test]
 fn choosing_ids_needs_a_permission_on_the_whole_registry() {
-    let mut node = Node::new();
+    let mut node = TestRegistry::new();
     assert_eq!(node.send("PUT", "/mode/s", r#"{"mode":"IMPORT"}"#).0, 200);
     assert_eq!(node.send("PUT", "/config/alias", r#"{"alias":"s"}"#).0, 200);
     let on_registry = |method, path, body: &str| -> Vec<Operation> {
@@ -114,8 +114,11 @@ fn choosing_ids_needs_a_permission_on_the_whole_registry() {
             body: body.as_bytes(),
             may_read: None,
         };
-        let rights = node.registry.rights(&request).into_iter();
-        rights.filter(|right| right.subjects.is_empty()).map(|Right { operation, .. }| operation).collect()
+        let permissions = node.registry.required_permissions(&request).into_iter();
+        permissions
+            .filter(|permission| permission.subjects.is_empty())
+            .map(|Permission { operation, .. }| operation)
+            .collect()
     };
     for body in [r#"{"mode":"IMPORT"}"#, r#"{"mode":"import"}"#, r#"{"mode":"READONLY","mode":"IMPORT"}"#] {
         assert_eq!(on_registry("PUT", "/mode/t", body), [Operation::WriteConfig], "{body}");

@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod conversation;
+mod confluent_replay;
 mod fuzzed;
+mod harness;
 mod ids;
-mod node;
 mod reading;
 mod records;
 mod simulation;

@@ -2,23 +2,23 @@
 
 use std::time::{Duration, Instant};
 
-use registry::{Operation, Outcome, Record, Registry, Request, Right, SchemaId};
+use registry::{Operation, Outcome, Permission, Record, Registry, Request, SchemaId};
 
-use crate::node::{Node, ask, replayed};
+use crate::harness::{TestRegistry, handle_request, replayed};
 
 fn record(key: &str, value: &str) -> Record {
     Record { key: key.into(), value: (value != "null").then(|| value.into()) }
 }
 
 fn get(registry: &Registry, url: &str) -> String {
-    match ask(registry, "GET", url, "", false) {
-        Outcome::Answer(answer) => answer.body,
+    match handle_request(registry, "GET", url, "", false) {
+        Outcome::Respond(response) => response.body,
         other => panic!("{url}: {other:?}"),
     }
 }
 
 #[test]
-fn a_topic_of_karapace_with_its_old_keys() {
+fn karapace_topic_is_read_and_all_key_encodings_are_tombstoned() {
     let topic = [
         record(
             r#"{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}"#,
@@ -33,7 +33,7 @@ fn a_topic_of_karapace_with_its_old_keys() {
         record("no JSON", "{}"),
         record(r#"{"keytype":"SCHEMA","subject":"u","version":1,"magic":1}"#, "no JSON"),
     ];
-    let mut node = Node { registry: replayed(&topic), topic: topic.to_vec() };
+    let mut node = TestRegistry { registry: replayed(&topic), topic: topic.to_vec() };
     assert_eq!(get(&node.registry, "/subjects?deleted=true"), r#"["s"]"#);
     assert_eq!(get(&node.registry, "/config"), r#"{"compatibilityLevel":"FULL"}"#);
     // The same schema in Java's formatting does not create a new version.
@@ -52,7 +52,7 @@ fn a_topic_of_karapace_with_its_old_keys() {
 }
 
 #[test]
-fn what_karapace_has_reworded_is_known_by_what_clients_send() {
+fn schema_reformatted_by_karapace_matches_client_text() {
     let schema = |subject: &str, id: u32, kind: &str, text: &str| {
         let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
         let value = format!(r#"{{"subject":"{subject}","version":1,"id":{id},"schema":{text},"deleted":false"#);
@@ -62,7 +62,7 @@ fn what_karapace_has_reworded_is_known_by_what_clients_send() {
         schema("j", 1, "JSON", r#""{\"properties\":{\"a\":{\"type\":\"string\"}},\"type\":\"object\"}""#),
         schema("p", 2, "PROTOBUF", r#""syntax = \"proto3\";\nmessage P {\n string a = 1;\n}""#),
     ];
-    let mut node = Node { registry: replayed(&topic), topic: topic.to_vec() };
+    let mut node = TestRegistry { registry: replayed(&topic), topic: topic.to_vec() };
     let sent = [
         ("j", "JSON", r#"{\"type\":\"object\",\"properties\":{\"a\":{\"type\":\"string\"}}}"#, "number"),
         ("p", "PROTOBUF", r#"syntax = \"proto3\"; message P { string a = 1; }"#, "bytes"),
@@ -70,17 +70,17 @@ fn what_karapace_has_reworded_is_known_by_what_clients_send() {
     for (id, (subject, kind, text, other)) in (1..).zip(sent) {
         let body = format!(r#"{{"schemaType":"{kind}","schema":"{text}"}}"#);
         for url in [format!("/subjects/{subject}"), format!("/subjects/{subject}/versions")] {
-            let (status, answer) = node.send("POST", &url, &body);
-            let is_it = answer.contains(&format!(r#""id":{id},"#)) && answer.contains(r#""version":1,"#);
-            assert!(status == 200 && is_it, "{url}: {answer}");
+            let (status, response) = node.send("POST", &url, &body);
+            let is_match = response.contains(&format!(r#""id":{id},"#)) && response.contains(r#""version":1,"#);
+            assert!(status == 200 && is_match, "{url}: {response}");
         }
-        let (status, answer) = node.send("POST", &format!("/subjects/{subject}"), &body.replace("string", other));
-        assert_eq!(status, 404, "{answer}");
+        let (status, response) = node.send("POST", &format!("/subjects/{subject}"), &body.replace("string", other));
+        assert_eq!(status, 404, "{response}");
     }
 }
 
 #[test]
-fn an_id_keeps_the_text_that_came_first() {
+fn conflicting_id_keeps_its_first_schema() {
     let schema = |subject: &str, text: &str| {
         let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
         record(&key, &format!(r#"{{"subject":"{subject}","version":1,"id":7,"schema":"\"{text}\"","deleted":false}}"#))
@@ -91,13 +91,13 @@ fn an_id_keeps_the_text_that_came_first() {
 }
 
 #[test]
-fn a_broker_that_does_not_lead_answers_what_is_known() {
-    let mut node = Node::new();
+fn non_leader_serves_existing_schemas_and_forwards_writes() {
+    let mut node = TestRegistry::new();
     let (string, int) = (r#"{"schema":"\"string\""}"#, r#"{"schema":"\"int\""}"#);
     node.send("POST", "/subjects/s/versions", string);
     let other = replayed(&node.topic);
-    let known = ask(&other, "POST", "/subjects/s/versions", string, false);
-    assert!(matches!(known, Outcome::Answer(answer) if answer.status == 200));
+    let known = handle_request(&other, "POST", "/subjects/s/versions", string, false);
+    assert!(matches!(known, Outcome::Respond(response) if response.status == 200));
     for (method, url, body) in [
         ("POST", "/subjects/s/versions", int),
         ("POST", "/subjects/t/versions", string),
@@ -108,15 +108,15 @@ fn a_broker_that_does_not_lead_answers_what_is_known() {
         ("DELETE", "/config/s", ""),
         ("DELETE", "/mode/s", ""),
     ] {
-        assert_eq!(ask(&other, method, url, body, false), Outcome::Leader, "{method} {url}");
+        assert_eq!(handle_request(&other, method, url, body, false), Outcome::ForwardToLeader, "{method} {url}");
     }
-    let wrong = ask(&other, "POST", "/subjects/s/versions", "{", false);
-    assert!(matches!(wrong, Outcome::Answer(answer) if answer.status == 400));
+    let invalid = handle_request(&other, "POST", "/subjects/s/versions", "{", false);
+    assert!(matches!(invalid, Outcome::Respond(response) if response.status == 400));
 }
 
 #[test]
 fn consumers_find_schemas_by_number_and_guid() {
-    let mut node = Node::new();
+    let mut node = TestRegistry::new();
     node.send("POST", "/subjects/s/versions", r#"{"schema":"\"string\""}"#);
     node.send("POST", "/subjects/:.c:s/versions", r#"{"schema":"\"long\""}"#);
     let guid = |digits: u128| SchemaId::Guid(digits.to_be_bytes());
@@ -131,8 +131,8 @@ fn consumers_find_schemas_by_number_and_guid() {
 }
 
 #[test]
-fn callers_see_what_they_may_read() {
-    let mut node = Node::new();
+fn responses_are_filtered_by_read_permission() {
+    let mut node = TestRegistry::new();
     for subject in ["a", "b", ":.c:x"] {
         node.send("POST", &format!("/subjects/{subject}/versions"), r#"{"schema":"\"string\""}"#);
     }
@@ -151,57 +151,57 @@ fn callers_see_what_they_may_read() {
             may_read: Some(&may_read),
         }
     };
-    let answer = |url| match node.registry.handle(&request("GET", url), false) {
-        Outcome::Answer(answer) => answer.body,
+    let response = |url| match node.registry.handle(&request("GET", url), false) {
+        Outcome::Respond(response) => response.body,
         other => panic!("{other:?}"),
     };
-    assert_eq!(answer("/subjects"), r#"["a"]"#);
-    assert_eq!(answer("/schemas/ids/1/subjects"), r#"["a"]"#);
-    assert_eq!(answer("/schemas/ids/1/versions"), r#"[{"subject":"a","version":1}]"#);
-    assert_eq!(answer("/subjects/x/versions/1"), r#"{"error_code":40401,"message":"Subject 'x' not found."}"#);
-    let rights = |method, url| node.registry.rights(&request(method, url));
-    let right = |operation, subjects: &[&str]| {
-        vec![Right { operation, subjects: subjects.iter().map(|subject| (*subject).to_owned()).collect() }]
+    assert_eq!(response("/subjects"), r#"["a"]"#);
+    assert_eq!(response("/schemas/ids/1/subjects"), r#"["a"]"#);
+    assert_eq!(response("/schemas/ids/1/versions"), r#"[{"subject":"a","version":1}]"#);
+    assert_eq!(response("/subjects/x/versions/1"), r#"{"error_code":40401,"message":"Subject 'x' not found."}"#);
+    let permissions = |method, url| node.registry.required_permissions(&request(method, url));
+    let permission = |operation, subjects: &[&str]| {
+        vec![Permission { operation, subjects: subjects.iter().map(|subject| (*subject).to_owned()).collect() }]
     };
-    assert_eq!(rights("GET", "/subjects"), []);
-    assert_eq!(rights("GET", "/schemas/ids/1?subject=q"), right(Operation::Read, &["a", "b"]));
-    assert_eq!(rights("GET", "/subjects/alias/versions/1"), right(Operation::Read, &["b"]));
-    assert_eq!(rights("POST", "/contexts/.c/subjects/x/versions"), right(Operation::Write, &[":.c:x"]));
-    assert_eq!(rights("DELETE", "/subjects/a%2Fb"), right(Operation::Delete, &["a/b"]));
-    assert_eq!(rights("PUT", "/config"), right(Operation::WriteConfig, &[]));
-    assert_eq!(rights("GET", "/mode/a"), right(Operation::ReadConfig, &["a"]));
+    assert_eq!(permissions("GET", "/subjects"), []);
+    assert_eq!(permissions("GET", "/schemas/ids/1?subject=q"), permission(Operation::Read, &["a", "b"]));
+    assert_eq!(permissions("GET", "/subjects/alias/versions/1"), permission(Operation::Read, &["b"]));
+    assert_eq!(permissions("POST", "/contexts/.c/subjects/x/versions"), permission(Operation::Write, &[":.c:x"]));
+    assert_eq!(permissions("DELETE", "/subjects/a%2Fb"), permission(Operation::Delete, &["a/b"]));
+    assert_eq!(permissions("PUT", "/config"), permission(Operation::WriteConfig, &[]));
+    assert_eq!(permissions("GET", "/mode/a"), permission(Operation::ReadConfig, &["a"]));
 }
 
 #[test]
-fn what_clients_of_newer_registries_and_older_ones_are_told() {
-    let mut node = Node::new();
+fn rule_sets_are_validated_and_force_skips_compatibility() {
+    let mut node = TestRegistry::new();
     let rules = r#"{"domainRules":[{"name":"secret","type":"ENCRYPT","tags":["PII"],"params":{"k":"v"}}]}"#;
     let body = format!(r#"{{"schema":"\"string\"","ruleSet":{rules}}}"#);
-    let (status, answer) = node.send("POST", "/subjects/s/versions", &body);
+    let (status, response) = node.send("POST", "/subjects/s/versions", &body);
     let kept = r#""ruleSet":{"domainRules":[{"name":"secret","kind":"TRANSFORM","mode":"WRITEREAD","type":"ENCRYPT","tags":["PII"],"params":{"k":"v"},"disabled":false}]}"#;
-    assert_eq!((status, answer.contains(kept)), (200, true), "{answer}");
-    let wrong = body.replace("secret", "1");
-    let refused = r#"{"error_code":42210,"message":"Illegal initial character in rule name: 1"}"#;
-    assert_eq!(node.send("POST", "/subjects/s/versions", &wrong), (422, refused.to_owned()));
+    assert_eq!((status, response.contains(kept)), (200, true), "{response}");
+    let invalid = body.replace("secret", "1");
+    let rejection = r#"{"error_code":42210,"message":"Illegal initial character in rule name: 1"}"#;
+    assert_eq!(node.send("POST", "/subjects/s/versions", &invalid), (422, rejection.to_owned()));
     assert_eq!(node.send("POST", "/subjects/s/versions", r#"{"schema":"\"int\""}"#).0, 409);
     assert_eq!(node.send("POST", "/subjects/s/versions?force=true", r#"{"schema":"\"int\""}"#).0, 200);
 }
 
 #[test]
-fn paths_that_could_be_read_in_two_ways_are_refused() {
-    let registry = Node::new().registry;
-    for (path, why) in
+fn ambiguous_paths_are_rejected() {
+    let registry = TestRegistry::new().registry;
+    for (path, reason) in
         [("//subjects", "empty segment"), ("/subjects/a%0Ab/versions", "Character"), ("/mode/%7F", "Character")]
     {
-        let answer = get(&registry, path);
-        assert!(answer.starts_with(r#"{"error_code":400,"#) && answer.contains(why), "{answer}");
+        let response = get(&registry, path);
+        assert!(response.starts_with(r#"{"error_code":400,"#) && response.contains(reason), "{response}");
     }
 }
 
 /// Each new version is compared with all earlier ones regardless of attribute order, without parsing them again.
 #[test]
-fn a_subject_has_thousands_of_versions() {
-    let mut node = Node::new();
+fn registration_scales_to_thousands_of_versions() {
+    let mut node = TestRegistry::new();
     node.send("PUT", "/config", r#"{"compatibility":"NONE"}"#);
     let fields = |order: [&str; 2], number: usize| {
         let field = |at: usize| {

@@ -1,10 +1,10 @@
 //! Checks the exact bytes written to the topic.
 
-use crate::node::Node;
+use crate::harness::TestRegistry;
 
 #[test]
-fn a_subject_from_its_first_version_to_its_end() {
-    let mut node = Node::new();
+fn register_and_delete_write_the_expected_records() {
+    let mut node = TestRegistry::new();
     let string = r#"{"schema":"\"string\""}"#;
     let registered = r#"{"id":1,"version":1,"guid":"095d71cf-1255-6b9d-5e33-0ad575b3df5d","schemaType":"AVRO","schema":"\"string\""}"#;
     assert_eq!(node.send("POST", "/subjects/s/versions", string), (200, registered.to_owned()));

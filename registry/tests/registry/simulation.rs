@@ -11,7 +11,7 @@ use std::{env, thread};
 use fastrand::Rng;
 use registry::{Outcome, Registry};
 
-use crate::node::{Node, ask, compacted, replayed};
+use crate::harness::{TestRegistry, compacted, handle_request, replayed};
 
 const SUBJECTS: [&str; 5] = ["a", "b", "a%2Fb", ":.c:a", ":.d:b"];
 const SCOPES: [&str; 8] = ["", "/a", "/b", "/:.c:", "/:.c:a", "/:.d:b", "/:.__GLOBAL:", "/a%2Fb"];
@@ -29,7 +29,7 @@ const MODES: [&str; 5] = ["READWRITE", "READWRITE", "READWRITE", "READONLY", "IM
 const STEPS: usize = 120;
 
 /// Collects the responses of the read endpoints.
-fn everything(registry: &Registry) -> Vec<String> {
+fn all_read_responses(registry: &Registry) -> Vec<String> {
     let mut urls: Vec<String> = Vec::new();
     for list in ["/subjects", "/subjects?deleted=true", "/subjects?deletedOnly=true", "/contexts"] {
         urls.push(list.to_owned());
@@ -50,36 +50,36 @@ fn everything(registry: &Registry) -> Vec<String> {
         urls.push(format!("/config{scope}"));
         urls.push(format!("/mode{scope}"));
     }
-    let answer = |url: String| match ask(registry, "GET", &url, "", false) {
-        Outcome::Answer(answer) => format!("{url} {} {}", answer.status, answer.body),
+    let response = |url: String| match handle_request(registry, "GET", &url, "", false) {
+        Outcome::Respond(response) => format!("{url} {} {}", response.status, response.body),
         other => panic!("{url}: {other:?}"),
     };
-    urls.into_iter().map(answer).collect()
+    urls.into_iter().map(response).collect()
 }
 
 /// One simulation run, with its request history.
-struct Life {
+struct Simulation {
     seed: u64,
     rng: Rng,
-    node: Node,
+    node: TestRegistry,
     /// The schema that each ID was assigned to, by context.
-    given: BTreeMap<(String, String), String>,
-    story: Vec<String>,
+    assigned_ids: BTreeMap<(String, String), String>,
+    history: Vec<String>,
 }
 
-impl Drop for Life {
+impl Drop for Simulation {
     fn drop(&mut self) {
         if thread::panicking() {
-            eprintln!("REGISTRY_SIM_SEED={}\n{}", self.seed, self.story.join("\n"));
+            eprintln!("REGISTRY_SIM_SEED={}\n{}", self.seed, self.history.join("\n"));
         }
     }
 }
 
-impl Life {
+impl Simulation {
     fn send(&mut self, method: &str, url: &str, body: &str) -> (u16, String) {
-        let (status, answer) = self.node.send(method, url, body);
-        self.story.push(format!("{method} {url} {body} -> {status} {answer}"));
-        (status, answer)
+        let (status, response) = self.node.send(method, url, body);
+        self.history.push(format!("{method} {url} {body} -> {status} {response}"));
+        (status, response)
     }
 
     fn register(&mut self, subject: &str) {
@@ -88,12 +88,12 @@ impl Life {
         // Imported IDs use a separate range, with one ID per schema.
         let import = format!("{{\"id\":{},{}", 100 + at, &schema[1..]);
         let schema = if self.rng.u32(..4) == 0 { &import } else { schema };
-        let (status, answer) = self.send("POST", &format!("/subjects/{subject}/versions"), schema);
+        let (status, response) = self.send("POST", &format!("/subjects/{subject}/versions"), schema);
         if status == 200 {
-            let id = answer.split(&[':', ','][..]).nth(1).unwrap().to_owned();
+            let id = response.split(&[':', ','][..]).nth(1).unwrap().to_owned();
             let context = subject.rsplit_once(':').map_or("", |(context, _)| context).to_owned();
-            let guid = answer.split("\"guid\":").nth(1).unwrap()[..38].to_owned();
-            let earlier = self.given.entry((context, id)).or_insert_with(|| guid.clone());
+            let guid = response.split("\"guid\":").nth(1).unwrap()[..38].to_owned();
+            let earlier = self.assigned_ids.entry((context, id)).or_insert_with(|| guid.clone());
             assert_eq!(*earlier, guid, "one id, two schemas");
         }
     }
@@ -127,35 +127,35 @@ impl Life {
     }
 
     fn restart(&mut self) {
-        let before = everything(&self.node.registry);
+        let before = all_read_responses(&self.node.registry);
         if self.rng.bool() {
-            self.story.push("compaction".to_owned());
+            self.history.push("compaction".to_owned());
             self.node.topic = compacted(&self.node.topic);
         }
-        self.story.push("restart".to_owned());
+        self.history.push("restart".to_owned());
         self.node.registry = replayed(&self.node.topic);
-        for (before, after) in before.into_iter().zip(everything(&self.node.registry)) {
+        for (before, after) in before.into_iter().zip(all_read_responses(&self.node.registry)) {
             assert_eq!(before, after);
         }
     }
 }
 
-fn live(seed: u64) {
-    let (rng, node) = (Rng::with_seed(seed), Node::new());
-    let mut life = Life { seed, rng, node, given: BTreeMap::new(), story: Vec::new() };
+fn run_seed(seed: u64) {
+    let (rng, node) = (Rng::with_seed(seed), TestRegistry::new());
+    let mut simulation = Simulation { seed, rng, node, assigned_ids: BTreeMap::new(), history: Vec::new() };
     for _ in 0..STEPS {
-        life.step();
-        if life.rng.u32(..10) == 0 {
-            life.restart();
+        simulation.step();
+        if simulation.rng.u32(..10) == 0 {
+            simulation.restart();
         }
     }
 }
 
 #[test]
-fn a_registry_that_reads_its_topic_knows_what_the_one_before_knew() {
+fn replaying_the_topic_restores_the_same_state() {
     let number = |name| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     match number("REGISTRY_SIM_SEED") {
-        Some(seed) => live(seed),
-        None => (0..number("REGISTRY_SIM_RUNS").unwrap_or(40)).for_each(live),
+        Some(seed) => run_seed(seed),
+        None => (0..number("REGISTRY_SIM_RUNS").unwrap_or(40)).for_each(run_seed),
     }
 }

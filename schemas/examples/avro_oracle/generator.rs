@@ -3,11 +3,11 @@
 use schemas::document::Value;
 
 /// A SplitMix64 generator, so that a seed gives the same schemas on every machine.
-pub(crate) struct Source(u64);
+pub(crate) struct SplitMix64(u64);
 
-impl Source {
-    pub(crate) fn new(seed: u64) -> Source {
-        Source(seed)
+impl SplitMix64 {
+    pub(crate) fn new(seed: u64) -> SplitMix64 {
+        SplitMix64(seed)
     }
 
     fn bits(&mut self) -> u64 {
@@ -25,8 +25,8 @@ impl Source {
         self.below(n) == 0
     }
 
-    fn pick<'a>(&mut self, of: &[&'a str]) -> &'a str {
-        of[self.below(of.len())]
+    fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
+        choices[self.below(choices.len())]
     }
 }
 
@@ -52,45 +52,45 @@ const TEXTS: [&str; 7] = ["", "text", "a \"b\" \\ /", "é\u{1}\n\t\u{7f}", "😀
 
 /// Generates schemas, usually with unique type names.
 pub(crate) struct Generator {
-    source: Source,
+    rng: SplitMix64,
     /// The full names that references may use, including those of types defined later.
     names: Vec<String>,
     count: usize,
 }
 
 impl Generator {
-    pub(crate) fn new(source: Source) -> Generator {
-        Generator { source, names: Vec::new(), count: 0 }
+    pub(crate) fn new(rng: SplitMix64) -> Generator {
+        Generator { rng, names: Vec::new(), count: 0 }
     }
 
     /// Returns 64 random bits.
     pub(crate) fn bits(&mut self) -> u64 {
-        self.source.bits()
+        self.rng.bits()
     }
 
     /// Generates a schema that may refer to the types of earlier schemas.
     pub(crate) fn schema(&mut self) -> Value {
-        if self.source.one_in(6) { self.any(None, 0) } else { self.record(None, 0) }
+        if self.rng.one_in(6) { self.any(None, 0) } else { self.record(None, 0) }
     }
 
     fn record(&mut self, namespace: Option<&str>, depth: usize) -> Value {
         let (mut members, inner) = self.named("record", namespace);
-        let fields = (0..self.source.below(5)).map(|at| self.field(at, inner.as_deref(), depth)).collect();
+        let fields = (0..self.rng.below(5)).map(|at| self.field(at, inner.as_deref(), depth)).collect();
         members.push(member("fields", Value::Array(fields)));
         self.finish(members)
     }
 
     fn any(&mut self, namespace: Option<&str>, depth: usize) -> Value {
         let choices = if depth > 3 { 6 } else { 16 };
-        match self.source.below(choices) {
-            0..=3 => text(self.source.pick(&PRIMITIVES)),
+        match self.rng.below(choices) {
+            0..=3 => text(self.rng.pick(&PRIMITIVES)),
             4 => self.reference(namespace),
             5 => self.primitive(),
             6 | 7 => self.record(namespace, depth + 1),
             8 => self.enumeration(namespace),
             9 => {
                 let (mut members, _) = self.named("fixed", namespace);
-                members.push(member("size", Value::Number(self.source.below(20).to_string())));
+                members.push(member("size", Value::Number(self.rng.below(20).to_string())));
                 self.finish(members)
             }
             10 | 11 => {
@@ -107,12 +107,12 @@ impl Generator {
 
     fn union(&mut self, namespace: Option<&str>, depth: usize) -> Value {
         let mut branches: Vec<Value> = Vec::new();
-        if self.source.one_in(2) {
+        if self.rng.one_in(2) {
             branches.push(text("null"));
         }
-        for _ in 0..=self.source.below(3) {
+        for _ in 0..=self.rng.below(3) {
             let branch = self.any(namespace, depth + 1);
-            if !matches!(branch, Value::Array(_)) && !branches.contains(&branch) || self.source.one_in(50) {
+            if !matches!(branch, Value::Array(_)) && !branches.contains(&branch) || self.rng.one_in(50) {
                 branches.push(branch);
             }
         }
@@ -120,15 +120,15 @@ impl Generator {
     }
 
     /// Returns the initial members of a named type, and the namespace inside it.
-    fn named(&mut self, kind: &str, around: Option<&str>) -> (Vec<(String, Value)>, Option<String>) {
-        if !self.source.one_in(40) {
+    fn named(&mut self, kind: &str, enclosing_namespace: Option<&str>) -> (Vec<(String, Value)>, Option<String>) {
+        if !self.rng.one_in(40) {
             self.count += 1;
         }
-        let simple = if self.source.one_in(60) { "string".to_owned() } else { format!("T{}", self.count) };
+        let simple = if self.rng.one_in(60) { "string".to_owned() } else { format!("T{}", self.count) };
         let mut members = vec![member("type", text(kind))];
-        let space = match self.source.below(6) {
+        let space = match self.rng.below(6) {
             0 => {
-                let space = self.source.pick(&["", "x", "x.y"]);
+                let space = self.rng.pick(&["", "x", "x.y"]);
                 members.push(member("namespace", text(space)));
                 Some(space.to_owned()).filter(|space| !space.is_empty())
             }
@@ -136,46 +136,46 @@ impl Generator {
                 members.push(member("name", text(&format!("x.y.{simple}"))));
                 Some("x.y".to_owned())
             }
-            _ => around.map(str::to_owned),
+            _ => enclosing_namespace.map(str::to_owned),
         };
         if !members.iter().any(|(name, _)| name == "name") {
             members.push(member("name", text(&simple)));
         }
         self.names.push(space.as_ref().map_or(simple.clone(), |space| format!("{space}.{simple}")));
-        if self.source.one_in(6) {
-            members.push(member("doc", text(self.source.pick(&TEXTS))));
+        if self.rng.one_in(6) {
+            members.push(member("doc", text(self.rng.pick(&TEXTS))));
         }
-        if self.source.one_in(6) {
+        if self.rng.one_in(6) {
             let aliases = ["Old", "x.Old", ".Old", "x.y.Old", "Old"].map(text);
-            members.push(member("aliases", Value::Array(aliases[self.source.below(5)..].to_vec())));
+            members.push(member("aliases", Value::Array(aliases[self.rng.below(5)..].to_vec())));
         }
         (members, space)
     }
 
     fn field(&mut self, at: usize, namespace: Option<&str>, depth: usize) -> Value {
-        let of = self.any(namespace, depth + 1);
+        let field_type = self.any(namespace, depth + 1);
         let mut members = vec![member("name", text(&format!("f{at}")))];
-        if self.source.one_in(3) {
-            let default = if self.source.one_in(12) { self.value(2) } else { self.default(&of) };
+        if self.rng.one_in(3) {
+            let default = if self.rng.one_in(12) { self.value(2) } else { self.default(&field_type) };
             members.push(member("default", default));
         }
-        members.push(member("type", of));
-        if self.source.one_in(8) {
-            members.push(member("order", text(self.source.pick(&["ascending", "descending", "ignore", "IGNORE"]))));
+        members.push(member("type", field_type));
+        if self.rng.one_in(8) {
+            members.push(member("order", text(self.rng.pick(&["ascending", "descending", "ignore", "IGNORE"]))));
         }
-        if self.source.one_in(8) {
+        if self.rng.one_in(8) {
             members.push(member("aliases", Value::Array(vec![text("f1"), text("g")])));
         }
-        if self.source.one_in(8) {
-            members.push(member("doc", text(self.source.pick(&TEXTS))));
+        if self.rng.one_in(8) {
+            members.push(member("doc", text(self.rng.pick(&TEXTS))));
         }
         self.finish(members)
     }
 
     fn enumeration(&mut self, namespace: Option<&str>) -> Value {
         let (mut members, _) = self.named("enum", namespace);
-        let symbols = &["A", "B", "C", "D"].map(text)[self.source.below(4)..];
-        if self.source.one_in(3) {
+        let symbols = &["A", "B", "C", "D"].map(text)[self.rng.below(4)..];
+        if self.rng.one_in(3) {
             members.push(member("default", symbols[0].clone()));
         }
         members.push(member("symbols", Value::Array(symbols.to_vec())));
@@ -183,14 +183,14 @@ impl Generator {
     }
 
     fn primitive(&mut self) -> Value {
-        let (of, logical) = [
+        let (field_type, logical) = [
             ("long", "timestamp-millis"),
             ("int", "date"),
             ("string", "uuid"),
             ("bytes", "decimal"),
             ("bytes", "unheard-of"),
-        ][self.source.below(5)];
-        let mut members = vec![member("type", text(of)), member("logicalType", text(logical))];
+        ][self.rng.below(5)];
+        let mut members = vec![member("type", text(field_type)), member("logicalType", text(logical))];
         if logical == "decimal" {
             members.push(member("precision", Value::Number("9".to_owned())));
         }
@@ -202,21 +202,21 @@ impl Generator {
             return text("int");
         }
         // An index past the end produces a forward reference.
-        let name = match self.source.below(self.names.len() + 1) {
+        let name = match self.rng.below(self.names.len() + 1) {
             at if at < self.names.len() => self.names[at].clone(),
             _ => format!("T{}", self.count + 1),
         };
         match namespace.and_then(|space| name.strip_prefix(space)?.strip_prefix('.')) {
-            Some(simple) if self.source.one_in(2) => text(simple),
+            Some(simple) if self.rng.one_in(2) => text(simple),
             _ => text(&name),
         }
     }
 
     /// Generates a default value, which is valid unless the type is a reference.
-    fn default(&mut self, of: &Value) -> Value {
-        let kind = match of {
+    fn default(&mut self, field_type: &Value) -> Value {
+        let kind = match field_type {
             Value::Array(branches) => {
-                let at = self.source.below(branches.len().max(1));
+                let at = self.rng.below(branches.len().max(1));
                 return branches.get(at).map_or(Value::Null, |branch| self.default(&branch.clone()));
             }
             Value::String(name) => name.as_str(),
@@ -224,16 +224,18 @@ impl Generator {
         };
         match kind {
             "null" => Value::Null,
-            "boolean" => Value::Bool(self.source.one_in(2)),
-            "int" => Value::Number(self.source.pick(&NUMBERS[..4]).to_owned()),
-            "long" => Value::Number(self.source.pick(&NUMBERS[..6]).to_owned()),
-            "float" | "double" if self.source.one_in(6) => text(self.source.pick(&["NaN", "-Infinity", "1.5"])),
-            "float" | "double" => Value::Number(self.source.pick(&NUMBERS).to_owned()),
-            "bytes" | "string" | "fixed" => text(self.source.pick(&TEXTS)),
-            "enum" => of.get("symbols").and_then(Value::as_array).map_or(Value::Null, |symbols| symbols[0].clone()),
+            "boolean" => Value::Bool(self.rng.one_in(2)),
+            "int" => Value::Number(self.rng.pick(&NUMBERS[..4]).to_owned()),
+            "long" => Value::Number(self.rng.pick(&NUMBERS[..6]).to_owned()),
+            "float" | "double" if self.rng.one_in(6) => text(self.rng.pick(&["NaN", "-Infinity", "1.5"])),
+            "float" | "double" => Value::Number(self.rng.pick(&NUMBERS).to_owned()),
+            "bytes" | "string" | "fixed" => text(self.rng.pick(&TEXTS)),
+            "enum" => {
+                field_type.get("symbols").and_then(Value::as_array).map_or(Value::Null, |symbols| symbols[0].clone())
+            }
             "array" => Value::Array(Vec::new()),
-            "record" if !self.source.one_in(4) => {
-                let fields = of.get("fields").and_then(Value::as_array).unwrap_or_default();
+            "record" if !self.rng.one_in(4) => {
+                let fields = field_type.get("fields").and_then(Value::as_array).unwrap_or_default();
                 let value = |field: &Value| {
                     let name = field.get("name").and_then(Value::as_str).unwrap_or_default();
                     member(name, self.default(&field.get("type").cloned().unwrap_or(Value::Null)))
@@ -245,54 +247,53 @@ impl Generator {
     }
 
     fn value(&mut self, depth: usize) -> Value {
-        match self.source.below(if depth == 0 { 4 } else { 6 }) {
+        match self.rng.below(if depth == 0 { 4 } else { 6 }) {
             0 => Value::Null,
             1 => Value::Bool(true),
-            2 => Value::Number(self.source.pick(&NUMBERS).to_owned()),
-            3 => text(self.source.pick(&TEXTS)),
-            4 => Value::Array((0..self.source.below(3)).map(|_| self.value(depth - 1)).collect()),
+            2 => Value::Number(self.rng.pick(&NUMBERS).to_owned()),
+            3 => text(self.rng.pick(&TEXTS)),
+            4 => Value::Array((0..self.rng.below(3)).map(|_| self.value(depth - 1)).collect()),
             _ => Value::Object(
-                (0..self.source.below(3)).map(|at| member(&format!("p{at}"), self.value(depth - 1))).collect(),
+                (0..self.rng.below(3)).map(|at| member(&format!("p{at}"), self.value(depth - 1))).collect(),
             ),
         }
     }
 
     /// Randomly adds custom attributes and reorders the members.
     fn finish(&mut self, mut members: Vec<(String, Value)>) -> Value {
-        while self.source.one_in(5) {
-            let name =
-                self.source.pick(&["zeta", "alpha", "avro.java.string", "é \"q\"", "symbols", "default", "order"]);
+        while self.rng.one_in(5) {
+            let name = self.rng.pick(&["zeta", "alpha", "avro.java.string", "é \"q\"", "symbols", "default", "order"]);
             if !members.iter().any(|(other, _)| other == name) {
                 members.push(member(name, self.value(2)));
             }
         }
-        if self.source.one_in(4) {
-            let at = self.source.below(members.len());
+        if self.rng.one_in(4) {
+            let at = self.rng.below(members.len());
             members.rotate_left(at);
         }
         Value::Object(members)
     }
 
     /// Returns a randomly evolved copy of the schema.
-    pub(crate) fn changed(&mut self, schema: &Value) -> Value {
+    pub(crate) fn evolve(&mut self, schema: &Value) -> Value {
         match schema {
-            Value::String(name) if PRIMITIVES.contains(&name.as_str()) && self.source.one_in(12) => {
-                text(self.source.pick(&PRIMITIVES))
+            Value::String(name) if PRIMITIVES.contains(&name.as_str()) && self.rng.one_in(12) => {
+                text(self.rng.pick(&PRIMITIVES))
             }
             Value::Array(items) => {
-                let mut items: Vec<Value> = items.iter().map(|item| self.changed(item)).collect();
-                if items.len() > 1 && self.source.one_in(12) {
-                    items.remove(self.source.below(items.len()));
+                let mut items: Vec<Value> = items.iter().map(|item| self.evolve(item)).collect();
+                if items.len() > 1 && self.rng.one_in(12) {
+                    items.remove(self.rng.below(items.len()));
                 }
-                if !items.is_empty() && self.source.one_in(12) {
+                if !items.is_empty() && self.rng.one_in(12) {
                     items.rotate_left(1);
                 }
                 Value::Array(items)
             }
             Value::Object(members) => {
                 let mut members: Vec<_> =
-                    members.iter().map(|(name, value)| (name.clone(), self.changed_member(name, value))).collect();
-                if self.source.one_in(15) {
+                    members.iter().map(|(name, value)| (name.clone(), self.evolve_member(name, value))).collect();
+                if self.rng.one_in(15) {
                     members.retain(|(name, _)| name != "default" && name != "aliases");
                 }
                 Value::Object(members)
@@ -301,27 +302,25 @@ impl Generator {
         }
     }
 
-    fn changed_member(&mut self, name: &str, value: &Value) -> Value {
+    fn evolve_member(&mut self, name: &str, value: &Value) -> Value {
         match (name, value) {
-            ("name", Value::String(name)) if self.source.one_in(25) => {
-                text(if name.starts_with('f') { self.source.pick(&["g", "f0", "f9"]) } else { "Old" })
+            ("name", Value::String(name)) if self.rng.one_in(25) => {
+                text(if name.starts_with('f') { self.rng.pick(&["g", "f0", "f9"]) } else { "Old" })
             }
-            ("size", _) if self.source.one_in(8) => Value::Number("7".to_owned()),
-            ("symbols", _) if self.source.one_in(8) => Value::Array(vec![text("A"), text("E")]),
+            ("size", _) if self.rng.one_in(8) => Value::Number("7".to_owned()),
+            ("symbols", _) if self.rng.one_in(8) => Value::Array(vec![text("A"), text("E")]),
             ("fields", Value::Array(fields)) => {
-                let mut fields: Vec<Value> = fields.iter().map(|field| self.changed(field)).collect();
-                if self.source.one_in(5) {
+                let mut fields: Vec<Value> = fields.iter().map(|field| self.evolve(field)).collect();
+                if self.rng.one_in(5) {
                     fields.push(self.field(7, None, 3));
                 }
-                if !fields.is_empty() && self.source.one_in(8) {
-                    fields.remove(self.source.below(fields.len()));
+                if !fields.is_empty() && self.rng.one_in(8) {
+                    fields.remove(self.rng.below(fields.len()));
                 }
                 Value::Array(fields)
             }
-            ("type" | "items" | "values", _) if self.source.one_in(25) => {
-                Value::Array(vec![text("null"), value.clone()])
-            }
-            ("type" | "items" | "values", _) => self.changed(value),
+            ("type" | "items" | "values", _) if self.rng.one_in(25) => Value::Array(vec![text("null"), value.clone()]),
+            ("type" | "items" | "values", _) => self.evolve(value),
             _ => value.clone(),
         }
     }

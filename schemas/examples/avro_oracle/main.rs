@@ -3,9 +3,9 @@
 
 mod generator;
 
-use generator::{Generator, Source};
+use generator::{Generator, SplitMix64};
 use schemas::document::Value;
-use schemas::{Import, Kind, Schema, Strictness};
+use schemas::{Import, Schema, SchemaKind, Strictness};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
@@ -16,7 +16,7 @@ const SHOWN_MAX: usize = 10;
 struct Oracle {
     process: Child,
     requests: ChildStdin,
-    answers: BufReader<ChildStdout>,
+    responses: BufReader<ChildStdout>,
 }
 
 impl Oracle {
@@ -26,43 +26,43 @@ impl Oracle {
         let mut process =
             command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let requests = process.stdin.take().expect("a pipe");
-        let answers = BufReader::new(process.stdout.take().expect("a pipe"));
-        Oracle { process, requests, answers }
+        let responses = BufReader::new(process.stdout.take().expect("a pipe"));
+        Oracle { process, requests, responses }
     }
 
     /// Returns the fields of the response, or the library's error.
-    fn ask(&mut self, words: &[&str]) -> Result<Vec<String>, String> {
-        writeln!(self.requests, "{}", words.join("\t")).expect("the library reads");
+    fn query(&mut self, fields: &[&str]) -> Result<Vec<String>, String> {
+        writeln!(self.requests, "{}", fields.join("\t")).expect("the library reads");
         let mut line = String::new();
-        self.answers.read_line(&mut line).expect("the library answers");
-        let mut words = line.trim_end_matches('\n').split('\t').map(str::to_owned);
-        match words.next().as_deref() {
-            Some("ok") => Ok(words.collect()),
-            _ => Err(words.collect()),
+        self.responses.read_line(&mut line).expect("the library answers");
+        let mut fields = line.trim_end_matches('\n').split('\t').map(str::to_owned);
+        match fields.next().as_deref() {
+            Some("ok") => Ok(fields.collect()),
+            _ => Err(fields.collect()),
         }
     }
 }
 
 #[derive(Default)]
-struct Tally {
+struct ComparisonStats {
     /// For each kind of query, the number sent and the number of responses that were neither errors nor empty.
-    asked: BTreeMap<&'static str, (usize, usize)>,
-    wrong: usize,
+    queries: BTreeMap<&'static str, (usize, usize)>,
+    mismatches: usize,
 }
 
-impl Tally {
-    fn compare(&mut self, what: &'static str, seed: u64, question: &[&str], theirs: &str, ours: &str) {
-        let (asked, told) = self.asked.entry(what).or_default();
-        *asked += 1;
-        *told += usize::from(!theirs.is_empty());
-        if theirs == ours {
+impl ComparisonStats {
+    fn compare(&mut self, kind: &'static str, seed: u64, request: &[&str], java: &str, ottla: &str) {
+        let (queries, non_empty) = self.queries.entry(kind).or_default();
+        *queries += 1;
+        *non_empty += usize::from(!java.is_empty());
+        if java == ottla {
             return;
         }
-        self.wrong += 1;
-        if self.wrong <= SHOWN_MAX {
+        self.mismatches += 1;
+        if self.mismatches <= SHOWN_MAX {
             println!(
-                "{what}, seed {seed}\n  asked: {}\n  Java:  {theirs}\n  ours:  {ours}",
-                question.join("\n         ")
+                "{kind}, seed {seed}\n  asked: {}\n  Java:  {java}\n  ours:  {ottla}",
+                request.join("\n         ")
             );
         }
     }
@@ -72,112 +72,112 @@ fn main() -> ExitCode {
     let command: Vec<String> = std::env::args().skip(1).collect();
     let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(SEEDS);
     let first = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
-    let (mut oracle, mut tally) = (Oracle::start(&command), Tally::default());
+    let (mut oracle, mut stats) = (Oracle::start(&command), ComparisonStats::default());
     for seed in first..first + seeds {
-        let mut generator = Generator::new(Source::new(seed));
+        let mut generator = Generator::new(SplitMix64::new(seed));
         let schemas = [generator.schema(), generator.schema()];
-        texts(&mut oracle, &mut tally, seed, &schemas);
-        let later = [generator.changed(&schemas[0]), generator.changed(&schemas[0])];
+        compare_texts(&mut oracle, &mut stats, seed, &schemas);
+        let later = [generator.evolve(&schemas[0]), generator.evolve(&schemas[0])];
         for (reader, writer) in [(&later[0], &schemas[0]), (&later[0], &later[1]), (&schemas[1], &schemas[0])] {
-            verdicts(&mut oracle, &mut tally, seed, reader, writer);
+            compare_compatibility(&mut oracle, &mut stats, seed, reader, writer);
         }
-        values(&mut oracle, &mut tally, seed, &schemas[0]);
-        numbers(&mut oracle, &mut tally, seed, generator.bits());
+        compare_payloads(&mut oracle, &mut stats, seed, &schemas[0]);
+        compare_numbers(&mut oracle, &mut stats, seed, generator.bits());
     }
     drop(oracle.requests);
     let ended = oracle.process.wait().is_ok_and(|status| status.success());
-    for (what, (asked, told)) in &tally.asked {
-        println!("{what}: {asked} compared, {told} of them with something to tell");
+    for (kind, (compared, non_empty)) in &stats.queries {
+        println!("{kind}: {compared} compared, {non_empty} of them with something to tell");
     }
-    let asked: usize = tally.asked.values().map(|(asked, _)| asked).sum();
-    println!("{} passed, {} failed", asked - tally.wrong, tally.wrong);
-    if ended && asked > 0 && tally.wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let compared: usize = stats.queries.values().map(|(compared, _)| compared).sum();
+    println!("{} passed, {} failed", compared - stats.mismatches, stats.mismatches);
+    if ended && compared > 0 && stats.mismatches == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Compares the printed text of the first schema, and of the second with the first as its reference. A rejected schema
 /// counts as empty text.
-fn texts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schemas: &[Value; 2]) {
+fn compare_texts(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, schemas: &[Value; 2]) {
     let [first, second] = schemas.each_ref().map(Value::to_string);
     let import = Import { name: "first".to_owned(), text: first.clone() };
-    for (word, strictness) in [("text", Strictness::New), ("known", Strictness::Known)] {
+    for (word, strictness) in [("text", Strictness::New), ("known", Strictness::Stored)] {
         for (text, imports) in [(&first, &[][..]), (&second, std::slice::from_ref(&import))] {
-            let mut question = vec![word, text.as_str()];
-            question.extend(imports.iter().map(|import| import.text.as_str()));
-            let theirs = oracle.ask(&question);
+            let mut request = vec![word, text.as_str()];
+            request.extend(imports.iter().map(|import| import.text.as_str()));
+            let java = oracle.query(&request);
             // After a self-referencing import, the library fails on defaults that it accepted earlier.
-            if theirs.as_ref().is_err_and(|why| !imports.is_empty() && why.contains("Schema fields not set yet")) {
+            if java.as_ref().is_err_and(|error| !imports.is_empty() && error.contains("Schema fields not set yet")) {
                 continue;
             }
-            let theirs = theirs.map(|texts| texts.join("\n")).unwrap_or_default();
-            let ours = Schema::parse(Kind::Avro, text, imports, strictness).map(|schema| {
+            let java = java.map(|compare_texts| compare_texts.join("\n")).unwrap_or_default();
+            let ottla = Schema::parse(SchemaKind::Avro, text, imports, strictness).map(|schema| {
                 let resolved = schema.formatted_text("resolved").unwrap_or_default();
                 format!("{}\n{resolved}", schema.text())
             });
-            tally.compare(word, seed, &question, &theirs, &ours.unwrap_or_default());
+            stats.compare(word, seed, &request, &java, &ottla.unwrap_or_default());
         }
     }
 }
 
 fn parsed(schema: &Value) -> Option<(String, Schema)> {
     let text = schema.to_string();
-    let schema = Schema::parse(Kind::Avro, &text, &[], Strictness::Known).ok()?;
+    let schema = Schema::parse(SchemaKind::Avro, &text, &[], Strictness::Stored).ok()?;
     Some((text, schema))
 }
 
-fn verdicts(oracle: &mut Oracle, tally: &mut Tally, seed: u64, reader: &Value, writer: &Value) {
+fn compare_compatibility(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, reader: &Value, writer: &Value) {
     let (Some((reader, reading)), Some((writer, writing))) = (parsed(reader), parsed(writer)) else { return };
-    let question = ["compare", reader.as_str(), writer.as_str()];
-    let ours = reading.differences(&writing);
-    let theirs = oracle.ask(&question);
+    let request = ["compare", reader.as_str(), writer.as_str()];
+    let ottla = reading.differences(&writing);
+    let java = oracle.query(&request);
     // The library throws if a field matches several writer fields.
-    let is_ambiguous = ours.iter().any(|difference| difference.error_type == "AMBIGUOUS_FIELD");
-    let theirs = match theirs {
-        Err(why) if is_ambiguous && why.contains("matches multiple fields") => return,
-        Err(why) => why,
-        Ok(words) => words.join("\n"),
+    let is_ambiguous = ottla.iter().any(|difference| difference.error_type == "AMBIGUOUS_FIELD");
+    let java = match java {
+        Err(error) if is_ambiguous && error.contains("matches multiple fields") => return,
+        Err(error) => error,
+        Ok(fields) => fields.join("\n"),
     };
-    let ours = ours.iter().flat_map(|difference| {
-        let place = difference.description.split("path '").nth(1).and_then(|rest| rest.split('\'').next());
+    let ottla = ottla.iter().flat_map(|difference| {
+        let path = difference.description.split("path '").nth(1).and_then(|rest| rest.split('\'').next());
         let info = difference.additional_info.clone().unwrap_or_default();
-        [difference.error_type.to_owned(), place.unwrap_or_default().to_owned(), info]
+        [difference.error_type.to_owned(), path.unwrap_or_default().to_owned(), info]
     });
-    let ours: Vec<String> = ours.collect();
-    tally.compare("compare", seed, &question, &theirs, &ours.join("\n"));
+    let ottla: Vec<String> = ottla.collect();
+    stats.compare("compare", seed, &request, &java, &ottla.join("\n"));
 }
 
-fn values(oracle: &mut Oracle, tally: &mut Tally, seed: u64, schema: &Value) {
+fn compare_payloads(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, schema: &Value) {
     let Some((text, schema)) = parsed(schema) else { return };
     // Confluent's serializers write top-level bytes without a length prefix, unlike the library.
     if schema.text().starts_with("\"bytes\"") || schema.text().starts_with("{\"type\":\"bytes\"") {
         return;
     }
-    let seed_word = seed.to_string();
-    let question = ["value", text.as_str(), &seed_word];
-    let Ok(words) = oracle.ask(&question) else { return };
-    let [hex, json] = words.as_slice() else { panic!("two words were expected: {words:?}") };
+    let seed_text = seed.to_string();
+    let request = ["value", text.as_str(), &seed_text];
+    let Ok(fields) = oracle.query(&request) else { return };
+    let [hex, json] = fields.as_slice() else { panic!("two words were expected: {fields:?}") };
     // The library prints nothing for a record without fields.
     if json.is_empty() {
         return;
     }
     let payload: Option<Vec<u8>> =
         (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).ok()).collect();
-    let ours = schema.decode(&[], &payload.expect("hexadecimal digits")).unwrap_or_else(|e| e.to_string());
-    tally.compare("decode", seed, &question, json, &ours);
-    let ours =
+    let ottla = schema.decode(&[], &payload.expect("hexadecimal digits")).unwrap_or_else(|e| e.to_string());
+    stats.compare("decode", seed, &request, json, &ottla);
+    let ottla =
         schema.encode(&[], json).map(|payload| payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
-    tally.compare("encode", seed, &question, hex, &ours.unwrap_or_else(|e| e.to_string()));
+    stats.compare("encode", seed, &request, hex, &ottla.unwrap_or_else(|e| e.to_string()));
 }
 
 /// Compares the formatting of a double and a float made from random bits.
-fn numbers(oracle: &mut Oracle, tally: &mut Tally, seed: u64, bits: u64) {
+fn compare_numbers(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, bits: u64) {
     let word = bits.cast_signed().to_string();
-    let question = ["numbers", word.as_str()];
-    let theirs = oracle.ask(&question).unwrap_or_else(|why| vec![why]);
+    let request = ["numbers", word.as_str()];
+    let java = oracle.query(&request).unwrap_or_else(|error| vec![error]);
     let shown = |kind: &str, payload: &[u8]| {
-        let schema = Schema::parse(Kind::Avro, kind, &[], Strictness::New).expect("a schema");
+        let schema = Schema::parse(SchemaKind::Avro, kind, &[], Strictness::New).expect("a schema");
         let text = schema.decode(&[], payload).expect("a number");
         text.trim_matches('"').to_owned()
     };
-    let ours = [shown("\"double\"", &bits.to_le_bytes()), shown("\"float\"", &(bits as u32).to_le_bytes())];
-    tally.compare("numbers", seed, &question, &theirs.join("\n"), &ours.join("\n"));
+    let ottla = [shown("\"double\"", &bits.to_le_bytes()), shown("\"float\"", &(bits as u32).to_le_bytes())];
+    stats.compare("numbers", seed, &request, &java.join("\n"), &ottla.join("\n"));
 }

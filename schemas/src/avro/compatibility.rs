@@ -6,7 +6,7 @@
 //! pair; the mismatches are recomputed for reporting.
 
 use super::names::Name;
-use super::types::{Enum, Field, Named, Primitive, Record, Shape, TypeId, Types};
+use super::types::{Enum, Field, NamedAttributes, Primitive, Record, TypeId, TypeKind, Types};
 use std::collections::{HashMap, HashSet};
 
 /// The maximum number of type pairs compared, which take 12 MB.
@@ -20,16 +20,16 @@ const PATHS_MAX_BYTES: usize = 256 * 1024;
 const STEPS_MAX: usize = 4_000_000;
 /// In larger reader unions, only the branches whose name could match the writer type are compared. Java compares all
 /// branches, and the path that it reports for some mismatches depends on where it first met the pair.
-const UNION_COMPARED_WHOLE: usize = 32;
+const SMALL_UNION_MAX: usize = 32;
 /// The maximum number of mismatches reported. Java repeats a mismatch for each path that leads to it.
 const MISMATCHES_MAX: usize = 1000;
 /// The step budget for reporting mismatches after the first.
-const TOLD_STEPS_MAX: usize = 1_000_000;
+const REPORT_STEPS_MAX: usize = 1_000_000;
 
 /// An incompatibility between two types.
 #[derive(Clone, Debug)]
 pub(super) struct Mismatch {
-    pub(super) why: Why,
+    pub(super) kind: MismatchKind,
     pub(super) reader: TypeId,
     pub(super) writer: TypeId,
     /// The location, as a JSON pointer.
@@ -39,7 +39,7 @@ pub(super) struct Mismatch {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Why {
+pub(super) enum MismatchKind {
     Name,
     FixedSize,
     EnumSymbols,
@@ -51,7 +51,7 @@ pub(super) enum Why {
 
 /// Why two schemas cannot be compared.
 #[derive(Clone, Debug)]
-pub(super) enum Failure {
+pub(super) enum CompareError {
     TooLarge,
     /// A reader field and its aliases match several writer fields.
     Ambiguous {
@@ -60,19 +60,19 @@ pub(super) enum Failure {
     },
 }
 
-pub(super) fn mismatches(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Result<Vec<Mismatch>, Failure> {
+pub(super) fn mismatches(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Result<Vec<Mismatch>, CompareError> {
     let mut checker = Checker {
         reader: reader.0,
         writer: writer.0,
         large_unions: HashMap::new(),
         steps: 0,
         open_steps: 0,
-        ended: 0,
+        completed: 0,
         pairs: Vec::new(),
-        known: HashMap::new(),
+        pair_ids: HashMap::new(),
     };
     checker.compare(reader.1, writer.1)?;
-    checker.told()
+    checker.collect_mismatches()
 }
 
 /// An index into the checker's pairs. Pair 0 is the two root types.
@@ -84,29 +84,29 @@ struct Pair {
     reader: TypeId,
     writer: TypeId,
     /// The enclosing pair in which this pair was first met.
-    around: PairId,
-    spot: Spot,
+    parent: PairId,
+    segment: PathSegment,
     /// The pair's position in completion order. `None` while it is being compared, during which it counts as
     /// compatible.
-    ended: Option<usize>,
-    is_bad: bool,
+    completion_order: Option<usize>,
+    is_incompatible: bool,
 }
 
 /// A location within a pair.
 #[derive(Clone, Copy)]
-enum Spot {
+enum PathSegment {
     /// Starts a new path: comparisons made for a union are reported as if they were at the root.
-    Alone,
+    Root,
     Here,
-    Word(&'static str),
+    Keyword(&'static str),
     Branch(usize),
     Field(usize),
-    TypeOfField(usize),
+    FieldType(usize),
 }
 
 /// How the results of the steps combine into the pair's result.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Rule {
+enum Combinator {
     /// Every step must be compatible.
     All,
     /// The reader is a union, so one compatible branch is enough.
@@ -117,14 +117,14 @@ enum Rule {
 
 #[derive(Clone, Copy)]
 enum Step {
-    Compare { reader: TypeId, writer: TypeId, spot: Spot },
-    Mismatch { why: Why, spot: Spot },
+    Compare { reader: TypeId, writer: TypeId, segment: PathSegment },
+    Mismatch { kind: MismatchKind, segment: PathSegment },
 }
 
 /// A stack frame for a pair that is being compared.
 struct Frame {
     pair: PairId,
-    rule: Rule,
+    combinator: Combinator,
     steps: std::vec::IntoIter<Step>,
     /// The frame's contribution to `open_steps`.
     weight: usize,
@@ -139,46 +139,46 @@ struct Checker<'a> {
     large_unions: HashMap<TypeId, ByName<'a>>,
     steps: usize,
     open_steps: usize,
-    ended: usize,
+    completed: usize,
     pairs: Vec<Pair>,
-    known: HashMap<(TypeId, TypeId), PairId>,
+    pair_ids: HashMap<(TypeId, TypeId), PairId>,
 }
 
 impl<'a> Checker<'a> {
-    fn compare(&mut self, reader: TypeId, writer: TypeId) -> Result<(), Failure> {
-        let mut frames = vec![self.begin(reader, writer, 0, Spot::Alone)?];
+    fn compare(&mut self, reader: TypeId, writer: TypeId) -> Result<(), CompareError> {
+        let mut frames = vec![self.open_frame(reader, writer, 0, PathSegment::Root)?];
         while let Some(frame) = frames.last_mut() {
             match frame.steps.next() {
-                Some(Step::Mismatch { .. }) => self.pairs[frame.pair].is_bad = true,
-                Some(Step::Compare { reader, writer, .. }) if self.takes_primitive(reader, writer) => {
-                    self.conclude(frame, false);
+                Some(Step::Mismatch { .. }) => self.pairs[frame.pair].is_incompatible = true,
+                Some(Step::Compare { reader, writer, .. }) if self.can_read_primitive(reader, writer) => {
+                    self.apply_result(frame, false);
                 }
-                // Such a mismatch is never reported by itself, so it needs no pair.
+                // Skip a primitive union branch that does not match: errors name the whole union, not a branch.
                 Some(Step::Compare { reader, writer, .. })
-                    if frame.rule == Rule::AnyBranch
-                        && matches!(self.reader[reader].shape, Shape::Primitive(_))
-                        && matches!(self.writer[writer].shape, Shape::Primitive(_)) => {}
-                Some(Step::Compare { reader, writer, spot }) => match self.known.get(&(reader, writer)) {
-                    Some(&known) => {
-                        let Pair { ended, is_bad, .. } = self.pairs[known];
-                        self.conclude(frame, is_bad && ended.is_some());
+                    if frame.combinator == Combinator::AnyBranch
+                        && matches!(self.reader[reader].shape, TypeKind::Primitive(_))
+                        && matches!(self.writer[writer].shape, TypeKind::Primitive(_)) => {}
+                Some(Step::Compare { reader, writer, segment }) => match self.pair_ids.get(&(reader, writer)) {
+                    Some(&pair_ids) => {
+                        let Pair { completion_order, is_incompatible, .. } = self.pairs[pair_ids];
+                        self.apply_result(frame, is_incompatible && completion_order.is_some());
                     }
                     None => {
-                        let around = frame.pair;
-                        frames.push(self.begin(reader, writer, around, spot)?);
+                        let parent = frame.pair;
+                        frames.push(self.open_frame(reader, writer, parent, segment)?);
                     }
                 },
                 None => {
                     let pair = &mut self.pairs[frame.pair];
                     // A compatible branch would have changed the rule to `All`.
-                    pair.is_bad |= frame.rule == Rule::AnyBranch;
-                    pair.ended = Some(self.ended);
-                    self.ended += 1;
-                    let is_bad = pair.is_bad;
+                    pair.is_incompatible |= frame.combinator == Combinator::AnyBranch;
+                    pair.completion_order = Some(self.completed);
+                    self.completed += 1;
+                    let is_incompatible = pair.is_incompatible;
                     self.open_steps -= frame.weight;
                     frames.pop();
                     if let Some(frame) = frames.last_mut() {
-                        self.conclude(frame, is_bad);
+                        self.apply_result(frame, is_incompatible);
                     }
                 }
             }
@@ -186,45 +186,51 @@ impl<'a> Checker<'a> {
         Ok(())
     }
 
-    fn begin(&mut self, reader: TypeId, writer: TypeId, around: PairId, spot: Spot) -> Result<Frame, Failure> {
+    fn open_frame(
+        &mut self,
+        reader: TypeId,
+        writer: TypeId,
+        parent: PairId,
+        segment: PathSegment,
+    ) -> Result<Frame, CompareError> {
         let types = self.reader;
-        if let Shape::Union(branches) = &types[reader].shape
-            && branches.len() > UNION_COMPARED_WHOLE
+        if let TypeKind::Union(branches) = &types[reader].shape
+            && branches.len() > SMALL_UNION_MAX
         {
             self.large_unions.entry(reader).or_insert_with(|| by_name(types, branches));
         }
-        let (rule, steps) = self.steps(reader, writer)?;
+        let (combinator, steps) = self.steps(reader, writer)?;
         self.steps += steps.len() + size(&self.reader[reader].shape) + size(&self.writer[writer].shape);
         let weight = steps.len() + FRAME_STEPS;
         self.open_steps += weight;
         if self.steps > STEPS_MAX || self.open_steps > OPEN_STEPS_MAX || self.pairs.len() >= PAIRS_MAX {
-            return Err(Failure::TooLarge);
+            return Err(CompareError::TooLarge);
         }
         let pair = self.pairs.len();
-        self.pairs.push(Pair { reader, writer, around, spot, ended: None, is_bad: false });
-        self.known.insert((reader, writer), pair);
-        Ok(Frame { pair, rule, steps: steps.into_iter(), weight })
+        self.pairs.push(Pair { reader, writer, parent, segment, completion_order: None, is_incompatible: false });
+        self.pair_ids.insert((reader, writer), pair);
+        Ok(Frame { pair, combinator, steps: steps.into_iter(), weight })
     }
 
     /// Folds the result of a step into its frame.
-    fn conclude(&mut self, frame: &mut Frame, is_bad: bool) {
-        match frame.rule {
-            Rule::All | Rule::EachBranch => self.pairs[frame.pair].is_bad |= is_bad,
-            Rule::AnyBranch if is_bad => {}
-            Rule::AnyBranch => {
-                frame.rule = Rule::All;
+    fn apply_result(&mut self, frame: &mut Frame, is_incompatible: bool) {
+        match frame.combinator {
+            Combinator::All | Combinator::EachBranch => self.pairs[frame.pair].is_incompatible |= is_incompatible,
+            Combinator::AnyBranch if is_incompatible => {}
+            Combinator::AnyBranch => {
+                frame.combinator = Combinator::All;
                 frame.steps = Vec::new().into_iter();
             }
         }
     }
 
     /// Returns the mismatches in the order in which Java finds them.
-    fn told(&self) -> Result<Vec<Mismatch>, Failure> {
+    fn collect_mismatches(&self) -> Result<Vec<Mismatch>, CompareError> {
         let (mut mismatches, mut steps) = (Vec::<Mismatch>::new(), 0);
         let (mut measured, mut paths_bytes) = (0, 0);
         let mut frames = Vec::new();
-        if self.pairs[0].is_bad {
-            frames.push(self.again(0)?);
+        if self.pairs[0].is_incompatible {
+            frames.push(self.reopen_frame(0)?);
         }
         while let Some(frame) = frames.last_mut() {
             steps += 1;
@@ -232,13 +238,17 @@ impl<'a> Checker<'a> {
             measured = mismatches.len();
             if mismatches.len() == MISMATCHES_MAX
                 || paths_bytes > PATHS_MAX_BYTES
-                || steps > TOLD_STEPS_MAX && !mismatches.is_empty()
+                || steps > REPORT_STEPS_MAX && !mismatches.is_empty()
             {
                 break;
             }
             let pair = frame.pair;
-            if frame.rule == Rule::AnyBranch {
-                mismatches.push(self.mismatch(pair, Why::UnionBranch(self.pairs[pair].writer), Spot::Here));
+            if frame.combinator == Combinator::AnyBranch {
+                mismatches.push(self.mismatch(
+                    pair,
+                    MismatchKind::UnionBranch(self.pairs[pair].writer),
+                    PathSegment::Here,
+                ));
                 frames.pop();
                 continue;
             }
@@ -246,18 +256,24 @@ impl<'a> Checker<'a> {
                 None => {
                     frames.pop();
                 }
-                Some(Step::Mismatch { why, spot }) => mismatches.push(self.mismatch(pair, why, spot)),
+                Some(Step::Mismatch { kind, segment }) => mismatches.push(self.mismatch(pair, kind, segment)),
                 Some(Step::Compare { reader, writer, .. }) => {
-                    let known = self.known.get(&(reader, writer)).copied();
+                    let pair_ids = self.pair_ids.get(&(reader, writer)).copied();
                     // A pair that finished later was still in progress at this step, so it counted as compatible.
-                    let bad =
-                        known.filter(|&id| self.pairs[id].is_bad && self.pairs[id].ended < self.pairs[pair].ended);
-                    match bad {
-                        Some(_) if frame.rule == Rule::EachBranch => {
+                    let incompatible = pair_ids.filter(|&id| {
+                        self.pairs[id].is_incompatible
+                            && self.pairs[id].completion_order < self.pairs[pair].completion_order
+                    });
+                    match incompatible {
+                        Some(_) if frame.combinator == Combinator::EachBranch => {
                             let at = self.branch_at(pair, frame.steps.len());
-                            mismatches.push(self.mismatch(pair, Why::UnionBranch(writer), Spot::Branch(at)));
+                            mismatches.push(self.mismatch(
+                                pair,
+                                MismatchKind::UnionBranch(writer),
+                                PathSegment::Branch(at),
+                            ));
                         }
-                        Some(bad) => frames.push(self.again(bad)?),
+                        Some(incompatible) => frames.push(self.reopen_frame(incompatible)?),
                         None => {}
                     }
                 }
@@ -266,114 +282,122 @@ impl<'a> Checker<'a> {
         Ok(mismatches)
     }
 
-    fn again(&self, pair: PairId) -> Result<Frame, Failure> {
-        let (rule, steps) = self.steps(self.pairs[pair].reader, self.pairs[pair].writer)?;
-        Ok(Frame { pair, rule, weight: steps.len() + FRAME_STEPS, steps: steps.into_iter() })
+    fn reopen_frame(&self, pair: PairId) -> Result<Frame, CompareError> {
+        let (combinator, steps) = self.steps(self.pairs[pair].reader, self.pairs[pair].writer)?;
+        Ok(Frame { pair, combinator, weight: steps.len() + FRAME_STEPS, steps: steps.into_iter() })
     }
 
     /// Returns the index of a writer's union branch, given the number of branches after it.
     fn branch_at(&self, pair: PairId, left: usize) -> usize {
         match &self.writer[self.pairs[pair].writer].shape {
-            Shape::Union(branches) => branches.len().saturating_sub(left + 1),
+            TypeKind::Union(branches) => branches.len().saturating_sub(left + 1),
             _ => 0,
         }
     }
 
-    fn mismatch(&self, pair: PairId, why: Why, spot: Spot) -> Mismatch {
+    fn mismatch(&self, pair: PairId, kind: MismatchKind, segment: PathSegment) -> Mismatch {
         let Pair { reader, writer, .. } = self.pairs[pair];
-        let (mut words, mut field) = (Vec::new(), None);
-        let (mut around, mut spot) = (pair, spot);
+        let (mut segments, mut field) = (Vec::new(), None);
+        let (mut parent, mut segment) = (pair, segment);
         loop {
-            match spot {
-                Spot::Alone => break,
-                Spot::Here => {}
-                Spot::Word(word) => words.push(word.to_owned()),
-                Spot::Branch(at) => words.push(at.to_string()),
-                Spot::Field(at) | Spot::TypeOfField(at) => {
-                    field = field.or(Some((self.pairs[around].reader, at)));
-                    if matches!(spot, Spot::TypeOfField(_)) {
-                        words.push("type".to_owned());
+            match segment {
+                PathSegment::Root => break,
+                PathSegment::Here => {}
+                PathSegment::Keyword(keyword) => segments.push(keyword.to_owned()),
+                PathSegment::Branch(at) => segments.push(at.to_string()),
+                PathSegment::Field(at) | PathSegment::FieldType(at) => {
+                    field = field.or(Some((self.pairs[parent].reader, at)));
+                    if matches!(segment, PathSegment::FieldType(_)) {
+                        segments.push("type".to_owned());
                     }
-                    words.extend([at.to_string(), "fields".to_owned()]);
+                    segments.extend([at.to_string(), "fields".to_owned()]);
                 }
             }
-            (around, spot) = (self.pairs[around].around, self.pairs[around].spot);
+            (parent, segment) = (self.pairs[parent].parent, self.pairs[parent].segment);
         }
-        words.reverse();
-        Mismatch { why, reader, writer, path: format!("/{}", words.join("/")), field }
+        segments.reverse();
+        Mismatch { kind, reader, writer, path: format!("/{}", segments.join("/")), field }
     }
 
-    fn takes_primitive(&self, reader: TypeId, writer: TypeId) -> bool {
+    fn can_read_primitive(&self, reader: TypeId, writer: TypeId) -> bool {
         match (&self.reader[reader].shape, &self.writer[writer].shape) {
-            (Shape::Primitive(reader), Shape::Primitive(writer)) => reads(*reader, *writer),
+            (TypeKind::Primitive(reader), TypeKind::Primitive(writer)) => can_read(*reader, *writer),
             _ => false,
         }
     }
 
-    fn steps(&self, reader: TypeId, writer: TypeId) -> Result<(Rule, Vec<Step>), Failure> {
-        let inside =
-            |&reader: &TypeId, &writer: &TypeId, word| vec![Step::Compare { reader, writer, spot: Spot::Word(word) }];
+    fn steps(&self, reader: TypeId, writer: TypeId) -> Result<(Combinator, Vec<Step>), CompareError> {
+        let inside = |&reader: &TypeId, &writer: &TypeId, keyword| {
+            vec![Step::Compare { reader, writer, segment: PathSegment::Keyword(keyword) }]
+        };
         let steps = match (&self.reader[reader].shape, &self.writer[writer].shape) {
-            (Shape::Primitive(reader), Shape::Primitive(writer)) if reads(*reader, *writer) => Vec::new(),
-            (Shape::Array(reader), Shape::Array(writer)) => inside(reader, writer, "items"),
-            (Shape::Map(reader), Shape::Map(writer)) => inside(reader, writer, "values"),
-            (Shape::Fixed(reader), Shape::Fixed(writer)) => {
-                let mut steps = names(&reader.named, &writer.named);
+            (TypeKind::Primitive(reader), TypeKind::Primitive(writer)) if can_read(*reader, *writer) => Vec::new(),
+            (TypeKind::Array(reader), TypeKind::Array(writer)) => inside(reader, writer, "items"),
+            (TypeKind::Map(reader), TypeKind::Map(writer)) => inside(reader, writer, "values"),
+            (TypeKind::Fixed(reader), TypeKind::Fixed(writer)) => {
+                let mut steps = name_steps(&reader.named, &writer.named);
                 if reader.size != writer.size {
-                    steps.push(Step::Mismatch { why: Why::FixedSize, spot: Spot::Word("size") });
+                    steps.push(Step::Mismatch { kind: MismatchKind::FixedSize, segment: PathSegment::Keyword("size") });
                 }
                 steps
             }
-            (Shape::Enum(reader), Shape::Enum(writer)) => {
-                let mut steps = names(&reader.named, &writer.named);
+            (TypeKind::Enum(reader), TypeKind::Enum(writer)) => {
+                let mut steps = name_steps(&reader.named, &writer.named);
                 if reader.default.is_none() && !missing_symbols(reader, writer).is_empty() {
-                    steps.push(Step::Mismatch { why: Why::EnumSymbols, spot: Spot::Word("symbols") });
+                    steps.push(Step::Mismatch {
+                        kind: MismatchKind::EnumSymbols,
+                        segment: PathSegment::Keyword("symbols"),
+                    });
                 }
                 steps
             }
-            (Shape::Record(record), Shape::Record(written)) => self.fields((reader, record), (writer, written))?,
-            (Shape::Union(_), Shape::Union(branches)) => {
-                let compare = |&writer| Step::Compare { reader, writer, spot: Spot::Alone };
-                return Ok((Rule::EachBranch, branches.iter().map(compare).collect()));
+            (TypeKind::Record(record), TypeKind::Record(written)) => {
+                self.fields((reader, record), (writer, written))?
             }
-            (Shape::Union(branches), _) => {
+            (TypeKind::Union(_), TypeKind::Union(branches)) => {
+                let compare = |&writer| Step::Compare { reader, writer, segment: PathSegment::Root };
+                return Ok((Combinator::EachBranch, branches.iter().map(compare).collect()));
+            }
+            (TypeKind::Union(branches), _) => {
                 let name = self.writer[writer].named().map_or("", |named| named.name.simple());
                 let branches = match self.large_unions.get(&reader) {
                     Some(by_name) => by_name.get(name).map_or(&[][..], Vec::as_slice),
                     None => branches.as_slice(),
                 };
-                let compare = |&reader| Step::Compare { reader, writer, spot: Spot::Alone };
-                return Ok((Rule::AnyBranch, branches.iter().map(compare).collect()));
+                let compare = |&reader| Step::Compare { reader, writer, segment: PathSegment::Root };
+                return Ok((Combinator::AnyBranch, branches.iter().map(compare).collect()));
             }
-            (_, Shape::Union(branches)) => {
-                let compare = |(at, &writer)| Step::Compare { reader, writer, spot: Spot::Branch(at) };
+            (_, TypeKind::Union(branches)) => {
+                let compare = |(at, &writer)| Step::Compare { reader, writer, segment: PathSegment::Branch(at) };
                 branches.iter().enumerate().map(compare).collect()
             }
-            _ => vec![Step::Mismatch { why: Why::Type, spot: Spot::Here }],
+            _ => vec![Step::Mismatch { kind: MismatchKind::Type, segment: PathSegment::Here }],
         };
-        Ok((Rule::All, steps))
+        Ok((Combinator::All, steps))
     }
 
     fn fields(
         &self,
         (reader, record): (TypeId, &Record),
         (writer, written): (TypeId, &Record),
-    ) -> Result<Vec<Step>, Failure> {
-        let mut steps = names(&record.named, &written.named);
+    ) -> Result<Vec<Step>, CompareError> {
+        let mut steps = name_steps(&record.named, &written.named);
         for (at, field) in record.fields.iter().enumerate() {
-            let found = written_field(written, field).map_err(|()| Failure::Ambiguous { record: reader, at })?;
-            let of = match found {
-                Some(found) if self.takes_primitive(field.of, found.of) => continue,
-                Some(found) => found.of,
+            let found = writer_field(written, field).map_err(|()| CompareError::Ambiguous { record: reader, at })?;
+            let type_id = match found {
+                Some(found) if self.can_read_primitive(field.type_id, found.type_id) => continue,
+                Some(found) => found.type_id,
                 None if field.default.is_some() => continue,
                 // If the field's enum type has its own default, Java compares that enum with the writer's record.
-                None if matches!(&self.reader[field.of].shape, Shape::Enum(of) if of.default.is_some()) => writer,
+                None if matches!(&self.reader[field.type_id].shape, TypeKind::Enum(type_id) if type_id.default.is_some()) => {
+                    writer
+                }
                 None => {
-                    steps.push(Step::Mismatch { why: Why::MissingDefault, spot: Spot::Field(at) });
+                    steps.push(Step::Mismatch { kind: MismatchKind::MissingDefault, segment: PathSegment::Field(at) });
                     continue;
                 }
             };
-            steps.push(Step::Compare { reader: field.of, writer: of, spot: Spot::TypeOfField(at) });
+            steps.push(Step::Compare { reader: field.type_id, writer: type_id, segment: PathSegment::FieldType(at) });
         }
         Ok(steps)
     }
@@ -394,15 +418,15 @@ fn by_name<'a>(types: &'a Types, branches: &[TypeId]) -> ByName<'a> {
 }
 
 /// The cost of examining a type, excluding nested types.
-fn size(shape: &Shape) -> usize {
+fn size(shape: &TypeKind) -> usize {
     match shape {
-        Shape::Record(record) => record.fields.len(),
-        Shape::Enum(of) => of.symbols.len(),
+        TypeKind::Record(record) => record.fields.len(),
+        TypeKind::Enum(enum_type) => enum_type.symbols.len(),
         _ => 1,
     }
 }
 
-fn names(reader: &Named, writer: &Named) -> Vec<Step> {
+fn name_steps(reader: &NamedAttributes, writer: &NamedAttributes) -> Vec<Step> {
     let (name, written) = (&reader.name, &writer.name);
     // An alias without a namespace does not apply to a type that has one.
     let is_alias = || {
@@ -412,7 +436,7 @@ fn names(reader: &Named, writer: &Named) -> Vec<Step> {
     if name.simple() == written.simple() || is_alias() {
         return Vec::new();
     }
-    vec![Step::Mismatch { why: Why::Name, spot: Spot::Word("name") }]
+    vec![Step::Mismatch { kind: MismatchKind::Name, segment: PathSegment::Keyword("name") }]
 }
 
 /// Returns the writer's symbols that the reader's enum lacks.
@@ -422,7 +446,7 @@ pub(super) fn missing_symbols<'a>(reader: &Enum, writer: &'a Enum) -> Vec<&'a st
 }
 
 /// Finds the writer field that matches a reader field by name or alias. Fails if several match.
-fn written_field<'a>(written: &'a Record, field: &Field) -> Result<Option<&'a Field>, ()> {
+fn writer_field<'a>(written: &'a Record, field: &Field) -> Result<Option<&'a Field>, ()> {
     let names = std::iter::once(&field.name).chain(&field.aliases);
     let mut found = names.filter_map(|name| written.field(name));
     let first = found.next();
@@ -430,7 +454,7 @@ fn written_field<'a>(written: &'a Record, field: &Field) -> Result<Option<&'a Fi
 }
 
 /// Avro's promotion rules for primitive types.
-fn reads(reader: Primitive, writer: Primitive) -> bool {
+fn can_read(reader: Primitive, writer: Primitive) -> bool {
     use Primitive::{Bytes, Double, Float, Int, Long, String};
     reader == writer
         || matches!(

@@ -66,7 +66,7 @@ pub(super) fn from_text(number: &str, precision: usize, scale: usize) -> Option<
 }
 
 /// Sign-extends an encoding to the size of a `fixed`; `None` if it is longer than that.
-pub(super) fn extended(bytes: &[u8], size_bytes: usize) -> Option<Vec<u8>> {
+pub(super) fn sign_extend(bytes: &[u8], size_bytes: usize) -> Option<Vec<u8>> {
     let mut extended = vec![sign_byte(*bytes.first()?); size_bytes.checked_sub(bytes.len())?];
     extended.extend_from_slice(bytes);
     Some(extended)
@@ -95,14 +95,14 @@ mod tests {
             let (text, bytes) = (value.to_string(), value.to_be_bytes());
             assert_eq!(to_text(&bytes, 0).unwrap(), text);
             let shortest = from_text(&text, 39, 0).unwrap();
-            assert_eq!(extended(&shortest, 16).unwrap(), bytes, "{value}");
+            assert_eq!(sign_extend(&shortest, 16).unwrap(), bytes, "{value}");
             let bits = 129 - if value < 0 { value.leading_ones() } else { value.leading_zeros() };
             assert_eq!(shortest.len(), bits.div_ceil(8) as usize, "{value}");
         }
     }
 
     #[test]
-    fn the_scale_places_the_point() {
+    fn scale_positions_the_decimal_point() {
         for (bytes, text) in [(&[7, 0xc6][..], "19.90"), (&[0xfb], "-0.05"), (&[0], "0.00")] {
             assert_eq!(to_text(bytes, 2).unwrap(), text);
             assert_eq!(from_text(text, 4, 2).unwrap(), bytes);

@@ -3,8 +3,8 @@
 
 use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
-use super::types::{Primitive, Record, Shape, TypeId, Types};
-use crate::Invalid;
+use super::types::{Primitive, Record, TypeId, TypeKind, Types};
+use crate::SchemaError;
 use crate::document::Quoted;
 use std::fmt::{self, Write as _};
 
@@ -13,16 +13,16 @@ const DEPTH_MAX: usize = 1000;
 
 /// Decodes a payload to JSON of at most about `max_bytes`. The limit is needed because zero-size items let a few bytes
 /// expand without bound. With `logical`, values of logical types are shown in readable form.
-pub(super) fn json(
+pub(super) fn to_json(
     types: &Types,
     root: TypeId,
     payload: &[u8],
     max_bytes: usize,
     logical: Option<LogicalTypes>,
-) -> Result<String, Invalid> {
-    let mut decoder = Decoder { types, payload, at: 0, out: String::new(), max_bytes, logical };
+) -> Result<String, SchemaError> {
+    let mut decoder = Decoder { types, payload, position: 0, out: String::new(), max_bytes, logical };
     // Confluent's serializers write top-level bytes without a length prefix.
-    if matches!(types[root].shape, Shape::Primitive(Primitive::Bytes)) {
+    if matches!(types[root].shape, TypeKind::Primitive(Primitive::Bytes)) {
         decoder.binary(root, payload);
     } else {
         decoder.value(root, 0)?;
@@ -33,15 +33,15 @@ pub(super) fn json(
 struct Decoder<'a> {
     types: &'a Types,
     payload: &'a [u8],
-    at: usize,
+    position: usize,
     out: String,
     max_bytes: usize,
     logical: Option<LogicalTypes>,
 }
 
 impl<'a> Decoder<'a> {
-    fn refusal(&self, why: impl fmt::Display) -> Invalid {
-        Invalid(format!("the payload was not written with this schema: at byte {}, {why}", self.at))
+    fn error(&self, reason: impl fmt::Display) -> SchemaError {
+        SchemaError(format!("the payload was not written with this schema: at byte {}, {reason}", self.position))
     }
 
     fn push(&mut self, text: fmt::Arguments<'_>) {
@@ -49,52 +49,51 @@ impl<'a> Decoder<'a> {
         let _ = self.out.write_fmt(text);
     }
 
-    fn value(&mut self, of: TypeId, depth: usize) -> Result<(), Invalid> {
+    fn value(&mut self, type_id: TypeId, depth: usize) -> Result<(), SchemaError> {
         if depth > DEPTH_MAX {
-            return Err(self.refusal(format!("values are nested more than {DEPTH_MAX} levels deep")));
+            return Err(self.error(format!("values are nested more than {DEPTH_MAX} levels deep")));
         }
         if self.out.len() > self.max_bytes {
-            return Err(self.refusal(format!("the JSON text is longer than {} bytes", self.max_bytes)));
+            return Err(self.error(format!("the JSON text is longer than {} bytes", self.max_bytes)));
         }
-        match &self.types[of].shape {
-            Shape::Primitive(primitive) => self.primitive(of, *primitive),
-            Shape::Array(items) => self.blocks(*items, depth, false),
-            Shape::Map(values) => self.blocks(*values, depth, true),
-            Shape::Union(branches) => self.union(branches, depth),
-            Shape::Record(record) => self.record(record, depth),
-            Shape::Enum(of) => {
-                let at = self.long()?;
-                let symbol = usize::try_from(at).ok().and_then(|at| of.symbols.get(at));
-                let symbol = symbol.ok_or_else(|| self.refusal(format!("enum index {at} is out of range")))?;
+        match &self.types[type_id].shape {
+            TypeKind::Primitive(primitive) => self.primitive(type_id, *primitive),
+            TypeKind::Array(items) => self.blocks(*items, depth, false),
+            TypeKind::Map(values) => self.blocks(*values, depth, true),
+            TypeKind::Union(branches) => self.union(branches, depth),
+            TypeKind::Record(record) => self.record(record, depth),
+            TypeKind::Enum(type_id) => {
+                let position = self.long()?;
+                let symbol = usize::try_from(position).ok().and_then(|position| type_id.symbols.get(position));
+                let symbol = symbol.ok_or_else(|| self.error(format!("enum index {position} is out of range")))?;
                 self.push(format_args!("{}", Quoted(symbol)));
                 Ok(())
             }
-            Shape::Fixed(fixed) => {
+            TypeKind::Fixed(fixed) => {
                 let bytes = self.take(fixed.size)?;
-                self.binary(of, bytes);
+                self.binary(type_id, bytes);
                 Ok(())
             }
-            Shape::Reference(_) => Err(self.refusal("the schema has an unresolved type")),
+            TypeKind::Reference(_) => Err(self.error("the schema has an unresolved type")),
         }
     }
 
-    fn primitive(&mut self, of: TypeId, primitive: Primitive) -> Result<(), Invalid> {
+    fn primitive(&mut self, type_id: TypeId, primitive: Primitive) -> Result<(), SchemaError> {
         match primitive {
             Primitive::Null => self.out.push_str("null"),
             Primitive::Boolean => match self.take(1)? {
                 [0] => self.out.push_str("false"),
                 [1] => self.out.push_str("true"),
-                _ => return Err(self.refusal("a boolean is neither 0 nor 1")),
+                _ => return Err(self.error("a boolean is neither 0 nor 1")),
             },
             Primitive::Int => {
                 let value = self.long()?;
-                let value =
-                    i32::try_from(value).map_err(|_| self.refusal(format!("{value} is too large for an int")))?;
-                self.integer(of, value.into());
+                let value = i32::try_from(value).map_err(|_| self.error(format!("{value} is too large for an int")))?;
+                self.integer(type_id, value.into());
             }
             Primitive::Long => {
                 let value = self.long()?;
-                self.integer(of, value);
+                self.integer(type_id, value);
             }
             Primitive::Float => {
                 let bytes = self.array()?;
@@ -105,20 +104,20 @@ impl<'a> Decoder<'a> {
                 self.out.push_str(&numbers::double(f64::from_le_bytes(bytes)));
             }
             Primitive::Bytes => {
-                let bytes = self.sized()?;
-                self.binary(of, bytes);
+                let bytes = self.length_prefixed()?;
+                self.binary(type_id, bytes);
             }
             Primitive::String => self.string()?,
         }
         Ok(())
     }
 
-    fn logical_type(&mut self, of: TypeId) -> Option<Logical> {
-        self.logical.as_mut()?.of(self.types, of)
+    fn logical_type(&mut self, type_id: TypeId) -> Option<Logical> {
+        self.logical.as_mut()?.get(self.types, type_id)
     }
 
-    fn integer(&mut self, of: TypeId, value: i64) {
-        if let Some(Logical::Temporal(logical)) = self.logical_type(of)
+    fn integer(&mut self, type_id: TypeId, value: i64) {
+        if let Some(Logical::Temporal(logical)) = self.logical_type(type_id)
             && let Some(json) = logical.to_json(value)
         {
             return self.out.push_str(&json);
@@ -126,8 +125,8 @@ impl<'a> Decoder<'a> {
         self.push(format_args!("{value}"));
     }
 
-    fn binary(&mut self, of: TypeId, bytes: &[u8]) {
-        if let Some(Logical::Binary(logical)) = self.logical_type(of)
+    fn binary(&mut self, type_id: TypeId, bytes: &[u8]) {
+        if let Some(Logical::Binary(logical)) = self.logical_type(type_id)
             && let Some(json) = logical.to_json(bytes)
         {
             return self.out.push_str(&json);
@@ -135,22 +134,23 @@ impl<'a> Decoder<'a> {
         self.characters(bytes);
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Invalid> {
-        let left = &self.payload[self.at..];
-        let taken = left.get(..length);
-        let taken = taken.ok_or_else(|| self.refusal(format!("expected {length} more bytes, found {}", left.len())))?;
-        self.at += length;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], SchemaError> {
+        let remaining = &self.payload[self.position..];
+        let taken = remaining.get(..length);
+        let taken =
+            taken.ok_or_else(|| self.error(format!("expected {length} more bytes, found {}", remaining.len())))?;
+        self.position += length;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Invalid> {
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], SchemaError> {
         let mut bytes = [0; N];
         bytes.copy_from_slice(self.take(N)?);
         Ok(bytes)
     }
 
     /// Reads a zigzag varint of up to ten bytes.
-    fn long(&mut self) -> Result<i64, Invalid> {
+    fn long(&mut self) -> Result<i64, SchemaError> {
         let mut bits = 0_u64;
         for shift in (0..64).step_by(7) {
             let byte = self.array::<1>()?[0];
@@ -159,17 +159,17 @@ impl<'a> Decoder<'a> {
                 return Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
             }
         }
-        Err(self.refusal("a varint is longer than 10 bytes"))
+        Err(self.error("a varint is longer than 10 bytes"))
     }
 
-    fn sized(&mut self) -> Result<&'a [u8], Invalid> {
+    fn length_prefixed(&mut self) -> Result<&'a [u8], SchemaError> {
         let length = self.long()?;
-        let length = usize::try_from(length).map_err(|_| self.refusal(format!("length {length} is negative")))?;
+        let length = usize::try_from(length).map_err(|_| self.error(format!("length {length} is negative")))?;
         self.take(length)
     }
 
-    fn string(&mut self) -> Result<(), Invalid> {
-        let text = String::from_utf8_lossy(self.sized()?);
+    fn string(&mut self) -> Result<(), SchemaError> {
+        let text = String::from_utf8_lossy(self.length_prefixed()?);
         self.push(format_args!("{}", Quoted(&text)));
         Ok(())
     }
@@ -180,7 +180,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads the blocks of an array or map. A negative count is followed by the block's size in bytes.
-    fn blocks(&mut self, of: TypeId, depth: usize, is_map: bool) -> Result<(), Invalid> {
+    fn blocks(&mut self, type_id: TypeId, depth: usize, is_map: bool) -> Result<(), SchemaError> {
         self.out.push(if is_map { '{' } else { '[' });
         let mut is_first = true;
         loop {
@@ -199,18 +199,18 @@ impl<'a> Decoder<'a> {
                     self.string()?;
                     self.out.push(':');
                 }
-                self.value(of, depth + 1)?;
+                self.value(type_id, depth + 1)?;
             }
         }
         self.out.push(if is_map { '}' } else { ']' });
         Ok(())
     }
 
-    fn union(&mut self, branches: &[TypeId], depth: usize) -> Result<(), Invalid> {
-        let at = self.long()?;
-        let branch = usize::try_from(at).ok().and_then(|at| branches.get(at));
-        let &branch = branch.ok_or_else(|| self.refusal(format!("union index {at} is out of range")))?;
-        if matches!(self.types[branch].shape, Shape::Primitive(Primitive::Null)) {
+    fn union(&mut self, branches: &[TypeId], depth: usize) -> Result<(), SchemaError> {
+        let position = self.long()?;
+        let branch = usize::try_from(position).ok().and_then(|position| branches.get(position));
+        let &branch = branch.ok_or_else(|| self.error(format!("union index {position} is out of range")))?;
+        if matches!(self.types[branch].shape, TypeKind::Primitive(Primitive::Null)) {
             self.out.push_str("null");
             return Ok(());
         }
@@ -221,12 +221,12 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn record(&mut self, record: &Record, depth: usize) -> Result<(), Invalid> {
+    fn record(&mut self, record: &Record, depth: usize) -> Result<(), SchemaError> {
         self.out.push('{');
-        for (at, field) in record.fields.iter().enumerate() {
-            let comma = if at > 0 { "," } else { "" };
+        for (position, field) in record.fields.iter().enumerate() {
+            let comma = if position > 0 { "," } else { "" };
             self.push(format_args!("{comma}{}:", Quoted(&field.name)));
-            self.value(field.of, depth + 1)?;
+            self.value(field.type_id, depth + 1)?;
         }
         self.out.push('}');
         Ok(())

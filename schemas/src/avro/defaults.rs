@@ -1,7 +1,7 @@
 //! Checks that a field's default is a valid value of its type.
 
 use super::numbers;
-use super::types::{Primitive, Record, Shape, TypeId, Types};
+use super::types::{Primitive, Record, TypeId, TypeKind, Types};
 use crate::document::Value;
 
 /// The maximum number of value-type comparisons per schema. Nested unions of records would otherwise take exponential
@@ -10,53 +10,65 @@ const COMPARED_MAX: usize = 2_000_000;
 
 /// The state of default validation for one schema.
 #[derive(Debug, Default)]
-pub(super) struct Measure {
+pub(super) struct DefaultValidator {
     compared: usize,
-    meets_reference: bool,
-    within: Option<TypeId>,
-    meets_open: bool,
+    saw_forward_reference: bool,
+    enclosing_record: Option<TypeId>,
+    saw_open_record: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fit {
-    /// The value is valid. `is_settled` is false if the check met an unresolved type, which accepts any object.
-    Yes {
-        is_settled: bool,
+pub(super) enum DefaultValidity {
+    /// The value is valid. `is_final` is false if the check met an unresolved type, which accepts any object.
+    Valid {
+        is_final: bool,
     },
-    No,
+    Invalid,
     TooLarge,
 }
 
-impl Measure {
+impl DefaultValidator {
     /// Checks a default value. As in Java, it may not contain a value of a record that is still being defined at the
-    /// field: the record `within`, or one that encloses it.
-    pub(super) fn fit(&mut self, types: &Types, of: TypeId, value: &Value, within: Option<TypeId>) -> Fit {
-        (self.meets_reference, self.meets_open, self.within) = (false, false, within);
-        let fits = self.fits(types, of, value);
-        match fits {
-            _ if self.compared > COMPARED_MAX => Fit::TooLarge,
-            true if !self.meets_open => Fit::Yes { is_settled: !self.meets_reference },
-            _ => Fit::No,
+    /// field: the record `enclosing_record`, or one that encloses it.
+    pub(super) fn validate(
+        &mut self,
+        types: &Types,
+        type_id: TypeId,
+        value: &Value,
+        enclosing_record: Option<TypeId>,
+    ) -> DefaultValidity {
+        (self.saw_forward_reference, self.saw_open_record, self.enclosing_record) = (false, false, enclosing_record);
+        let is_valid = self.is_valid(types, type_id, value);
+        match is_valid {
+            _ if self.compared > COMPARED_MAX => DefaultValidity::TooLarge,
+            true if !self.saw_open_record => DefaultValidity::Valid { is_final: !self.saw_forward_reference },
+            _ => DefaultValidity::Invalid,
         }
     }
 
-    fn fits(&mut self, types: &Types, of: TypeId, value: &Value) -> bool {
+    fn is_valid(&mut self, types: &Types, type_id: TypeId, value: &Value) -> bool {
         self.compared += 1;
         if self.compared > COMPARED_MAX {
             return false;
         }
-        match (&types[of].shape, value) {
-            (Shape::Primitive(primitive), _) => is_primitive(*primitive, value),
-            (Shape::Enum(_) | Shape::Fixed(_), _) => value.as_str().is_some(),
-            (Shape::Array(of), Value::Array(items)) => items.iter().all(|item| self.fits(types, *of, item)),
-            (Shape::Map(of), Value::Object(members)) => members.iter().all(|(_, value)| self.fits(types, *of, value)),
-            (Shape::Union(branches), _) => branches.iter().any(|branch| self.fits(types, *branch, value)),
-            (Shape::Record(record), Value::Object(members)) => {
-                self.meets_open |= self.within.is_some_and(|within| (record.begin..=of).contains(&within));
-                !self.meets_open && self.fits_record(types, record, members)
+        match (&types[type_id].shape, value) {
+            (TypeKind::Primitive(primitive), _) => is_primitive(*primitive, value),
+            (TypeKind::Enum(_) | TypeKind::Fixed(_), _) => value.as_str().is_some(),
+            (TypeKind::Array(type_id), Value::Array(items)) => {
+                items.iter().all(|item| self.is_valid(types, *type_id, item))
             }
-            (Shape::Reference(_), _) => {
-                self.meets_reference = true;
+            (TypeKind::Map(type_id), Value::Object(members)) => {
+                members.iter().all(|(_, value)| self.is_valid(types, *type_id, value))
+            }
+            (TypeKind::Union(branches), _) => branches.iter().any(|branch| self.is_valid(types, *branch, value)),
+            (TypeKind::Record(record), Value::Object(members)) => {
+                self.saw_open_record |= self
+                    .enclosing_record
+                    .is_some_and(|enclosing_record| (record.first_nested..=type_id).contains(&enclosing_record));
+                !self.saw_open_record && self.is_valid_record(types, record, members)
+            }
+            (TypeKind::Reference(_), _) => {
+                self.saw_forward_reference = true;
                 matches!(value, Value::Object(_))
             }
             _ => false,
@@ -64,11 +76,11 @@ impl Measure {
     }
 
     /// Missing fields take their own defaults, which are validated where they are declared.
-    fn fits_record(&mut self, types: &Types, record: &Record, members: &[(String, Value)]) -> bool {
+    fn is_valid_record(&mut self, types: &Types, record: &Record, members: &[(String, Value)]) -> bool {
         let mut required = record.required;
         for (name, value) in members {
             let Some(field) = record.field(name) else { continue };
-            if !self.fits(types, field.of, value) {
+            if !self.is_valid(types, field.type_id, value) {
                 return false;
             }
             required -= usize::from(field.default.is_none());

@@ -1,38 +1,38 @@
 //! Formats mismatches with Confluent Schema Registry's messages, and adds advice on how to fix them.
 
-use super::compatibility::{self, Failure, Mismatch, Why};
+use super::compatibility::{self, CompareError, Mismatch, MismatchKind};
 use super::normalize::java_order;
-use super::types::{Field, Primitive, Shape, TypeId, Types};
+use super::types::{Field, Primitive, TypeId, TypeKind, Types};
 use crate::Difference;
 
 /// Reporting stops after this many bytes, because each difference may list all symbols of an enum.
-const TOLD_MAX_BYTES: usize = 256 * 1024;
+const REPORT_MAX_BYTES: usize = 256 * 1024;
 
 pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec<Difference> {
     match compatibility::mismatches(reader, writer) {
         Ok(mismatches) => {
-            let words = Words { reader: reader.0, writer: writer.0 };
-            let mut told_bytes = 0;
-            let told = mismatches.iter().map(|mismatch| words.difference(mismatch)).take_while(|difference| {
-                let is_wanted = told_bytes < TOLD_MAX_BYTES;
+            let formatter = MismatchFormatter { reader: reader.0, writer: writer.0 };
+            let mut reported_bytes = 0;
+            let reported = mismatches.iter().map(|mismatch| formatter.difference(mismatch)).take_while(|difference| {
+                let is_wanted = reported_bytes < REPORT_MAX_BYTES;
                 let more = difference.additional_info.iter().chain(&difference.advice).map(String::len);
-                told_bytes += more.fold(difference.description.len(), usize::max);
+                reported_bytes += more.fold(difference.description.len(), usize::max);
                 is_wanted
             });
-            told.collect()
+            reported.collect()
         }
-        Err(Failure::TooLarge) => vec![Difference {
+        Err(CompareError::TooLarge) => vec![Difference {
             error_type: "TOO_LARGE",
             description: "The %s schema and the %s schema have too many types to be compared".to_owned(),
             additional_info: None,
             advice: Some("move large unions and records into separate schemas".to_owned()),
         }],
-        Err(Failure::Ambiguous { record, at }) => vec![ambiguous(reader.0, record, at)],
+        Err(CompareError::Ambiguous { record, at }) => vec![ambiguous(reader.0, record, at)],
     }
 }
 
 fn ambiguous(types: &Types, record: TypeId, at: usize) -> Difference {
-    let field = field_in_words(types, (record, at));
+    let field = describe_field(types, (record, at));
     Difference {
         error_type: "AMBIGUOUS_FIELD",
         description: format!("The {field} in the %s schema matches several fields in the %s schema"),
@@ -41,35 +41,35 @@ fn ambiguous(types: &Types, record: TypeId, at: usize) -> Difference {
     }
 }
 
-struct Words<'a> {
+struct MismatchFormatter<'a> {
     reader: &'a Types,
     writer: &'a Types,
 }
 
-impl Words<'_> {
+impl MismatchFormatter<'_> {
     fn difference(&self, mismatch: &Mismatch) -> Difference {
         let (info, path) = (self.info(mismatch), &mismatch.path);
-        let (error_type, description) = match mismatch.why {
-            Why::FixedSize => (
+        let (error_type, description) = match mismatch.kind {
+            MismatchKind::FixedSize => (
                 "FIXED_SIZE_MISMATCH",
                 format!(
                     "The size of FIXED type field at path '{path}' in the %s schema does not match with the %s schema"
                 ),
             ),
-            Why::Type => (
+            MismatchKind::Type => (
                 "TYPE_MISMATCH",
                 format!("The type (path '{path}') of a field in the %s schema does not match with the %s schema"),
             ),
-            Why::Name => ("NAME_MISMATCH", format!("The name of the schema has changed (path '{path}')")),
-            Why::EnumSymbols => (
+            MismatchKind::Name => ("NAME_MISMATCH", format!("The name of the schema has changed (path '{path}')")),
+            MismatchKind::EnumSymbols => (
                 "MISSING_ENUM_SYMBOLS",
                 format!("The %s schema is missing enum symbols '{info}' at path '{path}' in the %s schema"),
             ),
-            Why::UnionBranch(_) => (
+            MismatchKind::UnionBranch(_) => (
                 "MISSING_UNION_BRANCH",
                 format!("The %s schema is missing a type inside a union field at path '{path}' in the %s schema"),
             ),
-            Why::MissingDefault => (
+            MismatchKind::MissingDefault => (
                 "READER_FIELD_MISSING_DEFAULT_VALUE",
                 format!(
                     "The field '{info}' at path '{path}' in the %s schema has no default value and is missing in the \
@@ -83,21 +83,21 @@ impl Words<'_> {
     /// The detail message of Avro's Java library.
     fn info(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
-        match &mismatch.why {
-            Why::Name => format!("expected: {}", writer.full_name()),
-            Why::FixedSize => match (&reader.shape, &writer.shape) {
-                (Shape::Fixed(reader), Shape::Fixed(writer)) => {
+        match &mismatch.kind {
+            MismatchKind::Name => format!("expected: {}", writer.full_name()),
+            MismatchKind::FixedSize => match (&reader.shape, &writer.shape) {
+                (TypeKind::Fixed(reader), TypeKind::Fixed(writer)) => {
                     format!("expected: {}, found: {}", writer.size, reader.size)
                 }
                 _ => String::new(),
             },
-            Why::EnumSymbols => format!("[{}]", self.missing_symbols(mismatch)),
-            Why::MissingDefault => self.field(mismatch).map_or_else(String::new, |field| field.name.clone()),
-            Why::Type => {
+            MismatchKind::EnumSymbols => format!("[{}]", self.missing_symbols(mismatch)),
+            MismatchKind::MissingDefault => self.field(mismatch).map_or_else(String::new, |field| field.name.clone()),
+            MismatchKind::Type => {
                 let (reader, writer) = (reader.kind().to_uppercase(), writer.kind().to_uppercase());
                 format!("reader type: {reader} not compatible with writer type: {writer}")
             }
-            Why::UnionBranch(branch) => {
+            MismatchKind::UnionBranch(branch) => {
                 format!("reader union lacking writer type: {}", self.writer[*branch].kind().to_uppercase())
             }
         }
@@ -105,7 +105,7 @@ impl Words<'_> {
 
     fn missing_symbols(&self, mismatch: &Mismatch) -> String {
         match (&self.reader[mismatch.reader].shape, &self.writer[mismatch.writer].shape) {
-            (Shape::Enum(reader), Shape::Enum(writer)) => {
+            (TypeKind::Enum(reader), TypeKind::Enum(writer)) => {
                 let mut missing = compatibility::missing_symbols(reader, writer);
                 missing.sort_by(|a, b| java_order(a, b));
                 missing.join(", ")
@@ -117,7 +117,7 @@ impl Words<'_> {
     fn field(&self, mismatch: &Mismatch) -> Option<&Field> {
         let (record, at) = mismatch.field?;
         match &self.reader[record].shape {
-            Shape::Record(record) => record.fields.get(at),
+            TypeKind::Record(record) => record.fields.get(at),
             _ => None,
         }
     }
@@ -125,63 +125,63 @@ impl Words<'_> {
     /// The advice is neutral, because this code does not know which of the two schemas is the new one.
     fn advice(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
-        let field = mismatch.field.map_or("schema".to_owned(), |field| field_in_words(self.reader, field));
-        match &mismatch.why {
-            Why::Name => {
+        let field = mismatch.field.map_or("schema".to_owned(), |field| describe_field(self.reader, field));
+        match &mismatch.kind {
+            MismatchKind::Name => {
                 let (old, new) = (writer.full_name(), reader.full_name());
                 format!("keep the name {old}, or give {new} the alias \"{old}\"")
             }
-            Why::FixedSize => match &writer.shape {
-                Shape::Fixed(fixed) => format!("keep the size of {} at {} bytes", writer.full_name(), fixed.size),
+            MismatchKind::FixedSize => match &writer.shape {
+                TypeKind::Fixed(fixed) => format!("keep the size of {} at {} bytes", writer.full_name(), fixed.size),
                 _ => String::new(),
             },
-            Why::EnumSymbols => {
+            MismatchKind::EnumSymbols => {
                 let (name, missing) = (reader.full_name(), self.missing_symbols(mismatch));
                 format!("keep the symbols {missing}, or give the enum {name} a \"default\" for unknown symbols")
             }
-            Why::MissingDefault => {
-                let default = self.field(mismatch).map_or("null", |field| self.example(field.of));
+            MismatchKind::MissingDefault => {
+                let default = self.field(mismatch).map_or("null", |field| self.example(field.type_id));
                 format!("give the {field} a default, such as {default}, or include it in both schemas")
             }
-            Why::Type => {
+            MismatchKind::Type => {
                 let (read, written) = (reader.full_name(), writer.full_name());
                 format!(
                     "data written as {written} cannot be read as {read}: keep the type of the {field}, or use a \
                      union of both types"
                 )
             }
-            Why::UnionBranch(branch) => {
+            MismatchKind::UnionBranch(branch) => {
                 format!("keep {} among the types of the {field}", self.writer[*branch].full_name())
             }
         }
     }
 
     /// Returns an example of a valid default for a type.
-    fn example(&self, of: TypeId) -> &'static str {
-        match &self.reader[of].shape {
-            Shape::Primitive(Primitive::Null) => "null",
-            Shape::Primitive(Primitive::Boolean) => "false",
-            Shape::Primitive(Primitive::Int | Primitive::Long | Primitive::Float | Primitive::Double) => "0",
-            Shape::Primitive(Primitive::Bytes | Primitive::String) => "\"\"",
-            Shape::Array(_) => "[]",
-            Shape::Map(_) => "{}",
-            Shape::Union(branches) => match branches.first() {
+    fn example(&self, type_id: TypeId) -> &'static str {
+        match &self.reader[type_id].shape {
+            TypeKind::Primitive(Primitive::Null) => "null",
+            TypeKind::Primitive(Primitive::Boolean) => "false",
+            TypeKind::Primitive(Primitive::Int | Primitive::Long | Primitive::Float | Primitive::Double) => "0",
+            TypeKind::Primitive(Primitive::Bytes | Primitive::String) => "\"\"",
+            TypeKind::Array(_) => "[]",
+            TypeKind::Map(_) => "{}",
+            TypeKind::Union(branches) => match branches.first() {
                 Some(&first) if branches.iter().all(|&branch| self.reader[branch].kind() != "null") => {
                     self.example(first)
                 }
                 _ => "null",
             },
-            Shape::Record(_) | Shape::Enum(_) | Shape::Fixed(_) | Shape::Reference(_) => {
+            TypeKind::Record(_) | TypeKind::Enum(_) | TypeKind::Fixed(_) | TypeKind::Reference(_) => {
                 "null with \"null\" among its types"
             }
         }
     }
 }
 
-fn field_in_words(types: &Types, (record, at): (TypeId, usize)) -> String {
+fn describe_field(types: &Types, (record, at): (TypeId, usize)) -> String {
     match &types[record].shape {
-        Shape::Record(of) => match of.fields.get(at) {
-            Some(field) => format!("field \"{}\" of {}", field.name, of.named.name.full()),
+        TypeKind::Record(record_type) => match record_type.fields.get(at) {
+            Some(field) => format!("field \"{}\" of {}", field.name, record_type.named.name.full()),
             None => "field".to_owned(),
         },
         _ => "field".to_owned(),

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 
-use super::types::{Shape, TypeId, Types};
+use super::types::{TypeId, TypeKind, Types};
 use super::{decimal, logical};
 use crate::document::Value;
 use crate::framing::SchemaId;
@@ -58,7 +58,7 @@ impl LogicalTypes {
         LogicalTypes { scope, cache: HashMap::new() }
     }
 
-    pub(super) fn of(&mut self, types: &Types, id: TypeId) -> Option<Logical> {
+    pub(super) fn get(&mut self, types: &Types, id: TypeId) -> Option<Logical> {
         if types[id].properties.is_empty() {
             return None;
         }
@@ -69,8 +69,8 @@ impl LogicalTypes {
 }
 
 fn find(types: &Types, id: TypeId) -> Option<Logical> {
-    let fixed_bytes = if let Shape::Fixed(fixed) = &types[id].shape { Some(fixed.size) } else { None };
-    Some(match logical::of(types, id)? {
+    let fixed_bytes = if let TypeKind::Fixed(fixed) = &types[id].shape { Some(fixed.size) } else { None };
+    Some(match logical::logical_type_name(types, id)? {
         "decimal" if fixed_bytes.is_none_or(|size| size <= decimal::SIZE_MAX_BYTES) => {
             let (precision, scale) = logical::decimal(&types[id])?;
             let (precision, scale) = (usize::try_from(precision).ok()?, usize::try_from(scale).ok()?);
@@ -81,7 +81,7 @@ fn find(types: &Types, id: TypeId) -> Option<Logical> {
         "date" => Logical::Temporal(Temporal::Date),
         name => {
             let (kind, unit) = name.rsplit_once('-')?;
-            let (_, digits) = [("millis", 3), ("micros", 6), ("nanos", 9)].into_iter().find(|one| one.0 == unit)?;
+            let (_, digits) = [("millis", 3), ("micros", 6), ("nanos", 9)].into_iter().find(|entry| entry.0 == unit)?;
             Logical::Temporal(match kind {
                 "time" => Temporal::Time { digits },
                 _ => Temporal::Timestamp { digits, is_utc: kind == "timestamp" },
@@ -115,7 +115,8 @@ impl Temporal {
 
     /// Parses the readable form. The error describes the expected format.
     pub(super) fn parse(self, text: &str) -> Result<i64, String> {
-        let of_time = |time: NaiveDateTime, digits| units(time.and_utc().timestamp(), time.nanosecond(), digits);
+        let timestamp_units =
+            |time: NaiveDateTime, digits| units(time.and_utc().timestamp(), time.nanosecond(), digits);
         let (value, example, digits) = match self {
             Temporal::Date => {
                 let midnight = text.parse::<NaiveDate>().map(|date| date.and_time(NaiveTime::MIN).and_utc());
@@ -123,16 +124,17 @@ impl Temporal {
                 return days.map_err(|_| "a date such as \"2026-01-31\"".to_owned());
             }
             Temporal::Time { digits } => {
-                let of_day =
+                let time_of_day_units =
                     |time: NaiveTime| units(time.num_seconds_from_midnight().into(), time.nanosecond(), digits);
-                (text.parse().ok().and_then(of_day), "a time such as \"12:30:00.250\"", digits)
+                (text.parse().ok().and_then(time_of_day_units), "a time such as \"12:30:00.250\"", digits)
             }
             Temporal::Timestamp { digits, is_utc: true } => {
-                let value = DateTime::parse_from_rfc3339(text).ok().and_then(|time| of_time(time.naive_utc(), digits));
+                let value =
+                    DateTime::parse_from_rfc3339(text).ok().and_then(|time| timestamp_units(time.naive_utc(), digits));
                 (value, "a timestamp such as \"2026-01-31T12:30:00.250Z\"", digits)
             }
             Temporal::Timestamp { digits, is_utc: false } => {
-                let value = text.parse().ok().and_then(|time| of_time(time, digits));
+                let value = text.parse().ok().and_then(|time| timestamp_units(time, digits));
                 (value, "a local timestamp such as \"2026-01-31T12:30:00.250\"", digits)
             }
         };
@@ -165,7 +167,7 @@ impl Binary {
         Some(match (self, value) {
             (Binary::Decimal { precision, scale, fixed_bytes }, Value::Number(number)) => {
                 let bytes = decimal::from_text(number, precision, scale);
-                let bytes = bytes.and_then(|bytes| decimal::extended(&bytes, fixed_bytes.unwrap_or(bytes.len())));
+                let bytes = bytes.and_then(|bytes| decimal::sign_extend(&bytes, fixed_bytes.unwrap_or(bytes.len())));
                 bytes.ok_or_else(|| format!("a decimal with precision {precision} and scale {scale}"))
             }
             // Avro's own form has 16 characters.
@@ -194,14 +196,14 @@ fn uuid(text: &str) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Budget, Kind, Schema, Strictness};
+    use crate::{Budget, Schema, SchemaKind, Strictness};
 
     const DECIMAL: &str = r#""bytes","logicalType":"decimal","precision":4,"scale":2"#;
     const UUID: &str = r#""fixed","name":"F","size":16,"logicalType":"uuid""#;
     const DURATION: &str = r#""fixed","name":"F","size":12,"logicalType":"duration""#;
 
     fn parsed(text: &str) -> Schema {
-        Schema::parse(Kind::Avro, text, &[], Strictness::Known).unwrap()
+        Schema::parse(SchemaKind::Avro, text, &[], Strictness::Stored).unwrap()
     }
 
     fn array_of(type_and_properties: &str) -> Schema {

@@ -9,6 +9,7 @@ mod decode;
 mod defaults;
 mod differences;
 mod encode;
+mod equality;
 mod logical;
 mod logical_json;
 mod names;
@@ -16,14 +17,13 @@ mod normalize;
 mod numbers;
 mod parse;
 mod print;
-mod same;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod types;
 
-use crate::tags::{Change, Tagged};
-use crate::{Budget, Difference, Import, Invalid, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
+use crate::tags::{TagChange, TaggedEntity};
+use crate::{Budget, Difference, Import, SchemaError, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
 pub use logical_json::LogicalScope;
 use logical_json::LogicalTypes;
 use parse::Parser;
@@ -42,16 +42,18 @@ pub struct Schema {
 }
 
 impl Schema {
-    pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
+    pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, SchemaError> {
         Schema::read(text, imports, strictness, Budget::for_input(input_bytes(text, imports)))
     }
 
-    fn read(text: &str, imports: &[Import], strictness: Strictness, budget: Budget) -> Result<Schema, Invalid> {
+    fn read(text: &str, imports: &[Import], strictness: Strictness, budget: Budget) -> Result<Schema, SchemaError> {
         let mut parser = Parser::new(strictness, budget);
         let mut imported = Vec::with_capacity(imports.len());
         for import in imports {
             let read = parser.read(&import.text);
-            imported.push(read.map_err(|Invalid(why)| Invalid(format!("the reference {}: {why}", import.name)))?);
+            imported.push(
+                read.map_err(|SchemaError(reason)| SchemaError(format!("the reference {}: {reason}", import.name)))?,
+            );
         }
         let root = parser.read(text)?;
         let types = parser.into_types();
@@ -82,11 +84,11 @@ impl Schema {
         if format == "resolved" { print::text(&self.types, self.root, &[]).ok() } else { None }
     }
 
-    pub(crate) fn tags(&self) -> Result<Vec<Tagged>, Invalid> {
+    pub(crate) fn tags(&self) -> Result<Vec<TaggedEntity>, SchemaError> {
         tags::list(&self.types, self.root)
     }
 
-    pub(crate) fn text_with_tags(&self, changes: &[Change]) -> Result<String, Invalid> {
+    pub(crate) fn text_with_tags(&self, changes: &[TagChange]) -> Result<String, SchemaError> {
         tags::change(&self.text, changes)
     }
 
@@ -94,8 +96,8 @@ impl Schema {
         differences::between((&self.types, self.root), (&writer.types, writer.root))
     }
 
-    pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
-        decode::json(&self.types, self.root, payload, budget.limit_bytes(), None)
+    pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, SchemaError> {
+        decode::to_json(&self.types, self.root, payload, budget.limit_bytes(), None)
     }
 
     pub(crate) fn decode_logical(
@@ -103,12 +105,12 @@ impl Schema {
         payload: &[u8],
         budget: &Budget,
         scope: LogicalScope,
-    ) -> Result<String, Invalid> {
-        decode::json(&self.types, self.root, payload, budget.limit_bytes(), Some(LogicalTypes::new(scope)))
+    ) -> Result<String, SchemaError> {
+        decode::to_json(&self.types, self.root, payload, budget.limit_bytes(), Some(LogicalTypes::new(scope)))
     }
 
-    pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
-        encode::payload(&self.types, self.root, json, budget)
+    pub(crate) fn encode(&self, json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
+        encode::to_binary(&self.types, self.root, json, budget)
     }
 }
 

@@ -5,11 +5,11 @@
 pub(super) struct Name {
     full: String,
     /// Where the simple name begins in `full`; 0 without a namespace.
-    simple_at: usize,
+    simple_start: usize,
 }
 
 /// Built-in type names. A type with such a simple name is always printed with its namespace, to avoid ambiguity.
-const TYPE_WORDS: [&str; 14] = [
+const TYPE_KEYWORDS: [&str; 14] = [
     "record", "enum", "array", "map", "union", "fixed", "string", "bytes", "int", "long", "float", "double", "boolean",
     "null",
 ];
@@ -19,8 +19,8 @@ impl Name {
     pub(super) fn new(name: &str, namespace: Option<&str>) -> Name {
         let (space, simple) = name.rsplit_once('.').map_or((namespace, name), |(space, simple)| (Some(space), simple));
         match space.filter(|space| !space.is_empty()) {
-            Some(space) => Name { full: [space, ".", simple].concat(), simple_at: space.len() + 1 },
-            None => Name { full: simple.to_owned(), simple_at: 0 },
+            Some(space) => Name { full: [space, ".", simple].concat(), simple_start: space.len() + 1 },
+            None => Name { full: simple.to_owned(), simple_start: 0 },
         }
     }
 
@@ -29,17 +29,17 @@ impl Name {
     }
 
     pub(super) fn simple(&self) -> &str {
-        &self.full[self.simple_at..]
+        &self.full[self.simple_start..]
     }
 
     pub(super) fn namespace(&self) -> Option<&str> {
-        (self.simple_at > 0).then(|| &self.full[..self.simple_at - 1])
+        (self.simple_start > 0).then(|| &self.full[..self.simple_start - 1])
     }
 
     /// Returns the name as written inside `namespace`.
-    pub(super) fn within(&self, namespace: Option<&str>) -> &str {
-        let is_near = self.namespace().is_some() && self.namespace() == namespace;
-        if is_near && !TYPE_WORDS.contains(&self.simple()) { self.simple() } else { self.full() }
+    pub(super) fn relative_to(&self, namespace: Option<&str>) -> &str {
+        let is_same_namespace = self.namespace().is_some() && self.namespace() == namespace;
+        if is_same_namespace && !TYPE_KEYWORDS.contains(&self.simple()) { self.simple() } else { self.full() }
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_brings_its_namespace_or_takes_the_one_around() {
+    fn name_uses_its_own_or_the_enclosing_namespace() {
         let name = Name::new("a.b.C", Some("x"));
         assert_eq!((name.full(), name.namespace(), name.simple()), ("a.b.C", Some("a.b"), "C"));
         assert_eq!(Name::new("C", Some("x")).full(), "x.C");
@@ -63,9 +63,9 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_short_in_its_own_namespace_unless_it_is_a_word_for_a_type() {
-        assert_eq!(Name::new("a.C", None).within(Some("a")), "C");
-        assert_eq!(Name::new("a.C", None).within(Some("b")), "a.C");
-        assert_eq!(Name::new("a.string", None).within(Some("a")), "a.string");
+    fn name_is_short_in_its_own_namespace_unless_it_is_a_type_keyword() {
+        assert_eq!(Name::new("a.C", None).relative_to(Some("a")), "C");
+        assert_eq!(Name::new("a.C", None).relative_to(Some("b")), "a.C");
+        assert_eq!(Name::new("a.string", None).relative_to(Some("a")), "a.string");
     }
 }

@@ -3,57 +3,57 @@
 //! As in Confluent Schema Registry, the result is parsed and printed once more. This has side effects: an `error`
 //! becomes a `record`, and a type without a namespace takes the enclosing one.
 
-use super::types::{Field, Named, Order, Primitive, Shape, Type, TypeId, Types};
+use super::types::{Field, NamedAttributes, Order, Primitive, Type, TypeId, TypeKind, Types};
 use super::{logical, numbers};
 use crate::document::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 
-/// Returns the intermediate text to parse again. Types named in `known` are referenced, not defined.
-pub(super) fn text<'a>(types: &'a Types, root: TypeId, known: &[&'a str]) -> String {
-    let mut normalizer = Normalizer { types, known: known.iter().copied().collect(), out: String::new() };
-    normalizer.any(root);
+/// Returns the intermediate text to parse again. Types named in `defined` are referenced, not defined.
+pub(super) fn text<'a>(types: &'a Types, root: TypeId, defined: &[&'a str]) -> String {
+    let mut normalizer = Normalizer { types, defined: defined.iter().copied().collect(), out: String::new() };
+    normalizer.write_type(root);
     normalizer.out
 }
 
 struct Normalizer<'a> {
     types: &'a Types,
-    known: HashSet<&'a str>,
+    defined: HashSet<&'a str>,
     out: String,
 }
 
 impl<'a> Normalizer<'a> {
     /// Needs no depth limit, because it recurses no deeper than `print` did during parsing.
-    fn any(&mut self, id: TypeId) {
-        let of = &self.types[id];
-        if let Shape::Union(branches) = &of.shape {
+    fn write_type(&mut self, id: TypeId) {
+        let ty = &self.types[id];
+        if let TypeKind::Union(branches) = &ty.shape {
             self.out.push('[');
             for (at, &branch) in branches.iter().enumerate() {
                 self.comma(at);
-                self.any(branch);
+                self.write_type(branch);
             }
             self.out.push(']');
             return;
         }
-        if matches!(of.shape, Shape::Primitive(_)) && of.properties.is_empty() {
-            self.push(format_args!("\"{}\"", of.kind()));
+        if matches!(ty.shape, TypeKind::Primitive(_)) && ty.properties.is_empty() {
+            self.push(format_args!("\"{}\"", ty.kind()));
             return;
         }
-        if let Some(named) = of.named() {
-            if !self.known.insert(named.name.full()) {
+        if let Some(named) = ty.named() {
+            if !self.defined.insert(named.name.full()) {
                 self.push(format_args!("{}", Quoted(named.name.full())));
                 return;
             }
-            self.push(format_args!("{{\"name\":{},\"type\":\"{}\"", Quoted(named.name.full()), of.kind()));
+            self.push(format_args!("{{\"name\":{},\"type\":\"{}\"", Quoted(named.name.full()), ty.kind()));
         } else {
-            self.push(format_args!("{{\"type\":\"{}\"", of.kind()));
+            self.push(format_args!("{{\"type\":\"{}\"", ty.kind()));
         }
-        self.shape(of);
+        self.shape(ty);
         self.logical_type(id);
-        if let Some(named) = of.named() {
-            self.complex(named);
+        if let Some(named) = ty.named() {
+            self.doc_and_aliases(named);
         }
-        self.properties(&of.properties);
+        self.properties(&ty.properties);
         self.out.push('}');
     }
 
@@ -68,17 +68,17 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    fn shape(&mut self, of: &'a Type) {
-        match &of.shape {
-            Shape::Array(items) => {
+    fn shape(&mut self, ty: &'a Type) {
+        match &ty.shape {
+            TypeKind::Array(items) => {
                 self.out.push_str(",\"items\":");
-                self.any(*items);
+                self.write_type(*items);
             }
-            Shape::Map(values) => {
+            TypeKind::Map(values) => {
                 self.out.push_str(",\"values\":");
-                self.any(*values);
+                self.write_type(*values);
             }
-            Shape::Record(record) => {
+            TypeKind::Record(record) => {
                 self.out.push_str(",\"fields\":[");
                 for (at, field) in record.fields.iter().enumerate() {
                     self.comma(at);
@@ -86,15 +86,15 @@ impl<'a> Normalizer<'a> {
                 }
                 self.out.push(']');
             }
-            Shape::Enum(of) => {
+            TypeKind::Enum(ty) => {
                 self.out.push_str(",\"symbols\":");
-                self.names(of.symbols.iter().map(String::as_str));
-                if let Some(default) = &of.default {
+                self.names(ty.symbols.iter().map(String::as_str));
+                if let Some(default) = &ty.default {
                     self.push(format_args!(",\"default\":{}", Quoted(default)));
                 }
             }
-            Shape::Fixed(fixed) => self.push(format_args!(",\"size\":{}", fixed.size)),
-            Shape::Primitive(_) | Shape::Union(_) | Shape::Reference(_) => {}
+            TypeKind::Fixed(fixed) => self.push(format_args!(",\"size\":{}", fixed.size)),
+            TypeKind::Primitive(_) | TypeKind::Union(_) | TypeKind::Reference(_) => {}
         }
     }
 
@@ -107,7 +107,7 @@ impl<'a> Normalizer<'a> {
         self.out.push(']');
     }
 
-    fn sorted_names<'n>(&mut self, names: impl Iterator<Item = &'n str>) {
+    fn sorted_aliases<'n>(&mut self, names: impl Iterator<Item = &'n str>) {
         let mut names: Vec<&str> = names.collect();
         if !names.is_empty() {
             names.sort_by(|a, b| java_order(a, b));
@@ -116,7 +116,7 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    fn complex(&mut self, named: &Named) {
+    fn doc_and_aliases(&mut self, named: &NamedAttributes) {
         if let Some(doc) = named.doc.as_deref().filter(|doc| !doc.is_empty()) {
             self.push(format_args!(",\"doc\":{}", Quoted(doc)));
         }
@@ -127,20 +127,20 @@ impl<'a> Normalizer<'a> {
             _ => alias.full().to_owned(),
         });
         let aliases: Vec<String> = aliases.collect();
-        self.sorted_names(aliases.iter().map(String::as_str));
+        self.sorted_aliases(aliases.iter().map(String::as_str));
     }
 
     fn field(&mut self, field: &Field) {
         self.push(format_args!("{{\"name\":{},\"type\":", Quoted(&field.name)));
-        self.any(field.of);
+        self.write_type(field.type_id);
         if field.order != Order::Ascending {
             self.push(format_args!(",\"order\":\"{}\"", field.order.name()));
         }
         if let Some(doc) = &field.doc {
             self.push(format_args!(",\"doc\":{}", Quoted(doc)));
         }
-        self.sorted_names(field.aliases.iter().map(String::as_str));
-        if let Some(default) = field.default.as_ref().and_then(|default| self.default(Some(field.of), default)) {
+        self.sorted_aliases(field.aliases.iter().map(String::as_str));
+        if let Some(default) = field.default.as_ref().and_then(|default| self.default(Some(field.type_id), default)) {
             self.push(format_args!(",\"default\":{}", sorted(&default)));
         }
         self.properties(&field.properties);
@@ -150,7 +150,7 @@ impl<'a> Normalizer<'a> {
     /// Writes the logical type before the other properties. It is repeated among them, but parsing keeps this first
     /// position.
     fn logical_type(&mut self, id: TypeId) {
-        let Some(name) = logical::of(self.types, id) else { return };
+        let Some(name) = logical::logical_type_name(self.types, id) else { return };
         self.push(format_args!(",\"{}\":{}", logical::PROPERTY, Quoted(name)));
         if let Some((precision, scale)) = logical::decimal(&self.types[id]).filter(|_| name == "decimal") {
             self.push(format_args!(",\"precision\":{precision}"));
@@ -170,47 +170,47 @@ impl<'a> Normalizer<'a> {
 
     /// Converts a default to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where Java's
     /// conversion fails; it considers only the first branch of a union.
-    fn default(&self, of: Option<TypeId>, value: &Value) -> Option<Value> {
-        let shape = of.map(|of| &self.types[of].shape);
-        if let Some(Shape::Union(branches)) = shape {
+    fn default(&self, ty: Option<TypeId>, value: &Value) -> Option<Value> {
+        let shape = ty.map(|ty| &self.types[ty].shape);
+        if let Some(TypeKind::Union(branches)) = shape {
             return self.default(branches.first().copied(), value);
         }
         match value {
             Value::Null | Value::Bool(_) => Some(value.clone()),
             Value::Number(digits) => default_number(shape, digits).map(Value::Number),
             Value::String(text) => match shape {
-                None | Some(Shape::Enum(_) | Shape::Primitive(Primitive::String)) => Some(value.clone()),
-                Some(Shape::Fixed(_) | Shape::Primitive(Primitive::Bytes)) => {
+                None | Some(TypeKind::Enum(_) | TypeKind::Primitive(Primitive::String)) => Some(value.clone()),
+                Some(TypeKind::Fixed(_) | TypeKind::Primitive(Primitive::Bytes)) => {
                     Some(Value::String(text.chars().map(|char| if char > '\u{ff}' { '?' } else { char }).collect()))
                 }
                 _ => None,
             },
             Value::Array(items) => {
-                let of = if let Some(Shape::Array(of)) = shape { Some(*of) } else { None };
-                Some(Value::Array(items.iter().map(|item| self.inner_default(of, item)).collect()))
+                let ty = if let Some(TypeKind::Array(ty)) = shape { Some(*ty) } else { None };
+                Some(Value::Array(items.iter().map(|item| self.inner_default(ty, item)).collect()))
             }
             Value::Object(members) => {
-                let of = |name: &str| match shape? {
-                    Shape::Map(of) => Some(*of),
-                    Shape::Record(record) => record.field(name).map(|field| field.of),
+                let ty = |name: &str| match shape? {
+                    TypeKind::Map(ty) => Some(*ty),
+                    TypeKind::Record(record) => record.field(name).map(|field| field.type_id),
                     _ => None,
                 };
-                let members = members.iter().map(|(name, value)| (name.clone(), self.inner_default(of(name), value)));
+                let members = members.iter().map(|(name, value)| (name.clone(), self.inner_default(ty(name), value)));
                 Some(Value::Object(members.collect()))
             }
         }
     }
 
     /// Keeps a nested value unchanged if it cannot be converted. Java fails in that case.
-    fn inner_default(&self, of: Option<TypeId>, value: &Value) -> Value {
-        self.default(of, value).unwrap_or_else(|| value.clone())
+    fn inner_default(&self, ty: Option<TypeId>, value: &Value) -> Value {
+        self.default(ty, value).unwrap_or_else(|| value.clone())
     }
 }
 
-fn default_number(shape: Option<&Shape>, digits: &str) -> Option<String> {
+fn default_number(shape: Option<&TypeKind>, digits: &str) -> Option<String> {
     let primitive = match shape {
         None => None,
-        Some(Shape::Primitive(primitive)) => Some(*primitive),
+        Some(TypeKind::Primitive(primitive)) => Some(*primitive),
         Some(_) => return None,
     };
     let is_integer = numbers::is_integer(digits);

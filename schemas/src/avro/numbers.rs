@@ -45,24 +45,24 @@ pub(super) fn parse_text(text: &str) -> Option<f64> {
 /// Formats a `double` as JSON. NaN and the infinities are quoted.
 pub(super) fn double(value: f64) -> String {
     if !value.is_finite() {
-        return special(value);
+        return non_finite(value);
     }
     let shortest = format!("{value:e}");
-    let nearest = format!("{value:.*e}", places(&shortest));
+    let nearest = format!("{value:.*e}", fraction_digits(&shortest));
     java_layout(if nearest.parse() == Ok(value) { nearest } else { shortest })
 }
 
 /// Formats a `float` as JSON.
 pub(super) fn float(value: f32) -> String {
     if !value.is_finite() {
-        return special(f64::from(value));
+        return non_finite(f64::from(value));
     }
     let shortest = format!("{value:e}");
-    let nearest = format!("{value:.*e}", places(&shortest));
+    let nearest = format!("{value:.*e}", fraction_digits(&shortest));
     java_layout(if nearest.parse() == Ok(value) { nearest } else { shortest })
 }
 
-fn special(value: f64) -> String {
+fn non_finite(value: f64) -> String {
     let word = match value {
         _ if value.is_nan() => "NaN",
         _ if value > 0.0 => "Infinity",
@@ -73,7 +73,7 @@ fn special(value: f64) -> String {
 
 /// Returns the number of fraction digits, at least 1. Java prints the nearest decimal of the shortest length, with
 /// ties to even and at least two digits.
-fn places(shortest: &str) -> usize {
+fn fraction_digits(shortest: &str) -> usize {
     let mantissa = shortest.split('e').next().unwrap_or_default();
     mantissa.split('.').nth(1).map_or(1, str::len)
 }
@@ -106,7 +106,7 @@ mod tests {
 
     /// The expected values are from `Double.toString` on JDK 19 or later.
     #[test]
-    fn doubles_are_those_of_java() {
+    fn doubles_are_formatted_like_java() {
         let cases = [
             (0.0, "0.0"),
             (-0.0, "-0.0"),
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_numbers_as_java_reads_them() {
+    fn strings_are_parsed_as_numbers_like_java() {
         assert_eq!(parse_text(" 1.5f "), Some(1.5));
         assert_eq!(parse_text("-Infinity"), Some(f64::NEG_INFINITY));
         assert_eq!(parse_text("inf"), None);

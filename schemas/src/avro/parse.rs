@@ -1,12 +1,14 @@
 //! Parses schema text like Java's `Schema.Parser`. Forward references and identical redefinitions are allowed.
 
-use super::defaults::{Fit, Measure};
+use super::defaults::{DefaultValidator, DefaultValidity};
 use super::names::{self, Name};
-use super::types::{Enum, Field, Fixed, Named, Order, Primitive, Record, Reference, Shape, Type, TypeId, Types};
-use super::{logical, numbers, same};
-use crate::budget::clipped;
+use super::types::{
+    Enum, Field, Fixed, NamedAttributes, Order, Primitive, Record, Reference, Type, TypeId, TypeKind, Types,
+};
+use super::{equality, logical, numbers};
+use crate::budget::truncate_display;
 use crate::document::Value;
-use crate::{Budget, Invalid, Strictness};
+use crate::{Budget, SchemaError, Strictness};
 use std::collections::{HashMap, HashSet};
 
 /// Java's maximum array length. Java rejects larger `fixed` types.
@@ -14,27 +16,27 @@ const FIXED_MAX_BYTES: usize = 2_147_483_639;
 
 /// Names in a location description are truncated to this length, because a description is built for every field and
 /// symbol.
-const PLACE_NAME_MAX_BYTES: usize = 200;
+const LOCATION_NAME_MAX_BYTES: usize = 200;
 
 /// The attributes that Avro defines for types. All others are custom properties.
-const OF_TYPES: [&str; 10] =
+const TYPE_ATTRIBUTES: [&str; 10] =
     ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
-const OF_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
+const FIELD_ATTRIBUTES: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
 /// Parses texts in sequence. Each may use the types of the earlier ones.
 pub(super) struct Parser {
     types: Types,
     /// Named types by full name. The first definition wins.
-    known: HashMap<String, TypeId>,
+    named_types: HashMap<String, TypeId>,
     strictness: Strictness,
     /// The enclosing fields, for error messages.
-    place: Vec<String>,
+    location: Vec<String>,
     /// Unions and field defaults that involve forward references, to be checked again after linking.
-    unsettled_unions: Vec<TypeId>,
-    unsettled_defaults: Vec<(TypeId, usize)>,
-    measure: Measure,
+    deferred_unions: Vec<TypeId>,
+    deferred_defaults: Vec<(TypeId, usize)>,
+    default_validator: DefaultValidator,
     /// Pairs of definitions of the same name that are known to be equal.
-    same: HashSet<(TypeId, TypeId)>,
+    equal_pairs: HashSet<(TypeId, TypeId)>,
     /// Covers the types and every use of a full name, because each use repeats the namespace, here and in the
     /// normalized text.
     budget: Budget,
@@ -44,13 +46,13 @@ impl Parser {
     pub(super) fn new(strictness: Strictness, budget: Budget) -> Parser {
         Parser {
             types: Types::default(),
-            known: HashMap::new(),
+            named_types: HashMap::new(),
             strictness,
-            place: Vec::new(),
-            unsettled_unions: Vec::new(),
-            unsettled_defaults: Vec::new(),
-            measure: Measure::default(),
-            same: HashSet::new(),
+            location: Vec::new(),
+            deferred_unions: Vec::new(),
+            deferred_defaults: Vec::new(),
+            default_validator: DefaultValidator::default(),
+            equal_pairs: HashSet::new(),
             budget,
         }
     }
@@ -61,93 +63,93 @@ impl Parser {
     }
 
     /// Parses a text and returns its root type.
-    pub(super) fn read(&mut self, text: &str) -> Result<TypeId, Invalid> {
+    pub(super) fn read(&mut self, text: &str) -> Result<TypeId, SchemaError> {
         let budget = Budget::new(self.budget.limit_bytes().min(Budget::for_input(text.len()).limit_bytes()));
         let document = Value::parse_with_comments(text, &budget)
-            .map_err(|e| Invalid(format!("the schema is not valid JSON: {e}")))?;
+            .map_err(|e| SchemaError(format!("the schema is not valid JSON: {e}")))?;
         let start = self.types.len();
-        let root = self.any(&document, None)?;
+        let root = self.parse_type(&document, None)?;
         self.link(start)?;
         // The first of two equal definitions wins, even if it is in an import.
-        let first = self.types[root].named().and_then(|named| self.known.get(named.name.full()));
+        let first = self.types[root].named().and_then(|named| self.named_types.get(named.name.full()));
         Ok(first.copied().unwrap_or(root))
     }
 
-    fn refusal(&self, why: impl std::fmt::Display) -> Invalid {
-        match self.place.last() {
-            Some(place) => Invalid(format!("{place}: {why}")),
-            None => Invalid(why.to_string()),
+    fn error(&self, reason: impl std::fmt::Display) -> SchemaError {
+        match self.location.last() {
+            Some(location) => SchemaError(format!("{location}: {reason}")),
+            None => SchemaError(reason.to_string()),
         }
     }
 
-    fn add(&mut self, shape: Shape, properties: Vec<(String, Value)>) -> Result<TypeId, Invalid> {
+    fn add(&mut self, shape: TypeKind, properties: Vec<(String, Value)>) -> Result<TypeId, SchemaError> {
         let id = self.types.add(shape, properties);
         self.budget.spend(size_of::<Type>() + self.types[id].heap_bytes())?;
         Ok(id)
     }
 
-    fn any(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, Invalid> {
+    fn parse_type(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
         match text {
-            Value::String(name) => self.find(name, namespace),
+            Value::String(name) => self.resolve_name(name, namespace),
             Value::Array(branches) => self.union(branches, namespace),
             Value::Object(_) => self.object(text, namespace),
-            other => Err(self.refusal(format!("{other} is not a valid type: use a quoted name, an object or a union"))),
+            other => Err(self.error(format!("{other} is not a valid type: use a quoted name, an object or a union"))),
         }
     }
 
-    fn find(&mut self, name: &str, namespace: Option<&str>) -> Result<TypeId, Invalid> {
-        if let Some(primitive) = Primitive::named(name) {
-            return self.add(Shape::Primitive(primitive), Vec::new());
+    fn resolve_name(&mut self, name: &str, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        if let Some(primitive) = Primitive::from_name(name) {
+            return self.add(TypeKind::Primitive(primitive), Vec::new());
         }
         let full_name = match namespace {
             Some(namespace) if !name.contains('.') => format!("{namespace}.{name}"),
             _ => name.to_owned(),
         };
         self.budget.spend(full_name.len())?;
-        if let Some(&id) = self.known.get(&full_name).or_else(|| self.known.get(name)) {
+        if let Some(&id) = self.named_types.get(&full_name).or_else(|| self.named_types.get(name)) {
             return Ok(id);
         }
-        let place = self.place.last().cloned().unwrap_or_default();
-        self.add(Shape::Reference(Box::new(Reference { full_name, place })), Vec::new())
+        let location = self.location.last().cloned().unwrap_or_default();
+        self.add(TypeKind::Reference(Box::new(Reference { full_name, location })), Vec::new())
     }
 
-    fn union(&mut self, branches: &[Value], namespace: Option<&str>) -> Result<TypeId, Invalid> {
+    fn union(&mut self, branches: &[Value], namespace: Option<&str>) -> Result<TypeId, SchemaError> {
         let branches: Vec<TypeId> =
-            branches.iter().map(|branch| self.any(branch, namespace)).collect::<Result<_, _>>()?;
-        let is_unsettled = branches.iter().any(|&branch| matches!(self.types[branch].shape, Shape::Reference(_)));
-        let id = self.add(Shape::Union(branches), Vec::new())?;
+            branches.iter().map(|branch| self.parse_type(branch, namespace)).collect::<Result<_, _>>()?;
+        let is_deferred = branches.iter().any(|&branch| matches!(self.types[branch].shape, TypeKind::Reference(_)));
+        let id = self.add(TypeKind::Union(branches), Vec::new())?;
         self.check_union(id)?;
-        if is_unsettled {
-            self.unsettled_unions.push(id);
+        if is_deferred {
+            self.deferred_unions.push(id);
         }
         Ok(id)
     }
 
-    fn check_union(&self, id: TypeId) -> Result<(), Invalid> {
-        let Shape::Union(branches) = &self.types[id].shape else { return Ok(()) };
+    fn check_union(&self, id: TypeId) -> Result<(), SchemaError> {
+        let TypeKind::Union(branches) = &self.types[id].shape else { return Ok(()) };
         let mut names = HashSet::with_capacity(branches.len());
         for &branch in branches {
             match &self.types[branch].shape {
-                Shape::Union(_) => {
+                TypeKind::Union(_) => {
                     return Err(
-                        self.refusal("a union cannot directly contain another union: list all types in one union")
+                        self.error("a union cannot directly contain another union: list all types in one union")
                     );
                 }
-                Shape::Reference(_) => {}
+                TypeKind::Reference(_) => {}
                 _ if names.insert(self.types[branch].full_name()) => {}
                 _ => {
                     let name = self.types[branch].full_name();
-                    return Err(self.refusal(format!("the union contains {name} twice: remove one")));
+                    return Err(self.error(format!("the union contains {name} twice: remove one")));
                 }
             }
         }
         Ok(())
     }
 
-    fn object(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, Invalid> {
+    fn object(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
         let Some(kind) = text.get("type").and_then(Value::as_str) else {
-            return Err(self.refusal(match text.get("type") {
-                None => format!("{} has no \"type\"", shown(text)),
+            return Err(self.error(match text.get("type") {
+                None => format!("{} has no \"type\"", truncated(text)),
                 Some(_) => "\"type\" must be a quoted name here: remove the enclosing object".to_owned(),
             }));
         };
@@ -156,33 +158,33 @@ impl Parser {
             "enum" => return self.enumeration(text, namespace),
             "fixed" => return self.fixed(text, namespace),
             "array" => {
-                let items = text.get("items").ok_or_else(|| self.refusal("the array has no \"items\""))?;
-                let items = self.any(items, namespace)?;
-                self.add(Shape::Array(items), properties(text, &OF_TYPES))?
+                let items = text.get("items").ok_or_else(|| self.error("the array has no \"items\""))?;
+                let items = self.parse_type(items, namespace)?;
+                self.add(TypeKind::Array(items), properties(text, &TYPE_ATTRIBUTES))?
             }
             "map" => {
-                let values = text.get("values").ok_or_else(|| self.refusal("the map has no \"values\""))?;
-                let values = self.any(values, namespace)?;
-                self.add(Shape::Map(values), properties(text, &OF_TYPES))?
+                let values = text.get("values").ok_or_else(|| self.error("the map has no \"values\""))?;
+                let values = self.parse_type(values, namespace)?;
+                self.add(TypeKind::Map(values), properties(text, &TYPE_ATTRIBUTES))?
             }
-            name => match Primitive::named(name) {
-                Some(primitive) => self.add(Shape::Primitive(primitive), properties(text, &OF_TYPES))?,
-                None => return self.find(name, namespace),
+            name => match Primitive::from_name(name) {
+                Some(primitive) => self.add(TypeKind::Primitive(primitive), properties(text, &TYPE_ATTRIBUTES))?,
+                None => return self.resolve_name(name, namespace),
             },
         };
         logical::move_to_front(&mut self.types, id);
         Ok(id)
     }
 
-    fn named(&self, text: &Value, around: Option<&str>) -> Result<Named, Invalid> {
-        let of = |name| text.get(name).and_then(Value::as_str);
-        let name = of("name").ok_or_else(|| self.refusal(format!("{} has no \"name\"", shown(text))))?;
-        let name = Name::new(name, of("namespace").or(around));
+    fn named(&self, text: &Value, enclosing_namespace: Option<&str>) -> Result<NamedAttributes, SchemaError> {
+        let attribute = |name| text.get(name).and_then(Value::as_str);
+        let name = attribute("name").ok_or_else(|| self.error(format!("{} has no \"name\"", truncated(text))))?;
+        let name = Name::new(name, attribute("namespace").or(enclosing_namespace));
         self.budget.spend(name.full().len())?;
         self.check_name(name.simple(), "name")?;
-        if Primitive::named(name.full()).is_some() {
+        if Primitive::from_name(name.full()).is_some() {
             let name = name.full();
-            return Err(self.refusal(format!("{name} is a reserved Avro type name: rename the type")));
+            return Err(self.error(format!("{name} is a reserved Avro type name: rename the type")));
         }
         let (mut aliases, mut seen) = (Vec::new(), HashSet::new());
         for alias in self.aliases(text)? {
@@ -193,15 +195,15 @@ impl Parser {
                 aliases.push(alias);
             }
         }
-        Ok(Named { name, doc: of("doc").map(str::to_owned), aliases })
+        Ok(NamedAttributes { name, doc: attribute("doc").map(str::to_owned), aliases })
     }
 
-    fn aliases(&self, text: &Value) -> Result<Vec<String>, Invalid> {
+    fn aliases(&self, text: &Value) -> Result<Vec<String>, SchemaError> {
         let Some(aliases) = text.get("aliases") else { return Ok(Vec::new()) };
-        let wrong = || self.refusal("\"aliases\" must be an array of names, such as [\"Old\"]");
+        let invalid = || self.error("\"aliases\" must be an array of names, such as [\"Old\"]");
         let (mut names, mut seen) = (Vec::new(), HashSet::new());
-        for alias in aliases.as_array().ok_or_else(wrong)? {
-            let alias = alias.as_str().ok_or_else(wrong)?;
+        for alias in aliases.as_array().ok_or_else(invalid)? {
+            let alias = alias.as_str().ok_or_else(invalid)?;
             if seen.insert(alias) {
                 names.push(alias.to_owned());
             }
@@ -209,90 +211,93 @@ impl Parser {
         Ok(names)
     }
 
-    fn check_name(&self, name: &str, what: &str) -> Result<(), Invalid> {
-        if self.strictness == Strictness::Known || names::is_valid(name) {
+    fn check_name(&self, name: &str, kind: &str) -> Result<(), SchemaError> {
+        if self.strictness == Strictness::Stored || names::is_valid(name) {
             return Ok(());
         }
-        let cure = "it must start with a letter or _ and contain only letters, digits and _";
-        Err(self.refusal(format!("the {what} {name:?} is not valid: {cure}")))
+        let remedy = "it must start with a letter or _ and contain only letters, digits and _";
+        Err(self.error(format!("the {kind} {name:?} is not valid: {remedy}")))
     }
 
     /// Registers a fully parsed type under its name.
-    fn define(&mut self, id: TypeId) -> Result<TypeId, Invalid> {
+    fn define(&mut self, id: TypeId) -> Result<TypeId, SchemaError> {
         let Some(named) = self.types[id].named() else { return Ok(id) };
         for part in named.name.namespace().into_iter().flat_map(|namespace| namespace.split('.')) {
             self.check_name(part, "namespace component")?;
         }
         let name = named.name.full();
-        match self.known.get(name) {
-            Some(&first) if !same::types(&self.types, (first, id), &mut self.same) => {
-                Err(self.refusal(format!("{name} is defined twice: use its name the second time, or rename one")))
+        match self.named_types.get(name) {
+            Some(&first) if !equality::types_equal(&self.types, (first, id), &mut self.equal_pairs) => {
+                Err(self.error(format!("{name} is defined twice: use its name the second time, or rename one")))
             }
             Some(_) => Ok(id),
             None => {
-                self.known.insert(name.to_owned(), id);
+                self.named_types.insert(name.to_owned(), id);
                 Ok(id)
             }
         }
     }
 
-    fn record(&mut self, text: &Value, around: Option<&str>, is_error: bool) -> Result<TypeId, Invalid> {
-        let (named, begin) = (self.named(text, around)?, self.types.len());
+    fn record(
+        &mut self,
+        text: &Value,
+        enclosing_namespace: Option<&str>,
+        is_error: bool,
+    ) -> Result<TypeId, SchemaError> {
+        let (named, first_nested) = (self.named(text, enclosing_namespace)?, self.types.len());
         let Some(texts) = text.get("fields").and_then(Value::as_array) else {
-            return Err(self.refusal(format!("the record {} has no \"fields\" array", named.name.full())));
+            return Err(self.error(format!("the record {} has no \"fields\" array", named.name.full())));
         };
         let (mut fields, mut names) = (Vec::with_capacity(texts.len()), HashSet::new());
-        let mut unsettled = Vec::new();
+        let mut deferred = Vec::new();
         for text in texts {
             let Some(name) = text.get("name").and_then(Value::as_str) else {
-                return Err(self.refusal(format!("a field of {} has no \"name\"", named.name.full())));
+                return Err(self.error(format!("a field of {} has no \"name\"", named.name.full())));
             };
-            self.place.push(place_of_field(name, &named));
+            self.location.push(field_location(name, &named));
             if !names.insert(name) {
-                return Err(self.refusal("duplicate field name: rename or remove one of the fields"));
+                return Err(self.error("duplicate field name: rename or remove one of the fields"));
             }
-            let (field, is_unsettled) = self.field(name, text, named.name.namespace())?;
-            if is_unsettled {
-                unsettled.push(fields.len());
+            let (field, is_deferred) = self.field(name, text, named.name.namespace())?;
+            if is_deferred {
+                deferred.push(fields.len());
             }
             fields.push(field);
-            self.place.pop();
+            self.location.pop();
         }
-        let record = Record::new(named, is_error, fields, begin);
-        let id = self.add(Shape::Record(Box::new(record)), properties(text, &OF_TYPES))?;
-        self.unsettled_defaults.extend(unsettled.into_iter().map(|at| (id, at)));
+        let record = Record::new(named, is_error, fields, first_nested);
+        let id = self.add(TypeKind::Record(Box::new(record)), properties(text, &TYPE_ATTRIBUTES))?;
+        self.deferred_defaults.extend(deferred.into_iter().map(|at| (id, at)));
         logical::move_to_front(&mut self.types, id);
         self.define(id)
     }
 
     /// Parses a field. Also returns whether its default must be checked again after linking.
-    fn field(&mut self, name: &str, text: &Value, namespace: Option<&str>) -> Result<(Field, bool), Invalid> {
+    fn field(&mut self, name: &str, text: &Value, namespace: Option<&str>) -> Result<(Field, bool), SchemaError> {
         self.check_name(name, "name")?;
-        let of = text.get("type").ok_or_else(|| self.refusal("it has no \"type\""))?;
-        let of = self.any(of, namespace)?;
+        let type_id = text.get("type").ok_or_else(|| self.error("it has no \"type\""))?;
+        let type_id = self.parse_type(type_id, namespace)?;
         let order = match text.get("order") {
             None => Order::Ascending,
-            Some(order) => order.as_str().and_then(Order::named).ok_or_else(|| {
-                self.refusal(format!(
-                    "{order} is not a valid \"order\": use \"ascending\", \"descending\" or \"ignore\""
-                ))
+            Some(order) => order.as_str().and_then(Order::from_name).ok_or_else(|| {
+                self.error(format!("{order} is not a valid \"order\": use \"ascending\", \"descending\" or \"ignore\""))
             })?,
         };
-        let default = text.get("default").map(|default| self.default(default, of)).transpose()?;
-        let is_unsettled = match &default {
-            Some(default) if self.strictness == Strictness::New => self.check_default(default, of, None)?,
+        let default = text.get("default").map(|default| self.default(default, type_id)).transpose()?;
+        let is_deferred = match &default {
+            Some(default) if self.strictness == Strictness::New => self.check_default(default, type_id, None)?,
             _ => false,
         };
         let doc = text.get("doc").and_then(Value::as_str).map(str::to_owned);
-        let (aliases, properties) = (self.aliases(text)?, properties(text, &OF_FIELDS));
-        Ok((Field { name: name.to_owned(), of, doc, default, order, aliases, properties }, is_unsettled))
+        let (aliases, properties) = (self.aliases(text)?, properties(text, &FIELD_ATTRIBUTES));
+        Ok((Field { name: name.to_owned(), type_id, doc, default, order, aliases, properties }, is_deferred))
     }
 
-    fn default(&self, default: &Value, of: TypeId) -> Result<Value, Invalid> {
-        match (default, &self.types[of].shape) {
-            (Value::String(text), Shape::Primitive(Primitive::Float | Primitive::Double)) => {
+    fn default(&self, default: &Value, type_id: TypeId) -> Result<Value, SchemaError> {
+        match (default, &self.types[type_id].shape) {
+            (Value::String(text), TypeKind::Primitive(Primitive::Float | Primitive::Double)) => {
                 let number = numbers::parse_text(text)
-                    .ok_or_else(|| self.refusal(format!("the default {default} is not a number: remove the quotes")))?;
+                    .ok_or_else(|| self.error(format!("the default {default} is not a number: remove the quotes")))?;
                 Ok(Value::Number(numbers::double(number)))
             }
             _ => Ok(numbers::as_java(default)),
@@ -301,73 +306,76 @@ impl Parser {
 
     /// Returns whether the default must be checked again after linking. In that second check, `within` is the field's
     /// record.
-    fn check_default(&mut self, default: &Value, of: TypeId, within: Option<TypeId>) -> Result<bool, Invalid> {
-        match self.measure.fit(&self.types, of, default, within) {
-            Fit::Yes { is_settled } => Ok(!is_settled),
-            Fit::No => {
-                let (default, kind) = (shown(default), self.types[of].kind());
-                Err(self.refusal(format!(
+    fn check_default(&mut self, default: &Value, type_id: TypeId, within: Option<TypeId>) -> Result<bool, SchemaError> {
+        match self.default_validator.validate(&self.types, type_id, default, within) {
+            DefaultValidity::Valid { is_final } => Ok(!is_final),
+            DefaultValidity::Invalid => {
+                let (default, kind) = (truncated(default), self.types[type_id].kind());
+                Err(self.error(format!(
                     "the default {default} does not match the type {kind}: change the default or the type"
                 )))
             }
-            Fit::TooLarge => Err(self.refusal("the default values are too large to validate: make them smaller")),
+            DefaultValidity::TooLarge => {
+                Err(self.error("the default values are too large to validate: make them smaller"))
+            }
         }
     }
 
-    fn enumeration(&mut self, text: &Value, around: Option<&str>) -> Result<TypeId, Invalid> {
-        let named = self.named(text, around)?;
-        let name = clipped(named.name.full(), PLACE_NAME_MAX_BYTES);
+    fn enumeration(&mut self, text: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        let named = self.named(text, enclosing_namespace)?;
+        let name = truncate_display(named.name.full(), LOCATION_NAME_MAX_BYTES);
         let Some(texts) = text.get("symbols").and_then(Value::as_array) else {
-            return Err(self.refusal(format!("the enum {name} has no \"symbols\" array")));
+            return Err(self.error(format!("the enum {name} has no \"symbols\" array")));
         };
         let (mut symbols, mut seen) = (Vec::with_capacity(texts.len()), HashSet::new());
         for text in texts {
             let Some(symbol) = text.as_str() else {
                 return Err(
-                    self.refusal(format!("the symbol {text} of the enum {name} is not a string: put it in quotes"))
+                    self.error(format!("the symbol {text} of the enum {name} is not a string: put it in quotes"))
                 );
             };
             self.check_name(symbol, &format!("symbol of the enum {name}"))?;
             if !seen.insert(symbol) {
-                return Err(self.refusal(format!("the enum {name} has the symbol {symbol:?} twice: remove one")));
+                return Err(self.error(format!("the enum {name} has the symbol {symbol:?} twice: remove one")));
             }
             symbols.push(symbol.to_owned());
         }
         let default = text.get("default").and_then(Value::as_str).map(str::to_owned);
         if let Some(default) = default.as_deref().filter(|default| !seen.contains(default)) {
-            let cure = "add it to the symbols, or use an existing symbol";
+            let remedy = "add it to the symbols, or use an existing symbol";
             return Err(
-                self.refusal(format!("the default {default:?} of the enum {name} is not one of its symbols: {cure}"))
+                self.error(format!("the default {default:?} of the enum {name} is not one of its symbols: {remedy}"))
             );
         }
-        let reserved: Vec<&str> = OF_TYPES.into_iter().chain(["default"]).collect();
-        let shape = Shape::Enum(Box::new(Enum { named, symbols, default }));
+        let reserved: Vec<&str> = TYPE_ATTRIBUTES.into_iter().chain(["default"]).collect();
+        let shape = TypeKind::Enum(Box::new(Enum { named, symbols, default }));
         let id = self.add(shape, properties(text, &reserved))?;
         self.define(id)
     }
 
-    fn fixed(&mut self, text: &Value, around: Option<&str>) -> Result<TypeId, Invalid> {
-        let named = self.named(text, around)?;
+    fn fixed(&mut self, text: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        let named = self.named(text, enclosing_namespace)?;
         let size = match text.get("size") {
             Some(Value::Number(digits)) => digits.parse().ok().filter(|size| *size <= FIXED_MAX_BYTES),
             _ => None,
         };
         let size = size.ok_or_else(|| {
-            self.refusal(format!("the fixed type {} requires an integer \"size\" in bytes", named.name.full()))
+            self.error(format!("the fixed type {} requires an integer \"size\" in bytes", named.name.full()))
         })?;
-        let id = self.add(Shape::Fixed(Box::new(Fixed { named, size })), properties(text, &OF_TYPES))?;
+        let id = self.add(TypeKind::Fixed(Box::new(Fixed { named, size })), properties(text, &TYPE_ATTRIBUTES))?;
         self.define(id)
     }
 
     /// Resolves forward references.
-    fn link(&mut self, start: TypeId) -> Result<(), Invalid> {
+    fn link(&mut self, start: TypeId) -> Result<(), SchemaError> {
         let mut targets = HashMap::new();
         for id in start..self.types.len() {
-            if let Shape::Reference(reference) = &self.types[id].shape {
-                let Some(&target) = self.known.get(&reference.full_name) else {
-                    self.place = Some(reference.place.clone()).filter(|place| !place.is_empty()).into_iter().collect();
-                    let cure = "define it, or add a reference to the subject that defines it";
-                    return Err(self.refusal(format!("the type {} is not defined: {cure}", reference.full_name)));
+            if let TypeKind::Reference(reference) = &self.types[id].shape {
+                let Some(&target) = self.named_types.get(&reference.full_name) else {
+                    self.location =
+                        Some(reference.location.clone()).filter(|location| !location.is_empty()).into_iter().collect();
+                    let remedy = "define it, or add a reference to the subject that defines it";
+                    return Err(self.error(format!("the type {} is not defined: {remedy}", reference.full_name)));
                 };
                 targets.insert(id, target);
             }
@@ -378,35 +386,39 @@ impl Parser {
         let link = |id: &mut TypeId| *id = targets.get(id).copied().unwrap_or(*id);
         for id in start..self.types.len() {
             match &mut self.types[id].shape {
-                Shape::Array(of) | Shape::Map(of) => link(of),
-                Shape::Union(branches) => branches.iter_mut().for_each(link),
-                Shape::Record(record) => record.fields.iter_mut().for_each(|field| link(&mut field.of)),
+                TypeKind::Array(type_id) | TypeKind::Map(type_id) => link(type_id),
+                TypeKind::Union(branches) => branches.iter_mut().for_each(link),
+                TypeKind::Record(record) => record.fields.iter_mut().for_each(|field| link(&mut field.type_id)),
                 _ => {}
             }
         }
-        for id in std::mem::take(&mut self.unsettled_unions) {
+        for id in std::mem::take(&mut self.deferred_unions) {
             self.check_union(id)?;
         }
-        self.settle_defaults()
+        self.check_deferred_defaults()
     }
 
-    fn settle_defaults(&mut self) -> Result<(), Invalid> {
-        for (id, at) in std::mem::take(&mut self.unsettled_defaults) {
-            let Shape::Record(record) = &self.types[id].shape else { continue };
+    fn check_deferred_defaults(&mut self) -> Result<(), SchemaError> {
+        for (id, at) in std::mem::take(&mut self.deferred_defaults) {
+            let TypeKind::Record(record) = &self.types[id].shape else { continue };
             let field = &record.fields[at];
             let Some(default) = field.default.clone() else { continue };
-            let place = place_of_field(&field.name, &record.named);
-            let of = field.of;
-            self.place.push(place);
-            self.check_default(&default, of, Some(id))?;
-            self.place.pop();
+            let location = field_location(&field.name, &record.named);
+            let type_id = field.type_id;
+            self.location.push(location);
+            self.check_default(&default, type_id, Some(id))?;
+            self.location.pop();
         }
         Ok(())
     }
 }
 
-fn place_of_field(name: &str, record: &Named) -> String {
-    format!("field {:?} of {}", clipped(name, PLACE_NAME_MAX_BYTES), clipped(record.name.full(), PLACE_NAME_MAX_BYTES))
+fn field_location(name: &str, record: &NamedAttributes) -> String {
+    format!(
+        "field {:?} of {}",
+        truncate_display(name, LOCATION_NAME_MAX_BYTES),
+        truncate_display(record.name.full(), LOCATION_NAME_MAX_BYTES)
+    )
 }
 
 fn properties(text: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
@@ -417,7 +429,7 @@ fn properties(text: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
 }
 
 /// Truncates a value for an error message.
-fn shown(value: &Value) -> String {
+fn truncated(value: &Value) -> String {
     const SHOWN_MAX_BYTES: usize = 100;
-    clipped(value, SHOWN_MAX_BYTES)
+    truncate_display(value, SHOWN_MAX_BYTES)
 }

@@ -1,8 +1,8 @@
 //! Prints a schema like Java's `Schema.toString()`: each named type is defined at its first use and referenced by name
 //! afterwards.
 
-use super::types::{Enum, Field, Fixed, Named, Order, Record, Shape, TypeId, Types};
-use crate::Invalid;
+use super::types::{Enum, Field, Fixed, NamedAttributes, Order, Record, TypeId, TypeKind, Types};
+use crate::SchemaError;
 use crate::document::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -11,66 +11,66 @@ use std::fmt::Write as _;
 /// use.
 const DEPTH_MAX: usize = 1000;
 
-/// Prints a type. Types named in `known` are referenced, not defined.
-pub(super) fn text<'a>(types: &'a Types, root: TypeId, known: &[&'a str]) -> Result<String, Invalid> {
-    let mut printer = Printer { types, known: known.iter().copied().collect(), out: String::new() };
-    printer.any(root, None, 1)?;
+/// Prints a type. Types named in `defined` are referenced, not defined.
+pub(super) fn text<'a>(types: &'a Types, root: TypeId, defined: &[&'a str]) -> Result<String, SchemaError> {
+    let mut printer = Printer { types, defined: defined.iter().copied().collect(), out: String::new() };
+    printer.write_type(root, None, 1)?;
     Ok(printer.out)
 }
 
 struct Printer<'a> {
     types: &'a Types,
-    known: HashSet<&'a str>,
+    defined: HashSet<&'a str>,
     out: String,
 }
 
 impl<'a> Printer<'a> {
-    fn any(&mut self, id: TypeId, namespace: Option<&str>, depth: usize) -> Result<(), Invalid> {
+    fn write_type(&mut self, id: TypeId, namespace: Option<&str>, depth: usize) -> Result<(), SchemaError> {
         if depth > DEPTH_MAX {
-            let cure = "move some types into separate schemas and reference them";
-            return Err(Invalid(format!("its types are nested more than {DEPTH_MAX} levels deep: {cure}")));
+            let remedy = "move some types into separate schemas and reference them";
+            return Err(SchemaError(format!("its types are nested more than {DEPTH_MAX} levels deep: {remedy}")));
         }
-        let of = &self.types[id];
-        match &of.shape {
-            Shape::Primitive(primitive) if of.properties.is_empty() => {
+        let ty = &self.types[id];
+        match &ty.shape {
+            TypeKind::Primitive(primitive) if ty.properties.is_empty() => {
                 self.push(format_args!("\"{}\"", primitive.name()));
                 return Ok(());
             }
-            Shape::Primitive(primitive) => self.push(format_args!("{{\"type\":\"{}\"", primitive.name())),
-            Shape::Array(items) => {
+            TypeKind::Primitive(primitive) => self.push(format_args!("{{\"type\":\"{}\"", primitive.name())),
+            TypeKind::Array(items) => {
                 self.out.push_str("{\"type\":\"array\",\"items\":");
-                self.any(*items, namespace, depth + 1)?;
+                self.write_type(*items, namespace, depth + 1)?;
             }
-            Shape::Map(values) => {
+            TypeKind::Map(values) => {
                 self.out.push_str("{\"type\":\"map\",\"values\":");
-                self.any(*values, namespace, depth + 1)?;
+                self.write_type(*values, namespace, depth + 1)?;
             }
-            Shape::Union(branches) => return self.union(branches, namespace, depth),
-            Shape::Record(record) => {
-                if self.is_known(&record.named, namespace) {
+            TypeKind::Union(branches) => return self.union(branches, namespace, depth),
+            TypeKind::Record(record) => {
+                if self.write_name_if_defined(&record.named, namespace) {
                     return Ok(());
                 }
                 self.record(record, namespace, depth)?;
             }
-            Shape::Enum(of) => {
-                if self.is_known(&of.named, namespace) {
+            TypeKind::Enum(ty) => {
+                if self.write_name_if_defined(&ty.named, namespace) {
                     return Ok(());
                 }
-                self.enumeration(of, namespace);
+                self.enumeration(ty, namespace);
             }
-            Shape::Fixed(fixed) => {
-                if self.is_known(&fixed.named, namespace) {
+            TypeKind::Fixed(fixed) => {
+                if self.write_name_if_defined(&fixed.named, namespace) {
                     return Ok(());
                 }
                 self.fixed(fixed, namespace);
             }
-            Shape::Reference(reference) => {
+            TypeKind::Reference(reference) => {
                 self.push(format_args!("{}", Quoted(&reference.full_name)));
                 return Ok(());
             }
         }
-        self.properties(&of.properties);
-        self.aliases(of.named());
+        self.properties(&ty.properties);
+        self.aliases(ty.named());
         self.out.push('}');
         Ok(())
     }
@@ -81,15 +81,15 @@ impl<'a> Printer<'a> {
     }
 
     /// If the type is already defined, writes only its name and returns true.
-    fn is_known(&mut self, named: &'a Named, namespace: Option<&str>) -> bool {
-        if self.known.insert(named.name.full()) {
+    fn write_name_if_defined(&mut self, named: &'a NamedAttributes, namespace: Option<&str>) -> bool {
+        if self.defined.insert(named.name.full()) {
             return false;
         }
-        self.push(format_args!("{}", Quoted(named.name.within(namespace))));
+        self.push(format_args!("{}", Quoted(named.name.relative_to(namespace))));
         true
     }
 
-    fn begin(&mut self, kind: &str, named: &Named, namespace: Option<&str>) {
+    fn open_named_type(&mut self, kind: &str, named: &NamedAttributes, namespace: Option<&str>) {
         self.push(format_args!("{{\"type\":\"{kind}\",\"name\":{}", Quoted(named.name.simple())));
         if named.name.namespace() != namespace {
             self.push(format_args!(",\"namespace\":{}", Quoted(named.name.namespace().unwrap_or_default())));
@@ -103,33 +103,33 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn union(&mut self, branches: &[TypeId], namespace: Option<&str>, depth: usize) -> Result<(), Invalid> {
+    fn union(&mut self, branches: &[TypeId], namespace: Option<&str>, depth: usize) -> Result<(), SchemaError> {
         self.out.push('[');
         for (at, &branch) in branches.iter().enumerate() {
             if at > 0 {
                 self.out.push(',');
             }
-            self.any(branch, namespace, depth + 1)?;
+            self.write_type(branch, namespace, depth + 1)?;
         }
         self.out.push(']');
         Ok(())
     }
 
-    fn record(&mut self, record: &'a Record, namespace: Option<&str>, depth: usize) -> Result<(), Invalid> {
-        self.begin(if record.is_error { "error" } else { "record" }, &record.named, namespace);
+    fn record(&mut self, record: &'a Record, namespace: Option<&str>, depth: usize) -> Result<(), SchemaError> {
+        self.open_named_type(if record.is_error { "error" } else { "record" }, &record.named, namespace);
         self.out.push_str(",\"fields\":[");
         for (at, field) in record.fields.iter().enumerate() {
             let comma = if at > 0 { "," } else { "" };
             self.push(format_args!("{comma}{{\"name\":{},\"type\":", Quoted(&field.name)));
             // Three JSON levels: the record, its field list and the field.
-            self.any(field.of, record.named.name.namespace(), depth + 3)?;
-            self.rest_of_field(field);
+            self.write_type(field.type_id, record.named.name.namespace(), depth + 3)?;
+            self.field_attributes(field);
         }
         self.out.push(']');
         Ok(())
     }
 
-    fn rest_of_field(&mut self, field: &Field) {
+    fn field_attributes(&mut self, field: &Field) {
         self.doc(field.doc.as_deref());
         if let Some(default) = &field.default {
             self.push(format_args!(",\"default\":{default}"));
@@ -142,26 +142,26 @@ impl<'a> Printer<'a> {
         self.out.push('}');
     }
 
-    fn enumeration(&mut self, of: &Enum, namespace: Option<&str>) {
-        self.begin("enum", &of.named, namespace);
-        if of.symbols.is_empty() {
+    fn enumeration(&mut self, ty: &Enum, namespace: Option<&str>) {
+        self.open_named_type("enum", &ty.named, namespace);
+        if ty.symbols.is_empty() {
             self.out.push_str(",\"symbols\":[]");
         }
-        self.names("symbols", of.symbols.iter().map(String::as_str));
-        if let Some(default) = &of.default {
+        self.names("symbols", ty.symbols.iter().map(String::as_str));
+        if let Some(default) = &ty.default {
             self.push(format_args!(",\"default\":{}", Quoted(default)));
         }
     }
 
     fn fixed(&mut self, fixed: &Fixed, namespace: Option<&str>) {
-        self.begin("fixed", &fixed.named, namespace);
+        self.open_named_type("fixed", &fixed.named, namespace);
         self.push(format_args!(",\"size\":{}", fixed.size));
     }
 
-    fn aliases(&mut self, named: Option<&Named>) {
+    fn aliases(&mut self, named: Option<&NamedAttributes>) {
         if let Some(named) = named {
             let namespace = named.name.namespace();
-            self.names("aliases", named.aliases.iter().map(|alias| alias.within(namespace)));
+            self.names("aliases", named.aliases.iter().map(|alias| alias.relative_to(namespace)));
         }
     }
 

@@ -1,16 +1,16 @@
 //! Compares results with those of Avro's Java library 1.12.1, and tests Ottla's own limits and advice.
 
-use crate::{Difference, Import, Invalid, Kind, Schema, Strictness};
+use crate::{Difference, Import, Schema, SchemaError, SchemaKind, Strictness};
 
-fn parse(text: &str) -> Result<Schema, Invalid> {
-    Schema::parse(Kind::Avro, text, &[], Strictness::New)
+fn parse(text: &str) -> Result<Schema, SchemaError> {
+    Schema::parse(SchemaKind::Avro, text, &[], Strictness::New)
 }
 
 fn schema(text: &str) -> Schema {
     parse(text).expect(text)
 }
 
-fn refused(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     parse(text).expect_err(text).0
 }
 
@@ -23,7 +23,7 @@ fn differences(reader: &str, writer: &str) -> Vec<Difference> {
 }
 
 #[test]
-fn texts_are_those_of_java() {
+fn canonical_texts_match_java() {
     let cases = [
         (r#"{"type":"string"}"#, r#""string""#),
         (
@@ -53,11 +53,11 @@ fn texts_are_those_of_java() {
 
 /// Only the root type of a reference is printed as a name. Types nested in it are inlined.
 #[test]
-fn references_stay_names() {
+fn referenced_root_types_are_printed_by_name() {
     let imports = [import(
         r#"{"type":"record","name":"x.B","fields":[{"name":"c","type":{"type":"fixed","name":"C","size":2}}]}"#,
     )];
-    let parse = |text| Schema::parse(Kind::Avro, text, &imports, Strictness::New).expect(text);
+    let parse = |text| Schema::parse(SchemaKind::Avro, text, &imports, Strictness::New).expect(text);
     let array = parse(r#"{"type":"array","items":"x.B","logicalType":"l"}"#);
     assert_eq!(array.text(), r#"{"type":"array","items":"x.B","logicalType":"l"}"#);
     assert_eq!(
@@ -71,7 +71,7 @@ fn references_stay_names() {
 }
 
 #[test]
-fn mismatches_are_those_of_java() {
+fn mismatches_match_java() {
     let reader = r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"},{"name":"b","type":"string"},{"name":"e","type":{"type":"enum","name":"E","symbols":["A"]}},{"name":"f","type":{"type":"fixed","name":"F","size":1}},{"name":"u","type":["null","int"]}]}"#;
     let writer = r#"{"type":"record","name":"S","fields":[{"name":"a","type":"string"},{"name":"e","type":{"type":"enum","name":"E","symbols":["C","B","A"]}},{"name":"f","type":{"type":"fixed","name":"F","size":2}},{"name":"u","type":["null","string"]}]}"#;
     let found = differences(reader, writer);
@@ -132,7 +132,7 @@ fn advice_names_the_field_and_a_change_that_passes() {
 }
 
 #[test]
-fn aliases_help_and_several_matches_are_refused() {
+fn aliases_match_and_ambiguous_fields_are_rejected() {
     let old = r#"{"type":"record","name":"x.Old","fields":[{"name":"a","type":"int"},{"name":"b","type":"int"}]}"#;
     let new =
         r#"{"type":"record","name":"x.New","aliases":["Old"],"fields":[{"name":"c","aliases":["a"],"type":"long"}]}"#;
@@ -143,7 +143,7 @@ fn aliases_help_and_several_matches_are_refused() {
 
 /// A payload that the Java library wrote, and its JSON.
 #[test]
-fn payloads_are_those_of_java() {
+fn payload_encoding_matches_java() {
     let schema = schema(
         r#"{"type":"record","name":"a.R","fields":[{"name":"u","type":["null","R"]},{"name":"b","type":"bytes"},{"name":"m","type":{"type":"map","values":["long","boolean"]}},{"name":"e","type":{"type":"enum","name":"E","symbols":["A","B"]}},{"name":"d","type":"double"},{"name":"f","type":"float"},{"name":"x","type":{"type":"fixed","name":"F","size":3}},{"name":"l","type":{"type":"array","items":"string"}}]}"#,
     );
@@ -158,14 +158,14 @@ fn payloads_are_those_of_java() {
 
 /// Confluent's serializers write top-level bytes without a length prefix.
 #[test]
-fn a_payload_of_bytes_is_what_was_written() {
+fn top_level_bytes_have_no_length_prefix() {
     let schema = schema(r#""bytes""#);
     assert_eq!(schema.decode(&[], &[0x41, 0xff]).unwrap(), "\"A\u{ff}\"");
     assert_eq!(schema.encode(&[], "\"A\u{ff}\"").unwrap(), [0x41, 0xff]);
 }
 
 #[test]
-fn a_schema_that_is_new_is_looked_at_more_closely() {
+fn new_schemas_are_validated_more_strictly() {
     let cases = [
         (
             r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int","default":1.5}]}"#,
@@ -180,15 +180,16 @@ fn a_schema_that_is_new_is_looked_at_more_closely() {
             "the namespace component \"a-b\" is not valid: it must start with a letter or _ and contain only letters, digits and _",
         ),
     ];
-    for (text, why) in cases {
-        assert_eq!(refused(text), why);
-        assert!(Schema::parse(Kind::Avro, text, &[], Strictness::Known).is_ok(), "{text}");
+    for (text, expected) in cases {
+        assert_eq!(parse_error(text), expected);
+        assert!(Schema::parse(SchemaKind::Avro, text, &[], Strictness::Stored).is_ok(), "{text}");
     }
 }
 
 #[test]
-fn refusals_name_the_place_and_the_cure() {
-    let field = |of: &str| format!(r#"{{"type":"record","name":"x.R","fields":[{{"name":"a","type":{of}}}]}}"#);
+fn parse_errors_give_location_and_remedy() {
+    let field =
+        |field_type: &str| format!(r#"{{"type":"record","name":"x.R","fields":[{{"name":"a","type":{field_type}}}]}}"#);
     let cases = [
         ("{", "the schema is not valid JSON: line 1, column 2: expected a quoted property name"),
         ("7", "7 is not a valid type: use a quoted name, an object or a union"),
@@ -206,21 +207,21 @@ fn refusals_name_the_place_and_the_cure() {
             "F is defined twice: use its name the second time, or rename one",
         ),
     ];
-    for (text, why) in cases {
-        assert_eq!(refused(text), why);
+    for (text, expected) in cases {
+        assert_eq!(parse_error(text), expected);
     }
 }
 
 #[test]
-fn payloads_that_do_not_fit_are_refused() {
+fn invalid_payloads_are_rejected() {
     let record = schema(r#"{"type":"record","name":"R","fields":[{"name":"a","type":["null","int"]}]}"#);
-    for (json, why) in [
+    for (json, expected) in [
         (r#"{"a":5}"#, "a: a union value must name its type; use null or {\"int\": …}"),
         (r#"{"a":{"int":"5"}}"#, "a: expected int, found a string"),
         ("{}", "field \"a\" of R is missing"),
         (r#"{"a":null,"b":1}"#, "R has no field \"b\"; remove it"),
     ] {
-        assert_eq!(record.encode(&[], json).expect_err(json).0, why);
+        assert_eq!(record.encode(&[], json).expect_err(json).0, expected);
     }
     // A length of 2^62 allocates nothing, and that many zero-size items stop at the output limit.
     let long = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
@@ -232,8 +233,8 @@ fn payloads_that_do_not_fit_are_refused() {
 
 /// Cycles of coprime lengths nest as deeply as their product, which must not overflow the stack.
 #[test]
-fn circles_come_to_an_end() {
-    let circle = |length: usize| {
+fn comparison_of_cyclic_schemas_terminates() {
+    let cycle = |length: usize| {
         let record = |at: usize| {
             let next = (at + 1) % length;
             format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"next","type":["null","R{next}"]}}]}}"#)
@@ -241,18 +242,18 @@ fn circles_come_to_an_end() {
         let records: Vec<String> = (0..length).map(record).collect();
         format!("[{}]", records.join(","))
     };
-    let (reader, writer) = (circle(101), circle(100));
+    let (reader, writer) = (cycle(101), cycle(100));
     assert!(!differences(&reader, &writer).is_empty());
 }
 
 /// Each record has two fields of the previous record's type, so the number of paths is exponential.
 #[test]
-fn what_doubles_with_each_level_is_compared_and_told_in_time() {
+fn exponential_paths_are_compared_and_reported_in_bounded_time() {
     let doubling = |leaf: &str| {
         let record = |at: usize| {
-            let of = if at == 0 { leaf.to_owned() } else { format!("\"R{}\"", at - 1) };
+            let field_type = if at == 0 { leaf.to_owned() } else { format!("\"R{}\"", at - 1) };
             format!(
-                r#"{{"type":"record","name":"R{at}","fields":[{{"name":"a","type":{of}}},{{"name":"b","type":{of}}}]}}"#
+                r#"{{"type":"record","name":"R{at}","fields":[{{"name":"a","type":{field_type}}},{{"name":"b","type":{field_type}}}]}}"#
             )
         };
         format!("[{}]", (0..60).map(record).collect::<Vec<_>>().join(","))
@@ -263,12 +264,12 @@ fn what_doubles_with_each_level_is_compared_and_told_in_time() {
 }
 
 #[test]
-fn definitions_that_move_inside_each_other_are_refused_beyond_a_depth() {
+fn deeply_inlined_definitions_are_rejected() {
     let record =
         |at: usize| format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"n","type":"R{}"}}]}}"#, at + 1);
     let records: Vec<String> =
         (0..5000).map(record).chain([r#"{"type":"fixed","name":"R5000","size":1}"#.to_owned()]).collect();
-    assert!(refused(&format!("[{}]", records.join(","))).contains("levels deep"));
+    assert!(parse_error(&format!("[{}]", records.join(","))).contains("levels deep"));
 }
 
 /// Union branches are looked up by simple name. If all share one name, the comparison is quadratic.
@@ -286,14 +287,14 @@ fn large_unions_are_compared_unless_all_types_have_one_name() {
     let (own, common) = (|at| format!("R{at}"), |at| format!("n{at}.R"));
     assert_eq!(differences(&union(6000, own), &union(6000, own)), []);
     let found = differences(&union(6000, own), &union(6001, own));
-    assert_eq!(found.iter().map(|one| one.error_type).collect::<Vec<_>>(), ["MISSING_UNION_BRANCH"]);
+    assert_eq!(found.iter().map(|difference| difference.error_type).collect::<Vec<_>>(), ["MISSING_UNION_BRANCH"]);
     assert_eq!(differences(&union(100, common), &union(100, common)), []);
     assert_eq!(differences(&union(3000, common), &union(3000, common))[0].error_type, "TOO_LARGE");
 }
 
 /// Aliases and unnamed types match in a large union just as in a small one.
 #[test]
-fn a_large_union_takes_what_a_small_one_does() {
+fn large_union_matches_like_a_small_one() {
     let filler =
         (0..50).map(|at| format!(r#"{{"type":"fixed","name":"F{at}","size":1}}"#)).collect::<Vec<_>>().join(",");
     let with = |types: &str| format!("[{filler},{types}]");
@@ -312,7 +313,7 @@ fn a_large_union_takes_what_a_small_one_does() {
 
 /// The expected texts are normalized schemas from Confluent Schema Registry 8.3.
 #[test]
-fn normalized_texts_are_those_of_the_registry() {
+fn normalized_texts_match_confluent() {
     let cases = [
         (
             r#"{"type":"array","a":1,"items":{"type":"record","name":"KV","b":2,"logicalType":"variant","fields":[{"name":"metadata","type":"bytes"},{"name":"value","type":"bytes"}]}}"#,
@@ -335,10 +336,11 @@ fn normalized_texts_are_those_of_the_registry() {
 }
 
 #[test]
-fn a_default_that_has_the_record_around_it_as_its_value_is_refused() {
-    let field =
-        |of: &str| format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":{of},"default":{{}}}}]}}"#);
-    assert!(refused(&field(r#""R""#)).contains("does not match the type"));
-    assert!(refused(&field(r#"["R",{"type":"map","values":"string"}]"#)).contains("does not match the type"));
+fn default_of_the_enclosing_record_type_is_rejected() {
+    let field = |field_type: &str| {
+        format!(r#"{{"type":"record","name":"R","fields":[{{"name":"a","type":{field_type},"default":{{}}}}]}}"#)
+    };
+    assert!(parse_error(&field(r#""R""#)).contains("does not match the type"));
+    assert!(parse_error(&field(r#"["R",{"type":"map","values":"string"}]"#)).contains("does not match the type"));
     assert!(parse(&field(r#"[{"type":"map","values":"string"},"R"]"#)).is_ok());
 }

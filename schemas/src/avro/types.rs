@@ -15,13 +15,13 @@ pub(super) struct Types(Vec<Type>);
 /// A type and its custom properties.
 #[derive(Clone, Debug)]
 pub(super) struct Type {
-    pub(super) shape: Shape,
+    pub(super) shape: TypeKind,
     /// Custom properties in source order, including logical types.
     pub(super) properties: Vec<(String, Value)>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Shape {
+pub(super) enum TypeKind {
     Primitive(Primitive),
     Array(TypeId),
     Map(TypeId),
@@ -47,7 +47,7 @@ pub(super) enum Primitive {
 
 /// The attributes common to records, enums and fixed types.
 #[derive(Clone, Debug)]
-pub(super) struct Named {
+pub(super) struct NamedAttributes {
     pub(super) name: Name,
     pub(super) doc: Option<String>,
     pub(super) aliases: Vec<Name>,
@@ -55,12 +55,12 @@ pub(super) struct Named {
 
 #[derive(Clone, Debug)]
 pub(super) struct Record {
-    pub(super) named: Named,
+    pub(super) named: NamedAttributes,
     /// Whether the record is declared as `error`, as in Avro protocols.
     pub(super) is_error: bool,
     pub(super) fields: Vec<Field>,
     /// The types from this index up to the record's own are defined inside the record.
-    pub(super) begin: TypeId,
+    pub(super) first_nested: TypeId,
     /// How many fields have no default.
     pub(super) required: usize,
     /// Field indexes, sorted by field name.
@@ -69,14 +69,14 @@ pub(super) struct Record {
 
 #[derive(Clone, Debug)]
 pub(super) struct Enum {
-    pub(super) named: Named,
+    pub(super) named: NamedAttributes,
     pub(super) symbols: Vec<String>,
     pub(super) default: Option<String>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Fixed {
-    pub(super) named: Named,
+    pub(super) named: NamedAttributes,
     pub(super) size: usize,
 }
 
@@ -84,13 +84,13 @@ pub(super) struct Fixed {
 pub(super) struct Reference {
     pub(super) full_name: String,
     /// The location of the reference, for error messages.
-    pub(super) place: String,
+    pub(super) location: String,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Field {
     pub(super) name: String,
-    pub(super) of: TypeId,
+    pub(super) type_id: TypeId,
     pub(super) doc: Option<String>,
     pub(super) default: Option<Value>,
     pub(super) order: Order,
@@ -111,7 +111,7 @@ impl Types {
         self.0.len()
     }
 
-    pub(super) fn add(&mut self, shape: Shape, properties: Vec<(String, Value)>) -> TypeId {
+    pub(super) fn add(&mut self, shape: TypeKind, properties: Vec<(String, Value)>) -> TypeId {
         self.0.push(Type { shape, properties });
         self.0.len() - 1
     }
@@ -133,7 +133,7 @@ fn vec_bytes<T>(items: &Vec<T>) -> usize {
     allocation_bytes(items.capacity() * size_of::<T>())
 }
 
-impl Named {
+impl NamedAttributes {
     fn heap_bytes(&self) -> usize {
         let names = std::iter::once(&self.name).chain(&self.aliases).map(|name| allocation_bytes(name.full().len()));
         names.sum::<usize>() + vec_bytes(&self.aliases) + texts_bytes(&self.doc)
@@ -166,30 +166,30 @@ impl Type {
     /// The heap memory of the type, without the other types that it contains.
     pub(super) fn heap_bytes(&self) -> usize {
         let shape = match &self.shape {
-            Shape::Primitive(_) | Shape::Array(_) | Shape::Map(_) => 0,
-            Shape::Union(branches) => vec_bytes(branches),
-            Shape::Record(record) => {
+            TypeKind::Primitive(_) | TypeKind::Array(_) | TypeKind::Map(_) => 0,
+            TypeKind::Union(branches) => vec_bytes(branches),
+            TypeKind::Record(record) => {
                 let fields: usize = record.fields.iter().map(Field::heap_bytes).sum();
                 allocation_bytes(size_of::<Record>()) + vec_bytes(&record.fields) + vec_bytes(&record.by_name) + fields
             }
-            Shape::Enum(of) => {
-                let texts = texts_bytes(of.symbols.iter().chain(&of.default));
-                allocation_bytes(size_of::<Enum>()) + vec_bytes(&of.symbols) + texts
+            TypeKind::Enum(enum_type) => {
+                let texts = texts_bytes(enum_type.symbols.iter().chain(&enum_type.default));
+                allocation_bytes(size_of::<Enum>()) + vec_bytes(&enum_type.symbols) + texts
             }
-            Shape::Fixed(_) => allocation_bytes(size_of::<Fixed>()),
-            Shape::Reference(reference) => {
-                allocation_bytes(size_of::<Reference>()) + texts_bytes([&reference.full_name, &reference.place])
+            TypeKind::Fixed(_) => allocation_bytes(size_of::<Fixed>()),
+            TypeKind::Reference(reference) => {
+                allocation_bytes(size_of::<Reference>()) + texts_bytes([&reference.full_name, &reference.location])
             }
         };
-        shape + self.named().map_or(0, Named::heap_bytes) + members_heap_bytes(&self.properties)
+        shape + self.named().map_or(0, NamedAttributes::heap_bytes) + members_heap_bytes(&self.properties)
     }
 
     /// Its name, if it is a record, an enum or fixed.
-    pub(super) fn named(&self) -> Option<&Named> {
+    pub(super) fn named(&self) -> Option<&NamedAttributes> {
         match &self.shape {
-            Shape::Record(record) => Some(&record.named),
-            Shape::Enum(of) => Some(&of.named),
-            Shape::Fixed(fixed) => Some(&fixed.named),
+            TypeKind::Record(record) => Some(&record.named),
+            TypeKind::Enum(enum_type) => Some(&enum_type.named),
+            TypeKind::Fixed(fixed) => Some(&fixed.named),
             _ => None,
         }
     }
@@ -202,13 +202,13 @@ impl Type {
     /// The Avro type keyword, such as `record` or `int`.
     pub(super) fn kind(&self) -> &'static str {
         match &self.shape {
-            Shape::Primitive(primitive) => primitive.name(),
-            Shape::Array(_) => "array",
-            Shape::Map(_) => "map",
-            Shape::Union(_) => "union",
-            Shape::Record(_) | Shape::Reference(_) => "record",
-            Shape::Enum(_) => "enum",
-            Shape::Fixed(_) => "fixed",
+            TypeKind::Primitive(primitive) => primitive.name(),
+            TypeKind::Array(_) => "array",
+            TypeKind::Map(_) => "map",
+            TypeKind::Union(_) => "union",
+            TypeKind::Record(_) | TypeKind::Reference(_) => "record",
+            TypeKind::Enum(_) => "enum",
+            TypeKind::Fixed(_) => "fixed",
         }
     }
 
@@ -223,11 +223,11 @@ impl Type {
 }
 
 impl Record {
-    pub(super) fn new(named: Named, is_error: bool, fields: Vec<Field>, begin: TypeId) -> Record {
+    pub(super) fn new(named: NamedAttributes, is_error: bool, fields: Vec<Field>, first_nested: TypeId) -> Record {
         let required = fields.iter().filter(|field| field.default.is_none()).count();
         let mut by_name: Vec<u32> = (0..).take(fields.len()).collect();
         by_name.sort_by(|&a, &b| fields[a as usize].name.cmp(&fields[b as usize].name));
-        Record { named, is_error, fields, begin, required, by_name }
+        Record { named, is_error, fields, first_nested, required, by_name }
     }
 
     pub(super) fn field(&self, name: &str) -> Option<&Field> {
@@ -248,7 +248,7 @@ impl Primitive {
         Primitive::String,
     ];
 
-    pub(super) fn named(name: &str) -> Option<Primitive> {
+    pub(super) fn from_name(name: &str) -> Option<Primitive> {
         Primitive::ALL.into_iter().find(|primitive| primitive.name() == name)
     }
 
@@ -267,7 +267,7 @@ impl Primitive {
 }
 
 impl Order {
-    pub(super) fn named(name: &str) -> Option<Order> {
+    pub(super) fn from_name(name: &str) -> Option<Order> {
         [Order::Ascending, Order::Descending, Order::Ignore]
             .into_iter()
             .find(|order| order.name().eq_ignore_ascii_case(name))

@@ -9,7 +9,7 @@ use crate::document::Value;
 /// Returns the first number that Java cannot parse.
 pub(super) fn canonical(value: Value) -> Result<Value, String> {
     Ok(match value {
-        Value::Number(digits) => match number::printed(&digits) {
+        Value::Number(digits) => match number::java_format(&digits) {
             Some(printed) => Value::Number(printed),
             None => return Err(digits),
         },
@@ -24,13 +24,13 @@ pub(super) fn canonical(value: Value) -> Result<Value, String> {
 
 /// Sorts the members of all objects by name, in Java's UTF-16 order.
 pub(super) fn sorted(mut value: Value) -> Value {
-    let mut open = vec![&mut value];
-    while let Some(next) = open.pop() {
+    let mut stack = vec![&mut value];
+    while let Some(next) = stack.pop() {
         match next {
-            Value::Array(items) => open.extend(items),
+            Value::Array(items) => stack.extend(items),
             Value::Object(members) => {
                 members.sort_unstable_by(|(one, _), (other, _)| one.encode_utf16().cmp(other.encode_utf16()));
-                open.extend(members.iter_mut().map(|(_, value)| value));
+                stack.extend(members.iter_mut().map(|(_, value)| value));
             }
             _ => {}
         }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::canonical::canonical;
 use super::uri;
 use crate::document::Value;
-use crate::{Budget, Import, Invalid, allocation_bytes};
+use crate::{Budget, Import, SchemaError, allocation_bytes};
 
 /// A base URI is scanned again for every schema below it.
 const URI_MAX_BYTES: usize = 4096;
@@ -38,19 +38,19 @@ pub(super) struct Documents {
 }
 
 impl Documents {
-    pub(super) fn new(root: Value, imports: &[Import], budget: Budget) -> Result<Documents, Invalid> {
+    pub(super) fn new(root: Value, imports: &[Import], budget: Budget) -> Result<Documents, SchemaError> {
         let read = |import: &Import| {
             let name = &import.name;
             if !uri::is_valid(name) {
-                return Err(Invalid(format!(
+                return Err(SchemaError(format!(
                     "the reference {name} is not a valid URI: percent-encode spaces (%20) and characters such as \
                      <, > and |"
                 )));
             }
-            let value = Value::parse_within(&import.text, &budget)
-                .map_err(|error| Invalid(format!("the reference {name}, {error}")))?;
-            let value =
-                canonical(value).map_err(|digits| Invalid(format!("the reference {name}: {digits} is too large")))?;
+            let value = Value::parse_with_budget(&import.text, &budget)
+                .map_err(|error| SchemaError(format!("the reference {name}, {error}")))?;
+            let value = canonical(value)
+                .map_err(|digits| SchemaError(format!("the reference {name}: {digits} is too large")))?;
             Ok((name.clone(), value))
         };
         let imports = imports.iter().map(read).collect::<Result<_, _>>()?;
@@ -58,7 +58,7 @@ impl Documents {
     }
 
     /// Copies `definitions` to `$defs`, where the later drafts expect them.
-    pub(super) fn with_definitions_in_both_places(mut self) -> Result<Documents, Invalid> {
+    pub(super) fn with_definitions_as_defs(mut self) -> Result<Documents, SchemaError> {
         for document in std::iter::once(&mut self.root).chain(self.imports.iter_mut().map(|(_, import)| import)) {
             self.budget.spend(document.get("definitions").map_or(0, Value::heap_bytes))?;
             copy_definitions(document);
@@ -67,15 +67,15 @@ impl Documents {
     }
 
     /// Charges a resolved URI.
-    pub(super) fn charge_uri(&self, uri: &str) -> Result<(), Invalid> {
+    pub(super) fn charge_uri(&self, uri: &str) -> Result<(), SchemaError> {
         if uri.len() > URI_MAX_BYTES {
-            return Err(Invalid(format!("an $id or $ref resolves to a URI of more than {URI_MAX_BYTES} bytes")));
+            return Err(SchemaError(format!("an $id or $ref resolves to a URI of more than {URI_MAX_BYTES} bytes")));
         }
         self.budget.spend(allocation_bytes(uri.len()))
     }
 
     /// Charges a part of a document that is parsed again while other parts are held.
-    pub(super) fn charge_copy(&self, value: &Value) -> Result<(), Invalid> {
+    pub(super) fn charge_copy(&self, value: &Value) -> Result<(), SchemaError> {
         self.budget.spend(value.heap_bytes())
     }
 
@@ -103,8 +103,8 @@ fn copy_definitions(document: &mut Value) {
 }
 
 /// Splits a JSON Pointer into steps. A name missing from `$defs` is looked up in `definitions`.
-pub(super) fn steps_with_fallback<'a>(document: &Value, fragment: &'a str) -> impl Iterator<Item = String> + use<'a> {
-    let mut rest = fragment.trim_end_matches('/').split('/').skip(1).map(step).peekable();
+pub(super) fn pointer_segments<'a>(document: &Value, fragment: &'a str) -> impl Iterator<Item = String> + use<'a> {
+    let mut rest = fragment.trim_end_matches('/').split('/').skip(1).map(unescape_segment).peekable();
     let mut first = rest.next();
     if first.as_deref() == Some("$defs") {
         let mut has =
@@ -117,7 +117,7 @@ pub(super) fn steps_with_fallback<'a>(document: &Value, fragment: &'a str) -> im
 }
 
 /// Unescapes one step of a pointer such as `#/definitions/a~1b%20c`.
-pub(super) fn step(written: &str) -> String {
+pub(super) fn unescape_segment(written: &str) -> String {
     let mut bytes = Vec::with_capacity(written.len());
     let mut rest = written.as_bytes();
     while let Some((first, after)) = rest.split_first() {

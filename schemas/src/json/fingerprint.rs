@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::model::{Kept, Model, Node, NodeId, Rule};
+use super::model::{Model, Node, NodeId, Rule, UnprocessedKeyword};
 use crate::document::{Quoted, Value};
 
 /// Returns a string that is equal for schemas that Confluent prints equally. Order matters only where it does in JSON.
@@ -13,7 +13,7 @@ pub(super) fn fingerprint(model: &Model, id: NodeId) -> String {
 }
 
 /// Returns a string that is equal for values that are equal under Java's `equals`.
-pub(super) fn of_value(value: &Value) -> String {
+pub(super) fn value_fingerprint(value: &Value) -> String {
     let mut text = String::new();
     write_value(&mut text, value);
     text
@@ -59,7 +59,7 @@ impl Printer<'_> {
             Rule::False => self.text.push_str("false"),
             _ => {
                 self.text.push('{');
-                self.notes(node);
+                self.annotations(node);
                 self.rule(&node.rule);
                 self.text.push('}');
             }
@@ -77,7 +77,7 @@ impl Printer<'_> {
         }
     }
 
-    fn whole(&mut self, name: &str, value: Option<i32>) {
+    fn integer(&mut self, name: &str, value: Option<i32>) {
         if let Some(value) = value {
             let _ = write!(self.text, "{name}={value} ");
         }
@@ -103,26 +103,28 @@ impl Printer<'_> {
         }
     }
 
-    fn notes(&mut self, node: &Node) {
-        let Some(notes) = &node.notes else { return };
-        self.text("id", notes.id.as_ref());
-        self.text("title", notes.title.as_ref());
-        self.text("description", notes.description.as_ref());
-        if let Some(default) = &notes.default {
+    fn annotations(&mut self, node: &Node) {
+        let Some(annotations) = &node.annotations else { return };
+        self.text("id", annotations.id.as_ref());
+        self.text("title", annotations.title.as_ref());
+        self.text("description", annotations.description.as_ref());
+        if let Some(default) = &annotations.default {
             self.word("default");
             write_value(&mut self.text, default);
         }
-        for (name, is_set) in [("readOnly", notes.read_only), ("writeOnly", notes.write_only)] {
-            self.whole(name, is_set.map(i32::from));
+        for (name, is_set) in [("readOnly", annotations.read_only), ("writeOnly", annotations.write_only)] {
+            self.integer(name, is_set.map(i32::from));
         }
-        let mut kept: Vec<_> = notes.kept.iter().collect();
-        kept.sort_by(|(one, _), (other, _)| one.cmp(other));
-        for (name, value) in kept {
+        let mut unprocessed: Vec<_> = annotations.unprocessed.iter().collect();
+        unprocessed.sort_by(|(one, _), (other, _)| one.cmp(other));
+        for (name, value) in unprocessed {
             self.text("kept", Some(name));
             match value {
-                Kept::Value(value) => write_value(&mut self.text, value),
-                Kept::Object(text) => Value::parse(text).iter().for_each(|value| write_value(&mut self.text, value)),
-                Kept::Schema(schema) => self.schema(*schema),
+                UnprocessedKeyword::Value(value) => write_value(&mut self.text, value),
+                UnprocessedKeyword::Object(text) => {
+                    Value::parse(text).iter().for_each(|value| write_value(&mut self.text, value))
+                }
+                UnprocessedKeyword::Schema(schema) => self.schema(*schema),
             }
         }
     }
@@ -133,12 +135,12 @@ impl Printer<'_> {
             Rule::Null => self.word("null"),
             Rule::Boolean => self.word("boolean"),
             Rule::Enum(values) => {
-                let mut values: Vec<_> = values.iter().map(of_value).collect();
+                let mut values: Vec<_> = values.iter().map(value_fingerprint).collect();
                 values.sort_unstable();
                 values.dedup();
                 self.text("enum", Some(values.join(",")));
             }
-            Rule::Const(value) => self.text("const", Some(of_value(value))),
+            Rule::Const(value) => self.text("const", Some(value_fingerprint(value))),
             Rule::Not(schema) => self.child("not", Some(*schema)),
             Rule::If(rule) => {
                 self.child("if", rule.condition);
@@ -158,38 +160,38 @@ impl Printer<'_> {
     fn typed(&mut self, rule: &Rule) {
         match rule {
             Rule::String(rule) => {
-                self.flag("string", rule.is_required);
-                self.whole("minLength", rule.min_length);
-                self.whole("maxLength", rule.max_length);
+                self.flag("string", rule.requires_type);
+                self.integer("minLength", rule.min_length);
+                self.integer("maxLength", rule.max_length);
                 self.text("pattern", rule.pattern.as_ref().map(|pattern| &pattern.text));
                 self.text("format", rule.format.as_ref());
             }
             Rule::Number(rule) => {
-                self.flag("number", rule.is_required);
+                self.flag("number", rule.requires_type);
                 self.flag("integer", rule.is_integer);
                 self.text("minimum", rule.minimum.as_ref());
                 self.text("maximum", rule.maximum.as_ref());
                 self.text("exclusiveMinimum", rule.exclusive_minimum.as_ref());
                 self.text("exclusiveMaximum", rule.exclusive_maximum.as_ref());
-                self.flag("aboveMinimum", rule.is_above_minimum);
-                self.flag("belowMaximum", rule.is_below_maximum);
+                self.flag("aboveMinimum", rule.is_minimum_exclusive);
+                self.flag("belowMaximum", rule.is_maximum_exclusive);
                 self.text("multipleOf", rule.multiple_of.as_ref());
             }
             Rule::Array(rule) => {
-                self.flag("array", rule.is_required);
-                self.whole("minItems", rule.min_items);
-                self.whole("maxItems", rule.max_items);
+                self.flag("array", rule.requires_type);
+                self.integer("minItems", rule.min_items);
+                self.integer("maxItems", rule.max_items);
                 self.flag("uniqueItems", rule.has_unique_items);
                 self.flag("closed", !rule.allows_additional);
-                self.child("items", rule.all);
-                self.children("item", rule.first.iter().flatten().map(|schema| ("", *schema)));
+                self.child("items", rule.items);
+                self.children("item", rule.prefix_items.iter().flatten().map(|schema| ("", *schema)));
                 self.child("additionalItems", rule.additional);
                 self.child("contains", rule.contains);
             }
             Rule::Object(rule) => {
-                self.flag("object", rule.is_required);
-                self.whole("minProperties", rule.min_properties);
-                self.whole("maxProperties", rule.max_properties);
+                self.flag("object", rule.requires_type);
+                self.integer("minProperties", rule.min_properties);
+                self.integer("maxProperties", rule.max_properties);
                 self.flag("closed", !rule.allows_additional);
                 for name in &rule.required {
                     self.text("required", Some(name));
@@ -205,7 +207,7 @@ impl Printer<'_> {
                     rule.patterns.iter().map(|(pattern, schema)| (pattern.text.as_str(), *schema)),
                 );
                 self.child("additionalProperties", rule.additional);
-                self.child("propertyNames", rule.names);
+                self.child("propertyNames", rule.property_names);
             }
             _ => {}
         }

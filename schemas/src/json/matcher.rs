@@ -5,30 +5,30 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The size limits that compilation tries in turn. The first that suffices bounds both memory and matching time.
-const SIZES: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
+const SIZE_LIMITS: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
 /// Matching one input byte takes at most 1 µs per this many bytes of compiled pattern.
 const BYTES_PER_MICROSECOND: usize = 16 << 10;
 /// Compiling takes about as long as matching this many bytes.
 const COMPILE_AS_BYTES: usize = 16;
 const CACHE_MAX_BYTES: usize = 4 << 20;
 
-struct Compiled {
+struct CompiledPattern {
     /// `None` if the pattern needs backtracking or is too large.
     regex: Option<re2::Pattern>,
     /// The size limit with which compilation ended.
     size_bytes: usize,
 }
 
-impl Compiled {
-    fn new(pattern: &str) -> Compiled {
+impl CompiledPattern {
+    fn new(pattern: &str) -> CompiledPattern {
         let whole = format!("(?s:.*)(?:{pattern})(?s:.*)");
-        for size_bytes in SIZES {
-            match re2::Pattern::within(&whole, size_bytes) {
-                Err(why) if re2::is_too_large(&why) => {}
-                result => return Compiled { regex: result.ok(), size_bytes },
+        for size_bytes in SIZE_LIMITS {
+            match re2::Pattern::with_size_limit(&whole, size_bytes) {
+                Err(error) if re2::is_too_large(&error) => {}
+                result => return CompiledPattern { regex: result.ok(), size_bytes },
             }
         }
-        Compiled { regex: None, size_bytes: SIZES[SIZES.len() - 1] }
+        CompiledPattern { regex: None, size_bytes: SIZE_LIMITS[SIZE_LIMITS.len() - 1] }
     }
 
     /// The engine adds its source text and the scratch space of a search to the compiled states.
@@ -36,13 +36,13 @@ impl Compiled {
         512 + pattern.len() + if self.regex.is_some() { 3 * self.size_bytes } else { 0 }
     }
 
-    fn microseconds(&self, text_bytes: usize) -> usize {
+    fn cost_us(&self, text_bytes: usize) -> usize {
         self.size_bytes.saturating_mul(text_bytes) / BYTES_PER_MICROSECOND
     }
 }
 
 struct Cache {
-    patterns: BTreeMap<Box<str>, Arc<Compiled>>,
+    patterns: BTreeMap<Box<str>, Arc<CompiledPattern>>,
     bytes: usize,
 }
 
@@ -50,7 +50,7 @@ static CACHE: Mutex<Cache> = Mutex::new(Cache { patterns: BTreeMap::new(), bytes
 
 impl Cache {
     /// Evicts in key order. When a schema cycles through more patterns than fit, most of the cache then stays useful.
-    fn insert(&mut self, pattern: &str, compiled: &Arc<Compiled>) {
+    fn insert(&mut self, pattern: &str, compiled: &Arc<CompiledPattern>) {
         let bytes = compiled.retained_bytes(pattern);
         if bytes > CACHE_MAX_BYTES || self.patterns.contains_key(pattern) {
             return;
@@ -67,15 +67,15 @@ impl Cache {
 
 /// A prepared search, which lets the caller reject it by its cost before running it.
 pub(super) struct Search<'a> {
-    compiled: Arc<Compiled>,
+    compiled: Arc<CompiledPattern>,
     text: &'a str,
     /// An upper estimate of the time for compiling and matching.
-    pub(super) microseconds: usize,
+    pub(super) cost_us: usize,
 }
 
 impl Search<'_> {
     /// Whether the pattern matches a part of the text; `None` if the pattern is not supported.
-    pub(super) fn finds(&self) -> Option<bool> {
+    pub(super) fn is_match(&self) -> Option<bool> {
         self.compiled.regex.as_ref().map(|regex| regex.matches(self.text))
     }
 }
@@ -83,15 +83,15 @@ impl Search<'_> {
 pub(super) fn search<'a>(pattern: &str, text: &'a str) -> Search<'a> {
     let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     let cached = cache().patterns.get(pattern).cloned();
-    let mut microseconds = 1;
+    let mut cost_us = 1;
     let compiled = cached.unwrap_or_else(|| {
-        let compiled = Arc::new(Compiled::new(pattern));
-        microseconds += compiled.microseconds(COMPILE_AS_BYTES) + pattern.len() / 8;
+        let compiled = Arc::new(CompiledPattern::new(pattern));
+        cost_us += compiled.cost_us(COMPILE_AS_BYTES) + pattern.len() / 8;
         cache().insert(pattern, &compiled);
         compiled
     });
     if compiled.regex.is_some() {
-        microseconds = microseconds.saturating_add(compiled.microseconds(text.len() + 1));
+        cost_us = cost_us.saturating_add(compiled.cost_us(text.len() + 1));
     }
-    Search { compiled, text, microseconds }
+    Search { compiled, text, cost_us }
 }

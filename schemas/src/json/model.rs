@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 
+use super::heap_size;
 use super::pattern::Pattern;
-use super::weight;
 use crate::document::Value;
 use crate::{Budget, allocation_bytes};
 
@@ -14,7 +14,7 @@ const NODES_MAX: usize = 250_000;
 /// more.
 const DEPTH_MAX: u16 = 800;
 /// The error message for a model that exceeds a limit.
-pub(super) const TOO_MANY: &str = "the schema has more than 250000 subschemas, or they are too large or nested too deeply; a subschema counts \
+pub(super) const TOO_LARGE_MESSAGE: &str = "the schema has more than 250000 subschemas, or they are too large or nested too deeply; a subschema counts \
      again each time a type list or a reference repeats it";
 
 /// An index into a [`Model`].
@@ -25,7 +25,7 @@ pub(super) struct NodeId(u32);
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     nodes: Vec<Node>,
-    extents: Vec<Extent>,
+    sizes: Vec<NodeSize>,
     heap_bytes: usize,
     pub(super) root: NodeId,
 }
@@ -37,7 +37,7 @@ impl Model {
 
     /// The memory of a node's own rule, which is also a measure of the work of comparing it.
     pub(super) fn rule_bytes(&self, id: NodeId) -> usize {
-        self.extents[id.0 as usize].rule_bytes as usize
+        self.sizes[id.0 as usize].rule_bytes as usize
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
@@ -47,7 +47,7 @@ impl Model {
 
 /// The size of a node.
 #[derive(Clone, Copy, Debug)]
-struct Extent {
+struct NodeSize {
     rule_bytes: u32,
     /// The size including all descendants, counting shared ones at each occurrence.
     expanded_bytes: u32,
@@ -55,31 +55,31 @@ struct Extent {
 }
 
 /// A [`Model`] under construction.
-pub(super) struct Nodes {
+pub(super) struct ModelBuilder {
     nodes: Vec<Node>,
-    extents: Vec<Extent>,
+    sizes: Vec<NodeSize>,
     budget: Budget,
 }
 
-impl Nodes {
+impl ModelBuilder {
     /// Sets the budget by input length. The later drafts parse a definition twice, so a model may be larger than its
     /// document.
-    pub(super) fn for_input(input_bytes: usize) -> Nodes {
-        Nodes { nodes: Vec::new(), extents: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
+    pub(super) fn for_input(input_bytes: usize) -> ModelBuilder {
+        ModelBuilder { nodes: Vec::new(), sizes: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
     }
 
     /// Returns `None` if the model exceeds a limit.
     pub(super) fn add(&mut self, node: Node) -> Option<NodeId> {
         let id = NodeId(u32::try_from(self.nodes.len()).ok().filter(|_| self.nodes.len() < NODES_MAX)?);
-        let extent = self.charge_node(&node)?;
+        let size = self.charge_node(&node)?;
         self.nodes.push(node);
-        self.extents.push(extent);
+        self.sizes.push(size);
         Some(id)
     }
 
     /// Replaces a placeholder that only references point to. Returns `None` if the model exceeds a limit.
     pub(super) fn set(&mut self, id: NodeId, node: Node) -> Option<()> {
-        self.extents[id.0 as usize] = self.charge_node(&node)?;
+        self.sizes[id.0 as usize] = self.charge_node(&node)?;
         self.nodes[id.0 as usize] = node;
         Some(())
     }
@@ -89,20 +89,24 @@ impl Nodes {
         self.charge_node(node).map(drop)
     }
 
-    fn charge_node(&self, node: &Node) -> Option<Extent> {
-        let rule_bytes = weight::rule_bytes(&node.rule);
-        let own_bytes = size_of::<Node>() + size_of::<Extent>() + rule_bytes + weight::notes_bytes(node);
+    fn charge_node(&self, node: &Node) -> Option<NodeSize> {
+        let rule_bytes = heap_size::rule_bytes(&node.rule);
+        let own_bytes = size_of::<Node>() + size_of::<NodeSize>() + rule_bytes + heap_size::annotations_bytes(node);
         self.budget.spend(own_bytes).ok()?;
         let (mut expanded_bytes, mut depth) = (own_bytes, 1);
-        for child in weight::children(node) {
-            let child = self.extents[child.0 as usize];
+        for child in heap_size::children(node) {
+            let child = self.sizes[child.0 as usize];
             expanded_bytes += child.expanded_bytes as usize;
             depth = depth.max(child.depth + 1);
         }
         if depth > DEPTH_MAX || expanded_bytes > self.budget.limit_bytes() {
             return None;
         }
-        Some(Extent { rule_bytes: rule_bytes.try_into().ok()?, expanded_bytes: expanded_bytes.try_into().ok()?, depth })
+        Some(NodeSize {
+            rule_bytes: rule_bytes.try_into().ok()?,
+            expanded_bytes: expanded_bytes.try_into().ok()?,
+            depth,
+        })
     }
 
     pub(super) fn spent_bytes(&self) -> usize {
@@ -115,20 +119,21 @@ impl Nodes {
 
     pub(super) fn finish(mut self, root: NodeId) -> Model {
         self.nodes.shrink_to_fit();
-        self.extents.shrink_to_fit();
-        let lists = allocation_bytes(size_of_val(&*self.nodes)) + allocation_bytes(size_of_val(&*self.extents));
-        let nodes = self.nodes.iter().map(|node| weight::rule_bytes(&node.rule) + weight::notes_bytes(node));
+        self.sizes.shrink_to_fit();
+        let lists = allocation_bytes(size_of_val(&*self.nodes)) + allocation_bytes(size_of_val(&*self.sizes));
+        let nodes =
+            self.nodes.iter().map(|node| heap_size::rule_bytes(&node.rule) + heap_size::annotations_bytes(node));
         let heap_bytes = lists + nodes.sum::<usize>();
-        Model { nodes: self.nodes, extents: self.extents, heap_bytes, root }
+        Model { nodes: self.nodes, sizes: self.sizes, heap_bytes, root }
     }
 
     /// Like `finish`, but first redirects references from their placeholders to their targets.
-    pub(super) fn finish_with_ends(mut self, root: NodeId, ends: &HashMap<NodeId, NodeId>) -> Model {
+    pub(super) fn finish_with_targets(mut self, root: NodeId, targets: &HashMap<NodeId, NodeId>) -> Model {
         for node in &mut self.nodes {
             if let Rule::Reference(reference) = &mut node.rule
-                && let Some(end) = ends.get(&reference.target)
+                && let Some(target) = targets.get(&reference.target)
             {
-                reference.target = *end;
+                reference.target = *target;
             }
         }
         self.finish(root)
@@ -139,65 +144,65 @@ impl Nodes {
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub(super) rule: Rule,
-    pub(super) notes: Option<Box<Notes>>,
+    pub(super) annotations: Option<Box<Annotations>>,
 }
 
 impl From<Rule> for Node {
     fn from(rule: Rule) -> Node {
-        Node { rule, notes: None }
+        Node { rule, annotations: None }
     }
 }
 
 impl Node {
-    pub(super) fn notes_mut(&mut self) -> &mut Notes {
-        self.notes.get_or_insert_default()
+    pub(super) fn annotations_mut(&mut self) -> &mut Annotations {
+        self.annotations.get_or_insert_default()
     }
 
     pub(super) fn has_default(&self) -> bool {
-        self.notes.as_ref().is_some_and(|notes| notes.default.is_some())
+        self.annotations.as_ref().is_some_and(|annotations| annotations.default.is_some())
     }
 
     /// Returns a keyword that Confluent's library keeps unprocessed.
-    pub(super) fn kept(&self, name: &str) -> Option<&Kept> {
-        let kept = self.notes.as_ref()?.kept.iter().find(|(other, _)| other == name);
-        kept.map(|(_, value)| value)
+    pub(super) fn unprocessed(&self, name: &str) -> Option<&UnprocessedKeyword> {
+        let unprocessed = self.annotations.as_ref()?.unprocessed.iter().find(|(other, _)| other == name);
+        unprocessed.map(|(_, value)| value)
     }
 
     /// Returns the schema held by an unprocessed keyword.
-    pub(super) fn kept_schema(&self, name: &str) -> Option<NodeId> {
-        if let Some(Kept::Schema(id)) = self.kept(name) { Some(*id) } else { None }
+    pub(super) fn unprocessed_schema(&self, name: &str) -> Option<NodeId> {
+        if let Some(UnprocessedKeyword::Schema(id)) = self.unprocessed(name) { Some(*id) } else { None }
     }
 }
 
 /// Annotations, which do not constrain values.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Notes {
+pub(super) struct Annotations {
     pub(super) id: Option<String>,
     pub(super) title: Option<String>,
     pub(super) description: Option<String>,
     pub(super) default: Option<Value>,
     pub(super) read_only: Option<bool>,
     pub(super) write_only: Option<bool>,
-    pub(super) kept: Vec<(String, Kept)>,
+    pub(super) unprocessed: Vec<(String, UnprocessedKeyword)>,
 }
 
-impl Notes {
+impl Annotations {
     /// Whether any annotation is set.
-    pub(super) fn is_worth_keeping(&self) -> bool {
+    pub(super) fn has_any(&self) -> bool {
         self.id.is_some()
             || self.title.is_some()
             || self.description.is_some()
             || self.default.is_some()
             || self.read_only.is_some()
             || self.write_only.is_some()
-            || !self.kept.is_empty()
+            || !self.unprocessed.is_empty()
     }
 }
 
 /// The value of a keyword that Confluent's library does not interpret, or that its translation from later drafts
 /// stores as unprocessed.
 #[derive(Clone, Debug)]
-pub(super) enum Kept {
+pub(super) enum UnprocessedKeyword {
     /// Anything but an object.
     Value(Value),
     /// An object as JSON text, which is several times smaller: `definitions` may be most of a document, and is rarely needed.
@@ -205,11 +210,11 @@ pub(super) enum Kept {
     Schema(NodeId),
 }
 
-impl Kept {
-    pub(super) fn of(value: &Value) -> Kept {
+impl UnprocessedKeyword {
+    pub(super) fn from_value(value: &Value) -> UnprocessedKeyword {
         match value {
-            Value::Object(_) => Kept::Object(value.to_string().into()),
-            _ => Kept::Value(value.clone()),
+            Value::Object(_) => UnprocessedKeyword::Object(value.to_string().into()),
+            _ => UnprocessedKeyword::Value(value.clone()),
         }
     }
 }
@@ -242,7 +247,7 @@ pub(super) enum Rule {
 #[derive(Clone, Debug, Default)]
 pub(super) struct StringRule {
     /// Whether the value must be a string. Otherwise, values of other types pass.
-    pub(super) is_required: bool,
+    pub(super) requires_type: bool,
     pub(super) min_length: Option<i32>,
     pub(super) max_length: Option<i32>,
     pub(super) pattern: Option<Pattern>,
@@ -251,22 +256,22 @@ pub(super) struct StringRule {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NumberRule {
-    pub(super) is_required: bool,
+    pub(super) requires_type: bool,
     pub(super) is_integer: bool,
     pub(super) minimum: Option<String>,
     pub(super) maximum: Option<String>,
     pub(super) exclusive_minimum: Option<String>,
     pub(super) exclusive_maximum: Option<String>,
     /// Draft 4: whether the bounds are exclusive.
-    pub(super) is_above_minimum: bool,
-    pub(super) is_below_maximum: bool,
+    pub(super) is_minimum_exclusive: bool,
+    pub(super) is_maximum_exclusive: bool,
     pub(super) multiple_of: Option<String>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct ObjectRule {
-    pub(super) is_required: bool,
-    pub(super) properties: Named<NodeId>,
+    pub(super) requires_type: bool,
+    pub(super) properties: NameMap<NodeId>,
     pub(super) required: Vec<String>,
     pub(super) patterns: Vec<(Pattern, NodeId)>,
     pub(super) allows_additional: bool,
@@ -274,26 +279,26 @@ pub(super) struct ObjectRule {
     pub(super) min_properties: Option<i32>,
     pub(super) max_properties: Option<i32>,
     /// If the named property is present, the listed ones are required.
-    pub(super) dependencies: Named<Vec<String>>,
-    pub(super) schema_dependencies: Named<NodeId>,
-    pub(super) names: Option<NodeId>,
+    pub(super) dependencies: NameMap<Vec<String>>,
+    pub(super) schema_dependencies: NameMap<NodeId>,
+    pub(super) property_names: Option<NodeId>,
     pub(super) unevaluated: Option<NodeId>,
 }
 
 impl Default for ObjectRule {
     fn default() -> ObjectRule {
         ObjectRule {
-            is_required: false,
-            properties: Named::default(),
+            requires_type: false,
+            properties: NameMap::default(),
             required: Vec::new(),
             patterns: Vec::new(),
             allows_additional: true,
             additional: None,
             min_properties: None,
             max_properties: None,
-            dependencies: Named::default(),
-            schema_dependencies: Named::default(),
-            names: None,
+            dependencies: NameMap::default(),
+            schema_dependencies: NameMap::default(),
+            property_names: None,
             unevaluated: None,
         }
     }
@@ -301,14 +306,14 @@ impl Default for ObjectRule {
 
 #[derive(Clone, Debug)]
 pub(super) struct ArrayRule {
-    pub(super) is_required: bool,
+    pub(super) requires_type: bool,
     pub(super) min_items: Option<i32>,
     pub(super) max_items: Option<i32>,
     pub(super) has_unique_items: bool,
     /// The schema for all items.
-    pub(super) all: Option<NodeId>,
+    pub(super) items: Option<NodeId>,
     /// The positional schemas for the leading items.
-    pub(super) first: Option<Vec<NodeId>>,
+    pub(super) prefix_items: Option<Vec<NodeId>>,
     pub(super) allows_additional: bool,
     pub(super) additional: Option<NodeId>,
     pub(super) contains: Option<NodeId>,
@@ -320,12 +325,12 @@ pub(super) struct ArrayRule {
 impl Default for ArrayRule {
     fn default() -> ArrayRule {
         ArrayRule {
-            is_required: false,
+            requires_type: false,
             min_items: None,
             max_items: None,
             has_unique_items: false,
-            all: None,
-            first: None,
+            items: None,
+            prefix_items: None,
             allows_additional: true,
             additional: None,
             contains: None,
@@ -366,7 +371,7 @@ pub(super) struct Combined {
     pub(super) criterion: Criterion,
     pub(super) schemas: Vec<NodeId>,
     /// Whether the combination is synthetic, grouping constraints that Confluent's library models separately.
-    pub(super) is_implied: bool,
+    pub(super) is_implicit: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -378,27 +383,27 @@ pub(super) struct Reference {
 
 /// A map with fast lookup by name that also remembers source order.
 #[derive(Clone, Debug)]
-pub(super) struct Named<T> {
+pub(super) struct NameMap<T> {
     /// Sorted by name. The number is the position in the source.
     entries: Vec<(String, u32, T)>,
 }
 
-impl<T> Default for Named<T> {
-    fn default() -> Named<T> {
-        Named { entries: Vec::new() }
+impl<T> Default for NameMap<T> {
+    fn default() -> NameMap<T> {
+        NameMap { entries: Vec::new() }
     }
 }
 
-impl<T> FromIterator<(String, T)> for Named<T> {
-    fn from_iter<I: IntoIterator<Item = (String, T)>>(named: I) -> Named<T> {
+impl<T> FromIterator<(String, T)> for NameMap<T> {
+    fn from_iter<I: IntoIterator<Item = (String, T)>>(named: I) -> NameMap<T> {
         let mut entries: Vec<_> = (0..).zip(named).map(|(at, (name, value))| (name, at, value)).collect();
         entries.sort_by(|(one, ..), (other, ..)| one.cmp(other));
         entries.shrink_to_fit();
-        Named { entries }
+        NameMap { entries }
     }
 }
 
-impl<T> Named<T> {
+impl<T> NameMap<T> {
     pub(super) fn get(&self, name: &str) -> Option<&T> {
         let at = self.entries.binary_search_by(|(other, ..)| other.as_str().cmp(name)).ok()?;
         Some(&self.entries[at].2)
@@ -425,17 +430,17 @@ impl<T> Named<T> {
     }
 
     /// Merges two maps. `other` wins conflicts.
-    pub(super) fn merged(self, other: Named<T>) -> Named<T> {
+    pub(super) fn merged(self, other: NameMap<T>) -> NameMap<T> {
         if self.is_empty() {
             return other;
         }
-        let in_order = |named: Named<T>| {
+        let in_order = |named: NameMap<T>| {
             let mut entries = named.entries;
             entries.sort_unstable_by_key(|(_, at, _)| *at);
             entries
         };
         let other_names: Vec<String> = other.entries.iter().map(|(name, ..)| name.clone()).collect();
-        let mine = in_order(self).into_iter().filter(|(name, ..)| other_names.binary_search(name).is_err());
-        mine.chain(in_order(other)).map(|(name, _, value)| (name, value)).collect()
+        let retained = in_order(self).into_iter().filter(|(name, ..)| other_names.binary_search(name).is_err());
+        retained.chain(in_order(other)).map(|(name, _, value)| (name, value)).collect()
     }
 }

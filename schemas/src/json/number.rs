@@ -47,7 +47,7 @@ impl Decimal {
     }
 
     /// Returns the digits without trailing zeros, and the adjusted scale.
-    fn shortest(&self) -> (&str, i64) {
+    fn without_trailing_zeros(&self) -> (&str, i64) {
         let digits = self.digits.trim_end_matches('0');
         let zeros = i64::try_from(self.digits.len() - digits.len()).unwrap_or(0);
         (digits, i64::from(self.scale) - zeros)
@@ -62,13 +62,16 @@ impl Decimal {
         if sign(self) != sign(other) || self.is_zero() {
             return sign(self).cmp(&sign(other));
         }
-        let larger = self.magnitude().cmp(&other.magnitude()).then_with(|| self.shortest().0.cmp(other.shortest().0));
+        let larger = self
+            .magnitude()
+            .cmp(&other.magnitude())
+            .then_with(|| self.without_trailing_zeros().0.cmp(other.without_trailing_zeros().0));
         if self.is_negative { larger.reverse() } else { larger }
     }
 
     /// Whether the number is an integer.
-    pub(super) fn is_whole(&self) -> bool {
-        self.is_zero() || self.shortest().1 <= 0
+    pub(super) fn is_integer(&self) -> bool {
+        self.is_zero() || self.without_trailing_zeros().1 <= 0
     }
 
     /// Whether the number is an integer multiple of `other`.
@@ -79,7 +82,8 @@ impl Decimal {
         if self.is_zero() {
             return true;
         }
-        let ((digits, scale), (divisor, divisor_scale)) = (self.shortest(), other.shortest());
+        let ((digits, scale), (divisor, divisor_scale)) =
+            (self.without_trailing_zeros(), other.without_trailing_zeros());
         if scale > divisor_scale {
             return false;
         }
@@ -106,7 +110,7 @@ fn power_of_ten(mut exponent: i64, divisor: u128) -> u128 {
 }
 
 /// Formats a JSON number as Java prints it after parsing. Returns `None` if the exponent is outside Java's range.
-pub(super) fn printed(text: &str) -> Option<String> {
+pub(super) fn java_format(text: &str) -> Option<String> {
     if !text.contains(['.', 'e', 'E']) {
         return Some(if text == "-0" { "0".to_owned() } else { text.to_owned() });
     }
@@ -157,9 +161,9 @@ mod tests {
             ("123456789012345678901234567890.5", "123456789012345678901234567890.5"),
         ];
         for (text, expected) in cases {
-            assert_eq!(printed(text).as_deref(), Some(expected), "{text}");
+            assert_eq!(java_format(text).as_deref(), Some(expected), "{text}");
         }
-        assert_eq!(printed("1e99999999999"), None);
+        assert_eq!(java_format("1e99999999999"), None);
     }
 
     #[test]

@@ -26,9 +26,9 @@ impl Pattern {
 
 /// The previous token, which determines whether a quantifier may follow.
 #[derive(Clone, Copy, PartialEq)]
-enum Last {
+enum PreviousToken {
     Nothing,
-    Piece,
+    Atom,
     Repetition,
 }
 
@@ -36,57 +36,56 @@ enum Last {
 fn check(pattern: &str) -> Result<(), &'static str> {
     let mut rest = pattern;
     let mut groups = 0_usize;
-    let mut last = Last::Nothing;
+    let mut previous = PreviousToken::Nothing;
     while let Some(letter) = rest.chars().next() {
         rest = &rest[letter.len_utf8()..];
-        last = match letter {
+        previous = match letter {
             '\\' => {
-                rest =
-                    if let Some(quoted) = rest.strip_prefix('Q') { after_quote(quoted) } else { after_escape(rest)? };
-                Last::Piece
+                rest = if let Some(quoted) = rest.strip_prefix('Q') { skip_quoted(quoted) } else { skip_escape(rest)? };
+                PreviousToken::Atom
             }
             '[' => {
-                rest = after_class(rest)?;
-                Last::Piece
+                rest = skip_class(rest)?;
+                PreviousToken::Atom
             }
-            '(' => match after_flags(rest) {
+            '(' => match skip_flags(rest) {
                 Some(after) => {
                     rest = after;
-                    Last::Nothing
+                    PreviousToken::Nothing
                 }
                 None => {
                     groups += 1;
-                    rest = after_group_kind(rest)?;
-                    Last::Nothing
+                    rest = skip_group_prefix(rest)?;
+                    PreviousToken::Nothing
                 }
             },
             ')' => {
                 groups = groups.checked_sub(1).ok_or("unmatched )")?;
-                Last::Piece
+                PreviousToken::Atom
             }
-            '|' => Last::Nothing,
-            '*' | '+' | '?' => match last {
-                Last::Piece => Last::Repetition,
-                Last::Repetition if letter != '*' => Last::Nothing,
+            '|' => PreviousToken::Nothing,
+            '*' | '+' | '?' => match previous {
+                PreviousToken::Atom => PreviousToken::Repetition,
+                PreviousToken::Repetition if letter != '*' => PreviousToken::Nothing,
                 _ => return Err("nothing to repeat before *, + or ?"),
             },
             '{' => {
-                rest = after_count(rest)
+                rest = skip_count(rest)
                     .ok_or("{ starts a repetition count such as {1,3}; write \\{ for a literal brace")?;
-                Last::Repetition
+                PreviousToken::Repetition
             }
-            _ => Last::Piece,
+            _ => PreviousToken::Atom,
         };
     }
     if groups == 0 { Ok(()) } else { Err("unclosed group: missing )") }
 }
 
 /// Skips quoted text through `\E`.
-fn after_quote(quoted: &str) -> &str {
+fn skip_quoted(quoted: &str) -> &str {
     quoted.split_once("\\E").map_or("", |(_, after)| after)
 }
 
-fn after_escape(rest: &str) -> Result<&str, &'static str> {
+fn skip_escape(rest: &str) -> Result<&str, &'static str> {
     let letter = rest.chars().next().ok_or("the pattern ends with a backslash")?;
     let after = &rest[letter.len_utf8()..];
     match letter {
@@ -113,20 +112,20 @@ fn after_escape(rest: &str) -> Result<&str, &'static str> {
 }
 
 /// Skips a character class after its `[`. Classes may be nested.
-fn after_class(mut rest: &str) -> Result<&str, &'static str> {
-    const OPEN: &str = "unclosed character class: missing ]";
+fn skip_class(mut rest: &str) -> Result<&str, &'static str> {
+    const UNCLOSED_CLASS: &str = "unclosed character class: missing ]";
     let mut open = 1_usize;
     let mut is_first = true;
     rest = rest.strip_prefix('^').unwrap_or(rest);
     while open > 0 {
-        let letter = rest.chars().next().ok_or(OPEN)?;
+        let letter = rest.chars().next().ok_or(UNCLOSED_CLASS)?;
         rest = &rest[letter.len_utf8()..];
         match letter {
-            '\\' if rest.starts_with('Q') => rest = after_quote(&rest[1..]),
+            '\\' if rest.starts_with('Q') => rest = skip_quoted(&rest[1..]),
             '\\' if rest.starts_with(|digit| matches!(digit, '1'..='9')) => {
                 return Err("a backreference is not allowed in a character class");
             }
-            '\\' => rest = after_escape(rest).map_err(|why| if rest.is_empty() { OPEN } else { why })?,
+            '\\' => rest = skip_escape(rest).map_err(|error| if rest.is_empty() { UNCLOSED_CLASS } else { error })?,
             '[' => {
                 open += 1;
                 rest = rest.strip_prefix('^').unwrap_or(rest);
@@ -142,7 +141,7 @@ fn after_class(mut rest: &str) -> Result<&str, &'static str> {
 }
 
 /// Skips standalone flags such as `(?i)`, starting after the `(`.
-fn after_flags(rest: &str) -> Option<&str> {
+fn skip_flags(rest: &str) -> Option<&str> {
     rest.strip_prefix('?')?.trim_start_matches(is_flag).strip_prefix(')')
 }
 
@@ -151,7 +150,7 @@ fn is_flag(letter: char) -> bool {
 }
 
 /// Skips the prefix of a special group, if any, starting after the `(`.
-fn after_group_kind(rest: &str) -> Result<&str, &'static str> {
+fn skip_group_prefix(rest: &str) -> Result<&str, &'static str> {
     let Some(kind) = rest.strip_prefix('?') else { return Ok(rest) };
     for mark in [":", "=", "!", ">", "<=", "<!"] {
         if let Some(after) = kind.strip_prefix(mark) {
@@ -169,12 +168,12 @@ fn after_group_kind(rest: &str) -> Result<&str, &'static str> {
 }
 
 /// Skips a repetition count, starting after the `{`.
-fn after_count(rest: &str) -> Option<&str> {
+fn skip_count(rest: &str) -> Option<&str> {
     let (count, after) = rest.split_once('}')?;
-    let (least, most) = count.split_once(',').unwrap_or((count, ""));
-    let least_number: u32 = least.parse().ok()?;
-    let is_right = most.is_empty() || most.parse::<u32>().is_ok_and(|most| most >= least_number);
-    is_right.then_some(after)
+    let (min, max) = count.split_once(',').unwrap_or((count, ""));
+    let min_count: u32 = min.parse().ok()?;
+    let is_valid = max.is_empty() || max.parse::<u32>().is_ok_and(|max| max >= min_count);
+    is_valid.then_some(after)
 }
 
 #[cfg(test)]
@@ -182,8 +181,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_are_right_when_java_takes_them() {
-        let right = [
+    fn pattern_validation_matches_java() {
+        let valid = [
             "",
             "^[a-z]+$",
             "^$?",
@@ -206,21 +205,21 @@ mod tests {
             "\\/\\-\\_",
             "\\01",
         ];
-        for pattern in right {
+        for pattern in valid {
             assert_eq!(Pattern::parse(pattern).err(), None, "{pattern}");
         }
-        let wrong = [
+        let invalid = [
             "[a", "(a", "a)", "*a", "a**", "(?i)*", "a|*", "{a}", "a{", "a{3,1}", "\\", "\\y", "\\xg1", "(?a)",
             "(?<1>a)", "[\\1]", "\\0",
         ];
-        for pattern in wrong {
+        for pattern in invalid {
             assert!(Pattern::parse(pattern).is_err(), "{pattern}");
         }
     }
 
     #[test]
-    fn patterns_look_for_a_part_of_a_text() {
-        let finds = |pattern, text| Pattern::parse(pattern).unwrap().search(text).finds();
+    fn patterns_match_substrings() {
+        let finds = |pattern, text| Pattern::parse(pattern).unwrap().search(text).is_match();
         assert_eq!(finds("b+", "abc"), Some(true));
         assert_eq!(finds("^b", "abc"), Some(false));
         assert_eq!(finds("c$", "ab\nc"), Some(true));

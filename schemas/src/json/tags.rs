@@ -5,102 +5,107 @@
 
 use std::collections::HashMap;
 
-use super::model::{Kept, Model, Node, NodeId, Nodes, Rule};
-use super::order::{self, Keys};
-use super::{Documents, early};
+use super::branch_order::{self, SortKeys};
+use super::model::{Model, ModelBuilder, Node, NodeId, Rule, UnprocessedKeyword};
+use super::{Documents, draft7};
 use crate::document::Value;
 use crate::java_order;
-use crate::tags::{Change, Entity, Found, PROPERTY, Path, of_property};
-use crate::{Budget, Invalid};
+use crate::tags::{Entity, TAGS_PROPERTY, TagChange, TagCollector, TagPathNode, tags_in_property};
+use crate::{Budget, SchemaError};
 
 /// Collects the tagged entities of a schema and its definitions.
-pub(super) fn list(model: &Model, found: &mut Found) -> Result<(), Invalid> {
-    Visit { model, keys: Keys::default() }.visit(model.root, None, false, found)
+pub(super) fn list(model: &Model, found: &mut TagCollector) -> Result<(), SchemaError> {
+    TagVisitor { model, keys: SortKeys::default() }.visit(model.root, None, false, found)
 }
 
-struct Visit<'a> {
+struct TagVisitor<'a> {
     model: &'a Model,
-    keys: Keys,
+    keys: SortKeys,
 }
 
-impl Visit<'_> {
+impl TagVisitor<'_> {
     /// `is_property` means that the schema's tags were already reported as those of a property.
     fn visit(
         &mut self,
         id: NodeId,
-        around: Option<&Path<'_>>,
+        parent: Option<&TagPathNode<'_>>,
         is_property: bool,
-        found: &mut Found,
-    ) -> Result<(), Invalid> {
+        found: &mut TagCollector,
+    ) -> Result<(), SchemaError> {
         let model = self.model;
         let node = model.node(id);
-        let below = |name| Path { before: around, name };
+        let child = |name| TagPathNode { parent, name };
         match &node.rule {
             Rule::Combined(combined) => {
                 let criterion = combined.criterion.keyword().to_ascii_lowercase();
-                let criterion = below(&criterion);
+                let criterion = child(&criterion);
                 for (at, schema) in self.keys.sorted(model, &combined.schemas).into_iter().enumerate() {
-                    let path = Path { before: Some(&criterion), name: &at.to_string() };
+                    let path = TagPathNode { parent: Some(&criterion), name: &at.to_string() };
                     self.visit(schema, Some(&path), false, found)?;
                 }
             }
             Rule::Array(array) => {
-                if let Some(items) = array.all {
-                    self.visit(items, Some(&below("array")), false, found)?;
+                if let Some(items) = array.items {
+                    self.visit(items, Some(&child("array")), false, found)?;
                 }
             }
             Rule::Object(object) => {
-                let path = below("object");
+                let path = child("object");
                 if !is_property {
                     found.add(Entity::Record, &path, tags(node))?;
                 }
-                for name in java_order::of_map(object.properties.names()) {
+                for name in java_order::map_order(object.properties.names()) {
                     let Some(property) = object.properties.get(name) else { continue };
-                    let path = Path { before: Some(&path), name };
+                    let path = TagPathNode { parent: Some(&path), name };
                     found.add(Entity::Field, &path, tags(model.node(*property)))?;
                     self.visit(*property, Some(&path), true, found)?;
                 }
                 self.definitions(node, &path, found)?;
             }
             Rule::If(rule) => {
-                let path = below("conditional");
+                let path = child("conditional");
                 for (name, schema) in [("if", rule.condition), ("then", rule.then), ("else", rule.otherwise)] {
                     if let Some(schema) = schema {
-                        self.visit(schema, Some(&Path { before: Some(&path), name }), false, found)?;
+                        self.visit(schema, Some(&TagPathNode { parent: Some(&path), name }), false, found)?;
                     }
                 }
             }
-            Rule::Not(schema) => self.visit(*schema, Some(&below("not")), false, found)?,
+            Rule::Not(schema) => self.visit(*schema, Some(&child("not")), false, found)?,
             _ => {}
         }
         Ok(())
     }
 
     /// Visits an object's `definitions` and `$defs`.
-    fn definitions(&mut self, node: &Node, around: &Path<'_>, found: &mut Found) -> Result<(), Invalid> {
-        let path = Path { before: Some(around), name: "definitions" };
-        let around_it = std::iter::successors(Some(around), |path| path.before);
-        if around_it.filter(|path| path.name == "definitions").count() >= MAX_DEFINITIONS {
-            return Err(Invalid("the definitions are nested too deeply to search for tags".to_owned()));
+    fn definitions(
+        &mut self,
+        node: &Node,
+        parent: &TagPathNode<'_>,
+        found: &mut TagCollector,
+    ) -> Result<(), SchemaError> {
+        let path = TagPathNode { parent: Some(parent), name: "definitions" };
+        let ancestors = std::iter::successors(Some(parent), |path| path.parent);
+        if ancestors.filter(|path| path.name == "definitions").count() >= DEFINITIONS_DEPTH_MAX {
+            return Err(SchemaError("the definitions are nested too deeply to search for tags".to_owned()));
         }
-        if let Some(Kept::Object(definitions)) = node.kept("definitions") {
-            let definitions = Value::parse(definitions).map_err(|error| Invalid(error.to_string()))?;
-            for (name, definition) in java_order::of_members(definitions.members()) {
+        if let Some(UnprocessedKeyword::Object(definitions)) = node.unprocessed("definitions") {
+            let definitions = Value::parse(definitions).map_err(|error| SchemaError(error.to_string()))?;
+            for (name, definition) in java_order::member_order(definitions.members()) {
                 // Unreferenced definitions may be invalid, and are then skipped.
-                if let (Value::Object(_), Some(model)) = (definition, alone(definition)) {
-                    Visit { model: &model, keys: Keys::default() }.visit(
+                if let (Value::Object(_), Some(model)) = (definition, parse_standalone(definition)) {
+                    TagVisitor { model: &model, keys: SortKeys::default() }.visit(
                         model.root,
-                        Some(&Path { before: Some(&path), name }),
+                        Some(&TagPathNode { parent: Some(&path), name }),
                         false,
                         found,
                     )?;
                 }
             }
         }
-        let path = Path { before: Some(around), name: "$defs" };
-        for (name, kept) in node.notes.iter().flat_map(|notes| &notes.kept) {
-            if let (Some(name), Kept::Schema(schema)) = (name.strip_prefix("$defs/"), kept) {
-                self.visit(*schema, Some(&Path { before: Some(&path), name }), false, found)?;
+        let path = TagPathNode { parent: Some(parent), name: "$defs" };
+        for (name, unprocessed) in node.annotations.iter().flat_map(|annotations| &annotations.unprocessed) {
+            if let (Some(name), UnprocessedKeyword::Schema(schema)) = (name.strip_prefix("$defs/"), unprocessed) {
+                self.visit(*schema, Some(&TagPathNode { parent: Some(&path), name }), false, found)?;
             }
         }
         Ok(())
@@ -108,18 +113,22 @@ impl Visit<'_> {
 }
 
 fn tags(node: &Node) -> Vec<String> {
-    if let Some(Kept::Value(tags)) = node.kept(PROPERTY) { of_property(Some(tags)) } else { Vec::new() }
+    if let Some(UnprocessedKeyword::Value(tags)) = node.unprocessed(TAGS_PROPERTY) {
+        tags_in_property(Some(tags))
+    } else {
+        Vec::new()
+    }
 }
 
 /// The maximum nesting depth of definitions. Each is parsed as a separate schema while the enclosing ones stay in
 /// memory.
-const MAX_DEFINITIONS: usize = 4;
+const DEFINITIONS_DEPTH_MAX: usize = 4;
 
 /// Parses part of a document as a standalone schema, ignoring its references.
-fn alone(value: &Value) -> Option<Model> {
+fn parse_standalone(value: &Value) -> Option<Model> {
     let input_bytes = value.to_string().len();
     let documents = Documents::new(without_references(value), &[], Budget::for_input(input_bytes)).ok()?;
-    early::read(&documents, Nodes::for_input(input_bytes)).ok()
+    draft7::read(&documents, ModelBuilder::for_input(input_bytes)).ok()
 }
 
 fn without_references(value: &Value) -> Value {
@@ -137,17 +146,17 @@ fn without_references(value: &Value) -> Value {
 }
 
 /// Changes the tags in a canonical text.
-pub(super) fn change(text: &str, changes: &[Change]) -> Result<String, Invalid> {
-    let mut document = Value::parse(text).map_err(|error| Invalid(error.to_string()))?;
-    let mut finder = Finder::default();
+pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, SchemaError> {
+    let mut document = Value::parse(text).map_err(|error| SchemaError(error.to_string()))?;
+    let mut resolver = PathResolver::default();
     let routes: Vec<Vec<usize>> = changes
         .iter()
-        .map(|change| finder.find(&document, change).ok_or_else(|| finder.error(change)))
+        .map(|change| resolver.find(&document, change).ok_or_else(|| resolver.error(change)))
         .collect::<Result<_, _>>()?;
     for (change, route) in changes.iter().zip(routes) {
-        let target = route.into_iter().try_fold(&mut document, |value, place| match value {
-            Value::Object(members) => members.get_mut(place).map(|(_, value)| value),
-            Value::Array(items) => items.get_mut(place),
+        let target = route.into_iter().try_fold(&mut document, |value, index| match value {
+            Value::Object(members) => members.get_mut(index).map(|(_, value)| value),
+            Value::Array(items) => items.get_mut(index),
             _ => None,
         });
         change.apply_to(target.ok_or_else(|| change.error())?)?;
@@ -157,44 +166,45 @@ pub(super) fn change(text: &str, changes: &[Change]) -> Result<String, Invalid> 
 
 /// Resolves tag paths to routes, which are sequences of member or item indexes.
 #[derive(Default)]
-struct Finder<'a> {
+struct PathResolver<'a> {
     /// The cached branch order of each visited combination, by route.
     orders: HashMap<Vec<usize>, Vec<usize>>,
     /// The cached member indexes of each visited object, by route and name.
     names: HashMap<Vec<usize>, HashMap<&'a str, usize>>,
     /// The number of bytes parsed to compute `orders`.
-    read: usize,
+    parsed_bytes: usize,
 }
 
-/// Limits `Finder::read`, because a nested combination is parsed again for each enclosing one.
-const READ_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
+/// Limits `PathResolver::parsed_bytes`, because a nested combination is parsed again for each enclosing one.
+const PARSED_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
 
 /// A position in the document, and the rest of the path.
-struct Walk<'a> {
+struct PathCursor<'a> {
     value: &'a Value,
     route: Vec<usize>,
     rest: Option<&'a str>,
 }
 
-impl<'a> Walk<'a> {
-    fn next_word(&mut self) -> Option<&'a str> {
-        let (word, rest) = self.rest?.split_once('.').map_or((self.rest?, None), |(word, rest)| (word, Some(rest)));
+impl<'a> PathCursor<'a> {
+    fn next_segment(&mut self) -> Option<&'a str> {
+        let (segment, rest) =
+            self.rest?.split_once('.').map_or((self.rest?, None), |(segment, rest)| (segment, Some(rest)));
         self.rest = rest;
-        Some(word)
+        Some(segment)
     }
 
     fn enter(&mut self, name: &str) -> Option<()> {
-        let place = self.value.members().iter().position(|(other, _)| other == name)?;
-        self.enter_at(place)
+        let index = self.value.members().iter().position(|(other, _)| other == name)?;
+        self.enter_at(index)
     }
 
-    fn enter_at(&mut self, place: usize) -> Option<()> {
+    fn enter_at(&mut self, index: usize) -> Option<()> {
         self.value = match self.value {
-            Value::Object(members) => &members.get(place)?.1,
-            Value::Array(items) => items.get(place)?,
+            Value::Object(members) => &members.get(index)?.1,
+            Value::Array(items) => items.get(index)?,
             _ => return None,
         };
-        self.route.push(place);
+        self.route.push(index);
         Some(())
     }
 
@@ -206,17 +216,17 @@ impl<'a> Walk<'a> {
             rest => rest.strip_prefix('.').map(Some),
         };
         let named = self.value.members().iter().enumerate().filter(|(_, (name, _))| after(name).is_some());
-        let (place, (name, _)) = named.min_by_key(|(_, (name, _))| name.len())?;
+        let (index, (name, _)) = named.min_by_key(|(_, (name, _))| name.len())?;
         self.rest = after(name)?;
-        self.enter_at(place)
+        self.enter_at(index)
     }
 }
 
-impl<'a> Finder<'a> {
+impl<'a> PathResolver<'a> {
     /// Returns the error for a change whose path could not be resolved.
-    fn error(&self, change: &Change) -> Invalid {
-        if self.read > READ_MAX_BYTES {
-            return Invalid(format!(
+    fn error(&self, change: &TagChange) -> SchemaError {
+        if self.parsed_bytes > PARSED_MAX_BYTES {
+            return SchemaError(format!(
                 "cannot change the tags of '{}': it is inside too many large nested arrays",
                 change.path
             ));
@@ -224,40 +234,40 @@ impl<'a> Finder<'a> {
         change.error()
     }
 
-    fn find(&mut self, document: &'a Value, change: &'a Change) -> Option<Vec<usize>> {
-        let mut walk = Walk { value: document, route: Vec::new(), rest: Some(&change.path) };
+    fn find(&mut self, document: &'a Value, change: &'a TagChange) -> Option<Vec<usize>> {
+        let mut cursor = PathCursor { value: document, route: Vec::new(), rest: Some(&change.path) };
         loop {
-            match walk.next_word()? {
+            match cursor.next_segment()? {
                 "object" => {
-                    if change.entity == Entity::Record && walk.rest.is_none() {
-                        return Some(walk.route);
+                    if change.entity == Entity::Record && cursor.rest.is_none() {
+                        return Some(cursor.route);
                     }
-                    let first = walk.rest?.split('.').next()?;
+                    let first = cursor.rest?.split('.').next()?;
                     if let "definitions" | "$defs" = first {
-                        walk.next_word()?;
-                        walk.enter(first)?;
+                        cursor.next_segment()?;
+                        cursor.enter(first)?;
                     } else {
-                        walk.enter("properties")?;
+                        cursor.enter("properties")?;
                     }
-                    self.enter_named(&mut walk)?;
-                    if walk.rest.is_none() {
-                        return Some(walk.route);
+                    self.enter_named(&mut cursor)?;
+                    if cursor.rest.is_none() {
+                        return Some(cursor.route);
                     }
                 }
-                "array" => walk.enter("items")?,
-                "not" => walk.enter("not")?,
-                "oneof" => self.enter_numbered(&mut walk, "oneOf")?,
-                "anyof" if walk.value.get("anyOf").is_some() => self.enter_numbered(&mut walk, "anyOf")?,
-                "allof" if walk.value.get("allOf").is_some() => self.enter_numbered(&mut walk, "allOf")?,
+                "array" => cursor.enter("items")?,
+                "not" => cursor.enter("not")?,
+                "oneof" => self.enter_numbered(&mut cursor, "oneOf")?,
+                "anyof" if cursor.value.get("anyOf").is_some() => self.enter_numbered(&mut cursor, "anyOf")?,
+                "allof" if cursor.value.get("allOf").is_some() => self.enter_numbered(&mut cursor, "allOf")?,
                 // An implicit `anyOf` from a list of types, which has no counterpart in the text.
-                "anyof" => _ = walk.next_word()?,
+                "anyof" => _ = cursor.next_segment()?,
                 // An implicit `allOf` of sibling keywords, one of which may be a conditional.
                 "allof" => {
-                    walk.next_word()?;
-                    if let Some(rest) = walk.rest.and_then(|rest| rest.strip_prefix("conditional.")) {
-                        walk.rest = Some(rest);
-                        let branch = walk.next_word()?;
-                        walk.enter(branch)?;
+                    cursor.next_segment()?;
+                    if let Some(rest) = cursor.rest.and_then(|rest| rest.strip_prefix("conditional.")) {
+                        cursor.rest = Some(rest);
+                        let branch = cursor.next_segment()?;
+                        cursor.enter(branch)?;
                     }
                 }
                 _ => return None,
@@ -265,36 +275,39 @@ impl<'a> Finder<'a> {
         }
     }
 
-    fn enter_named(&mut self, walk: &mut Walk<'a>) -> Option<()> {
-        let first = walk.rest?.split('.').next()?;
-        let members = walk.value.members().iter().enumerate();
-        let places = self.names.entry(walk.route.clone());
-        let places = places.or_insert_with(|| members.map(|(place, (name, _))| (name.as_str(), place)).collect());
-        let Some(place) = places.get(first).copied() else { return walk.enter_dotted() };
-        walk.next_word()?;
-        walk.enter_at(place)
+    fn enter_named(&mut self, cursor: &mut PathCursor<'a>) -> Option<()> {
+        let first = cursor.rest?.split('.').next()?;
+        let members = cursor.value.members().iter().enumerate();
+        let indexes = self.names.entry(cursor.route.clone());
+        let indexes = indexes.or_insert_with(|| members.map(|(index, (name, _))| (name.as_str(), index)).collect());
+        let Some(index) = indexes.get(first).copied() else { return cursor.enter_dotted() };
+        cursor.next_segment()?;
+        cursor.enter_at(index)
     }
 
-    fn enter_numbered(&mut self, walk: &mut Walk<'_>, keyword: &str) -> Option<()> {
-        let number: usize = walk.next_word()?.parse().ok()?;
-        walk.enter(keyword)?;
-        let schemas = walk.value.as_array()?;
-        let order = match self.orders.get(&walk.route) {
+    fn enter_numbered(&mut self, cursor: &mut PathCursor<'_>, keyword: &str) -> Option<()> {
+        let number: usize = cursor.next_segment()?.parse().ok()?;
+        cursor.enter(keyword)?;
+        let schemas = cursor.value.as_array()?;
+        let order = match self.orders.get(&cursor.route) {
             Some(order) => order,
             None => {
-                let length = walk.value.to_string().len();
-                self.read += length;
-                if self.read > READ_MAX_BYTES {
+                let length = cursor.value.to_string().len();
+                self.parsed_bytes += length;
+                if self.parsed_bytes > PARSED_MAX_BYTES {
                     return None;
                 }
                 // All models are held at once, and share one budget.
                 let budget = Budget::for_input(length);
                 let charged = |model: &Model| budget.spend(size_of::<Model>() + model.heap_bytes()).is_ok();
-                let models = schemas.iter().map(|schema| alone(schema).filter(charged)).collect::<Option<Vec<_>>>()?;
-                self.orders.entry(walk.route.clone()).or_insert(order::places(&models))
+                let models = schemas
+                    .iter()
+                    .map(|schema| parse_standalone(schema).filter(charged))
+                    .collect::<Option<Vec<_>>>()?;
+                self.orders.entry(cursor.route.clone()).or_insert(branch_order::sorted_indexes(&models))
             }
         };
-        let place = *order.get(number)?;
-        walk.enter_at(place)
+        let index = *order.get(number)?;
+        cursor.enter_at(index)
     }
 }

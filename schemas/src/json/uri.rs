@@ -1,7 +1,7 @@
 //! Parses and resolves URIs like Java's `URI`. Used for reference names and `$ref` values.
 
 #[derive(Default)]
-struct Parts<'a> {
+struct UriParts<'a> {
     scheme: Option<&'a str>,
     authority: Option<&'a str>,
     path: &'a str,
@@ -9,9 +9,9 @@ struct Parts<'a> {
     fragment: Option<&'a str>,
 }
 
-impl<'a> Parts<'a> {
-    fn of(text: &'a str) -> Parts<'a> {
-        let mut parts = Parts::default();
+impl<'a> UriParts<'a> {
+    fn parse(text: &'a str) -> UriParts<'a> {
+        let mut parts = UriParts::default();
         let mut rest = text;
         if let Some((before, fragment)) = rest.split_once('#') {
             (rest, parts.fragment) = (before, Some(fragment));
@@ -52,44 +52,44 @@ impl<'a> Parts<'a> {
 
 /// Whether the URI is absolute.
 pub(super) fn has_scheme(text: &str) -> bool {
-    Parts::of(text).scheme.is_some()
+    UriParts::parse(text).scheme.is_some()
 }
 
 /// Whether Java accepts the text as a URI.
 pub(super) fn is_valid(text: &str) -> bool {
-    let parts = Parts::of(text);
+    let parts = UriParts::parse(text);
     let has_scheme = parts.scheme.is_none_or(|scheme| {
         scheme.starts_with(|first: char| first.is_ascii_alphabetic())
             && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
     });
     let ends_early =
         parts.path.is_empty() && (parts.authority == Some("") || parts.scheme.is_some() && parts.authority.is_none());
-    let fits = |part: &str, also: &str| {
+    let has_valid_chars = |part: &str, extra_chars: &str| {
         part.char_indices().all(|(at, letter)| match letter {
             '%' => part.as_bytes().get(at + 1..at + 3).is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit)),
             _ if letter.is_ascii() => {
-                letter.is_ascii_alphanumeric() || "_-!.~'()*;/:@&=+$,".contains(letter) || also.contains(letter)
+                letter.is_ascii_alphanumeric() || "_-!.~'()*;/:@&=+$,".contains(letter) || extra_chars.contains(letter)
             }
             _ => !letter.is_control() && !letter.is_whitespace(),
         })
     };
-    let path_also = if parts.is_opaque() { "?[]" } else { "" };
+    let path_extra_chars = if parts.is_opaque() { "?[]" } else { "" };
     has_scheme
         && !ends_early
-        && fits(parts.authority.unwrap_or_default(), "[]")
-        && fits(parts.path, path_also)
-        && fits(parts.query.unwrap_or_default(), "?[]")
-        && fits(parts.fragment.unwrap_or_default(), "?[]")
+        && has_valid_chars(parts.authority.unwrap_or_default(), "[]")
+        && has_valid_chars(parts.path, path_extra_chars)
+        && has_valid_chars(parts.query.unwrap_or_default(), "?[]")
+        && has_valid_chars(parts.fragment.unwrap_or_default(), "?[]")
 }
 
 /// Resolves a reference against a base URI.
 pub(super) fn resolve(base: &str, reference: &str) -> String {
-    let (base_parts, mut parts) = (Parts::of(base), Parts::of(reference));
+    let (base_parts, mut parts) = (UriParts::parse(base), UriParts::parse(reference));
     if base_parts.is_opaque() || parts.scheme.is_some() {
         return reference.to_owned();
     }
     if parts.authority.is_none() && parts.path.is_empty() && parts.query.is_none() && parts.fragment.is_some() {
-        return Parts { fragment: parts.fragment, ..base_parts }.join();
+        return UriParts { fragment: parts.fragment, ..base_parts }.join();
     }
     parts.scheme = base_parts.scheme;
     if parts.authority.is_some() {
@@ -104,12 +104,12 @@ pub(super) fn resolve(base: &str, reference: &str) -> String {
         None if parts.authority.is_some() => "/",
         None => "",
     };
-    let path = without_dots(&format!("{folder}{}", parts.path));
-    Parts { path: &path, ..parts }.join()
+    let path = remove_dot_segments(&format!("{folder}{}", parts.path));
+    UriParts { path: &path, ..parts }.join()
 }
 
 /// Removes `.` and `..` segments. A `..` with no preceding segment is kept.
-fn without_dots(path: &str) -> String {
+fn remove_dot_segments(path: &str) -> String {
     let is_absolute = path.starts_with('/');
     let mut kept: Vec<&str> = Vec::new();
     let mut segments = path.strip_prefix('/').unwrap_or(path).split('/').peekable();
@@ -133,7 +133,7 @@ fn without_dots(path: &str) -> String {
 }
 
 /// Splits a URI at `#`.
-pub(super) fn without_fragment(uri: &str) -> (&str, Option<&str>) {
+pub(super) fn split_fragment(uri: &str) -> (&str, Option<&str>) {
     match uri.split_once('#') {
         Some((document, fragment)) => (document, Some(fragment)),
         None => (uri, None),
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_java_takes_for_a_uri() {
+    fn uri_validation_matches_java() {
         for text in
             ["", "a.json", "#/definitions/A[]", "http://a/b?c=[d]#e", "urn:a:b", "é", "a%20b", "#", "com.acme.A"]
         {

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_come_back() {
+    fn base64_round_trips() {
         for (bytes, text) in
             [(&b""[..], ""), (b"f", "Zg=="), (b"fo", "Zm8="), (b"foo", "Zm9v"), (&[0xfb, 0xff], "+/8=")]
         {
@@ -37,8 +37,8 @@ mod tests {
             assert_eq!(decode(text, false).as_deref(), Some(bytes));
         }
         assert_eq!(decode("-_8", true), Some(vec![0xfb, 0xff]));
-        for wrong in ["-_8=", "Z", "Zg=", "Zg===", "Z g="] {
-            assert_eq!(decode(wrong, false), None, "{wrong}");
+        for invalid in ["-_8=", "Z", "Zg=", "Zg===", "Z g="] {
+            assert_eq!(decode(invalid, false), None, "{invalid}");
         }
     }
 }

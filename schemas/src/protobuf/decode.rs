@@ -1,16 +1,16 @@
 //! Decodes Protobuf payloads using the standard JSON mapping.
 
 use super::base64;
-use super::layout::{FieldLayout, Form, Kind, Layouts, MessageLayout, Scalar};
-use super::well_known;
-use super::wire::{self, Raw};
-use crate::Invalid;
+use super::layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
+use super::well_known_json;
+use super::wire::{self, RawValue};
+use crate::SchemaError;
 use crate::document::Quoted;
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
 /// The maximum message nesting depth, as in the Protobuf libraries.
-pub(super) const NESTED_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = 100;
 /// Limits the total number of declared fields over all messages in a payload, because absent fields are visited too.
 const FIELDS_MAX: usize = 200_000_000;
 /// The memory overhead per map key while a map is decoded.
@@ -18,7 +18,7 @@ const MAP_ENTRY_BYTES: usize = 128;
 
 /// The output style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Look {
+pub(super) enum OutputStyle {
     /// For display: uses JSON names and shows absent fields with their default values.
     Json,
     /// Only the fields that are present, under their schema names.
@@ -31,10 +31,10 @@ pub(super) fn decode(
     layouts: &Layouts,
     message: usize,
     payload: &[u8],
-    look: Look,
+    style: OutputStyle,
     max_bytes: usize,
-) -> Result<String, Invalid> {
-    let mut decoder = Decoder { layouts, text: String::new(), look, max_bytes, fields: 0 };
+) -> Result<String, SchemaError> {
+    let mut decoder = Decoder { layouts, text: String::new(), style, max_bytes, fields: 0 };
     decoder.message(message, &[payload], 0)?;
     Ok(decoder.text)
 }
@@ -42,19 +42,19 @@ pub(super) fn decode(
 struct Decoder<'a> {
     layouts: &'a Layouts,
     text: String,
-    look: Look,
+    style: OutputStyle,
     max_bytes: usize,
     fields: usize,
 }
 
-type Written = Result<(), Invalid>;
+type WriteResult = Result<(), SchemaError>;
 
-fn too_large(max_bytes: usize) -> Invalid {
-    Invalid(format!("the payload has more than {max_bytes} bytes as JSON, or has too many fields"))
+fn too_large(max_bytes: usize) -> SchemaError {
+    SchemaError(format!("the payload has more than {max_bytes} bytes as JSON, or has too many fields"))
 }
 
 impl<'a> Decoder<'a> {
-    fn check_size(&self) -> Written {
+    fn check_size(&self) -> WriteResult {
         if self.text.len() > self.max_bytes || self.fields > FIELDS_MAX {
             Err(too_large(self.max_bytes))
         } else {
@@ -63,58 +63,64 @@ impl<'a> Decoder<'a> {
     }
 
     /// Writes a message. A message that occurs several times in the payload is merged from its `parts`.
-    fn message(&mut self, message: usize, parts: &[&[u8]], depth: usize) -> Written {
-        if depth == NESTED_MAX {
-            return Err(Invalid(format!("the payload is nested more than {NESTED_MAX} levels deep")));
+    fn message(&mut self, message: usize, parts: &[&[u8]], depth: usize) -> WriteResult {
+        if depth == DEPTH_MAX {
+            return Err(SchemaError(format!("the payload is nested more than {DEPTH_MAX} levels deep")));
         }
         self.check_size()?;
         let layout = &self.layouts.messages[message];
         let values = values(layout, parts, self.max_bytes)?;
         match layout.form {
-            Form::Plain => self.object(layout, &values, depth, ""),
-            form => self.special(form, layout, &values, depth),
+            JsonForm::Plain => self.object(layout, &values, depth, ""),
+            form => self.well_known_type(form, layout, &values, depth),
         }
     }
 
-    fn object(&mut self, layout: &'a MessageLayout, values: &[(usize, Raw<'_>)], depth: usize, first: &str) -> Written {
+    fn object(
+        &mut self,
+        layout: &'a MessageLayout,
+        values: &[(usize, RawValue<'_>)],
+        depth: usize,
+        first: &str,
+    ) -> WriteResult {
         self.text.push('{');
         self.text.push_str(first);
         let mut is_first = first.is_empty();
         let mut rest = values;
         self.fields += layout.fields.len();
         for (at, field) in layout.fields.iter().enumerate() {
-            field.refuse_delimited()?;
-            let count = rest.iter().take_while(|(place, _)| *place == at).count();
-            let (mine, others) = rest.split_at(count);
+            field.reject_delimited()?;
+            let count = rest.iter().take_while(|(index, _)| *index == at).count();
+            let (field_values, others) = rest.split_at(count);
             rest = others;
-            if mine.is_empty() && !(field.is_always_shown && self.look == Look::Json) {
+            if field_values.is_empty() && !(field.is_always_shown && self.style == OutputStyle::Json) {
                 continue;
             }
             if !std::mem::take(&mut is_first) {
                 self.text.push(',');
             }
-            let name = if self.look == Look::Json { &field.json_name } else { &field.name };
+            let name = if self.style == OutputStyle::Json { &field.json_name } else { &field.name };
             let _ = write!(self.text, "{}:", Quoted(name));
-            self.field(field, mine, depth)?;
+            self.field(field, field_values, depth)?;
         }
         self.text.push('}');
         Ok(())
     }
 
-    fn field(&mut self, field: &FieldLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
+    fn field(&mut self, field: &FieldLayout, values: &[(usize, RawValue<'_>)], depth: usize) -> WriteResult {
         self.check_size()?;
         if field.is_map {
             return self.map(field, values, depth);
         }
         if !field.is_repeated {
             return match (values.last(), field.kind) {
-                (Some(_), Kind::Message(message)) => {
+                (Some(_), FieldType::Message(message)) => {
                     let parts: Vec<&[u8]> = values.iter().filter_map(|(_, value)| bytes_of(*value)).collect();
                     self.message(message, &parts, depth + 1)
                 }
                 (Some((_, value)), kind) => self.value(kind, *value, depth),
                 (None, kind) => {
-                    self.missing(kind, field.default.as_deref());
+                    self.write_default(kind, field.default.as_deref());
                     Ok(())
                 }
             };
@@ -123,7 +129,7 @@ impl<'a> Decoder<'a> {
         let start = self.text.len();
         for (_, value) in values {
             let wire_type = field.kind.wire_type();
-            if let (Raw::Bytes(packed), 0 | 1 | 5) = (value, wire_type) {
+            if let (RawValue::Bytes(packed), 0 | 1 | 5) = (value, wire_type) {
                 let mut packed = *packed;
                 while !packed.is_empty() {
                     self.comma_after(start);
@@ -145,14 +151,14 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn map(&mut self, field: &FieldLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
-        let Kind::Message(entry) = field.kind else { return Ok(()) };
+    fn map(&mut self, field: &FieldLayout, values: &[(usize, RawValue<'_>)], depth: usize) -> WriteResult {
+        let FieldType::Message(entry) = field.kind else { return Ok(()) };
         let entry = &self.layouts.messages[entry];
         let max_bytes = self.max_bytes;
         // For a duplicate key, the last value takes the first position.
         let mut entries: HashMap<String, (usize, &[u8])> = HashMap::new();
         let mut entries_bytes = 0;
-        for (place, (_, value)) in values.iter().enumerate() {
+        for (index, (_, value)) in values.iter().enumerate() {
             let payload = bytes_of(*value).unwrap_or_default();
             let mut keys = self::values(entry, &[payload], max_bytes)?;
             keys.retain(|(at, _)| *at == 0);
@@ -162,10 +168,10 @@ impl<'a> Decoder<'a> {
             if entries_bytes > max_bytes {
                 return Err(too_large(max_bytes));
             }
-            entries.entry(key.text).or_insert((place, payload)).1 = payload;
+            entries.entry(key.text).or_insert((index, payload)).1 = payload;
         }
         let mut sorted: Vec<_> = entries.iter().collect();
-        sorted.sort_unstable_by_key(|(_, (place, _))| *place);
+        sorted.sort_unstable_by_key(|(_, (index, _))| *index);
         self.text.push('{');
         let start = self.text.len();
         for (key, (_, payload)) in sorted {
@@ -175,7 +181,7 @@ impl<'a> Decoder<'a> {
             let quote = if key.starts_with('"') { "" } else { "\"" };
             let _ = write!(self.text, "{quote}{key}{quote}:");
             match (entry.fields[1].kind, parts.is_empty()) {
-                (Kind::Message(message), true) => self.message(message, &[], depth + 1)?,
+                (FieldType::Message(message), true) => self.message(message, &[], depth + 1)?,
                 _ => self.field(&entry.fields[1], &parts, depth)?,
             }
         }
@@ -184,26 +190,28 @@ impl<'a> Decoder<'a> {
     }
 
     /// Writes the default value of an absent field.
-    fn missing(&mut self, kind: Kind, default_bytes: Option<&[u8]>) {
+    fn write_default(&mut self, kind: FieldType, default_bytes: Option<&[u8]>) {
         let default = default_bytes.map(String::from_utf8_lossy);
         let default = default.as_deref();
         match kind {
-            Kind::Scalar(Scalar::String) => self.quoted(default.unwrap_or_default()),
-            Kind::Scalar(Scalar::Bytes) => self.quoted(&base64::encode(default_bytes.unwrap_or_default())),
-            Kind::Scalar(Scalar::Bool) => self.text.push_str(if default == Some("true") { "true" } else { "false" }),
-            Kind::Scalar(Scalar::Double | Scalar::Float) => {
+            FieldType::Scalar(Scalar::String) => self.quoted(default.unwrap_or_default()),
+            FieldType::Scalar(Scalar::Bytes) => self.quoted(&base64::encode(default_bytes.unwrap_or_default())),
+            FieldType::Scalar(Scalar::Bool) => {
+                self.text.push_str(if default == Some("true") { "true" } else { "false" })
+            }
+            FieldType::Scalar(Scalar::Double | Scalar::Float) => {
                 self.float(default.and_then(|text| text.parse::<f64>().ok()).unwrap_or_default());
             }
-            Kind::Scalar(scalar) => {
+            FieldType::Scalar(scalar) => {
                 let number = default.and_then(|text| super::numbers::normalized(text).parse().ok());
-                self.integer(number.unwrap_or_default(), is_long(scalar));
+                self.integer(number.unwrap_or_default(), is_64_bit(scalar));
             }
-            Kind::Enum(place) => match (default, self.layouts.enums[place].constants.first()) {
+            FieldType::Enum(index) => match (default, self.layouts.enums[index].constants.first()) {
                 (Some(name), _) => self.quoted(name),
-                (None, Some((_, first))) => self.constant(place, *first),
+                (None, Some((_, first))) => self.enum_value(index, *first),
                 (None, None) => self.integer(0, false),
             },
-            Kind::Message(_) => self.text.push_str("{}"),
+            FieldType::Message(_) => self.text.push_str("{}"),
         }
     }
 
@@ -212,8 +220,8 @@ impl<'a> Decoder<'a> {
     }
 
     /// Quotes 64-bit integers, because some JSON parsers would lose precision.
-    fn integer(&mut self, number: i128, is_long: bool) {
-        let quote = if is_long { "\"" } else { "" };
+    fn integer(&mut self, number: i128, is_64_bit: bool) {
+        let quote = if is_64_bit { "\"" } else { "" };
         let _ = write!(self.text, "{quote}{number}{quote}");
     }
 
@@ -228,20 +236,20 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn value(&mut self, kind: Kind, value: Raw<'_>, depth: usize) -> Written {
+    fn value(&mut self, kind: FieldType, value: RawValue<'_>, depth: usize) -> WriteResult {
         self.check_size()?;
         match (kind, value) {
-            (Kind::Message(message), Raw::Bytes(bytes)) => return self.message(message, &[bytes], depth + 1),
-            (Kind::Enum(place), Raw::Varint(number)) => self.constant(place, number as i32),
-            (Kind::Scalar(scalar), value) => return self.scalar(scalar, value),
+            (FieldType::Message(message), RawValue::Bytes(bytes)) => return self.message(message, &[bytes], depth + 1),
+            (FieldType::Enum(index), RawValue::Varint(number)) => self.enum_value(index, number as i32),
+            (FieldType::Scalar(scalar), value) => return self.scalar(scalar, value),
             _ => {}
         }
         Ok(())
     }
 
     /// Writes an enum value by name, or as a number if it is unknown.
-    fn constant(&mut self, place: usize, number: i32) {
-        let layout = &self.layouts.enums[place];
+    fn enum_value(&mut self, index: usize, number: i32) {
+        let layout = &self.layouts.enums[index];
         match layout.name_of(number) {
             _ if layout.full_name == "google.protobuf.NullValue" => self.text.push_str("null"),
             Some(name) => self.quoted(name),
@@ -249,62 +257,69 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn scalar(&mut self, scalar: Scalar, value: Raw<'_>) -> Written {
-        let is_long = is_long(scalar);
+    fn scalar(&mut self, scalar: Scalar, value: RawValue<'_>) -> WriteResult {
+        let is_64_bit = is_64_bit(scalar);
         match (scalar, value) {
-            (Scalar::String, Raw::Bytes(bytes)) => match std::str::from_utf8(bytes) {
+            (Scalar::String, RawValue::Bytes(bytes)) => match std::str::from_utf8(bytes) {
                 Ok(text) => self.quoted(text),
                 Err(_) => {
-                    return Err(Invalid(
+                    return Err(SchemaError(
                         "the payload was not written with this schema: a string is not valid UTF-8".to_owned(),
                     ));
                 }
             },
-            (_, Raw::Bytes(bytes)) => self.quoted(&base64::encode(bytes)),
-            (Scalar::Bool, Raw::Varint(value)) => self.text.push_str(if value == 0 { "false" } else { "true" }),
-            (Scalar::Int32, Raw::Varint(value)) => self.integer(i128::from(value as i32), is_long),
-            (Scalar::Uint32, Raw::Varint(value)) => self.integer(i128::from(value as u32), is_long),
-            (Scalar::Sint32, Raw::Varint(value)) => {
-                self.integer(i128::from(wire::unzigzag(u64::from(value as u32))), is_long);
+            (_, RawValue::Bytes(bytes)) => self.quoted(&base64::encode(bytes)),
+            (Scalar::Bool, RawValue::Varint(value)) => self.text.push_str(if value == 0 { "false" } else { "true" }),
+            (Scalar::Int32, RawValue::Varint(value)) => self.integer(i128::from(value as i32), is_64_bit),
+            (Scalar::Uint32, RawValue::Varint(value)) => self.integer(i128::from(value as u32), is_64_bit),
+            (Scalar::Sint32, RawValue::Varint(value)) => {
+                self.integer(i128::from(wire::unzigzag(u64::from(value as u32))), is_64_bit);
             }
-            (Scalar::Sint64, Raw::Varint(value)) => self.integer(i128::from(wire::unzigzag(value)), is_long),
-            (Scalar::Int64, Raw::Varint(value)) => self.integer(i128::from(value as i64), is_long),
-            (_, Raw::Varint(value)) => self.integer(i128::from(value), is_long),
-            (Scalar::Float, Raw::Fixed32(bits)) => self.float(f32::from_bits(bits)),
-            (Scalar::Sfixed32, Raw::Fixed32(bits)) => self.integer(i128::from(bits as i32), is_long),
-            (_, Raw::Fixed32(bits)) => self.integer(i128::from(bits), is_long),
-            (Scalar::Double, Raw::Fixed64(bits)) => self.float(f64::from_bits(bits)),
-            (Scalar::Sfixed64, Raw::Fixed64(bits)) => self.integer(i128::from(bits as i64), is_long),
-            (_, Raw::Fixed64(bits)) => self.integer(i128::from(bits), is_long),
+            (Scalar::Sint64, RawValue::Varint(value)) => self.integer(i128::from(wire::unzigzag(value)), is_64_bit),
+            (Scalar::Int64, RawValue::Varint(value)) => self.integer(i128::from(value as i64), is_64_bit),
+            (_, RawValue::Varint(value)) => self.integer(i128::from(value), is_64_bit),
+            (Scalar::Float, RawValue::Fixed32(bits)) => self.float(f32::from_bits(bits)),
+            (Scalar::Sfixed32, RawValue::Fixed32(bits)) => self.integer(i128::from(bits as i32), is_64_bit),
+            (_, RawValue::Fixed32(bits)) => self.integer(i128::from(bits), is_64_bit),
+            (Scalar::Double, RawValue::Fixed64(bits)) => self.float(f64::from_bits(bits)),
+            (Scalar::Sfixed64, RawValue::Fixed64(bits)) => self.integer(i128::from(bits as i64), is_64_bit),
+            (_, RawValue::Fixed64(bits)) => self.integer(i128::from(bits), is_64_bit),
         }
         Ok(())
     }
 
     /// Writes a well-known type that has a special JSON form.
-    fn special(&mut self, form: Form, layout: &'a MessageLayout, values: &[(usize, Raw<'_>)], depth: usize) -> Written {
+    fn well_known_type(
+        &mut self,
+        form: JsonForm,
+        layout: &'a MessageLayout,
+        values: &[(usize, RawValue<'_>)],
+        depth: usize,
+    ) -> WriteResult {
         let last = |number: u32| {
             let at = layout.field(number);
-            values.iter().rfind(|(place, _)| Some(*place) == at).map(|(_, value)| *value)
+            values.iter().rfind(|(index, _)| Some(*index) == at).map(|(_, value)| *value)
         };
-        let long = |number| if let Some(Raw::Varint(value)) = last(number) { value as i64 } else { 0 };
+        let long = |number| if let Some(RawValue::Varint(value)) = last(number) { value as i64 } else { 0 };
         match form {
-            Form::Timestamp => {
-                let text = well_known::timestamp(long(1), long(2) as i32);
-                self.quoted(&text.ok_or_else(|| Invalid("a Timestamp in the payload is out of range".to_owned()))?);
+            JsonForm::Timestamp => {
+                let text = well_known_json::timestamp(long(1), long(2) as i32);
+                self.quoted(&text.ok_or_else(|| SchemaError("a Timestamp in the payload is out of range".to_owned()))?);
             }
-            Form::Duration => self.quoted(&well_known::duration(long(1), long(2) as i32)),
-            Form::FieldMask => {
+            JsonForm::Duration => self.quoted(&well_known_json::duration(long(1), long(2) as i32)),
+            JsonForm::FieldMask => {
                 let paths = values.iter().filter_map(|(_, value)| std::str::from_utf8(bytes_of(*value)?).ok());
-                let paths: Vec<String> = paths.map(well_known::camel_case).collect();
+                let paths: Vec<String> = paths.map(well_known_json::camel_case).collect();
                 self.quoted(&paths.join(","));
             }
-            Form::Any => return self.any(layout, last(1), last(2), values, depth),
-            Form::Value => match values.last() {
+            JsonForm::Any => return self.any(layout, last(1), last(2), values, depth),
+            JsonForm::Value => match values.last() {
                 Some((at, _)) => self.field(&layout.fields[*at], values, depth)?,
                 None => self.text.push_str("null"),
             },
             // These types are represented by their only field.
-            Form::Struct | Form::ListValue | Form::Wrapper | Form::Plain => match layout.fields.first() {
+            JsonForm::Struct | JsonForm::ListValue | JsonForm::Wrapper | JsonForm::Plain => match layout.fields.first()
+            {
                 Some(field) => self.field(field, values, depth)?,
                 None => self.text.push_str("{}"),
             },
@@ -316,20 +331,20 @@ impl<'a> Decoder<'a> {
     fn any(
         &mut self,
         layout: &'a MessageLayout,
-        url: Option<Raw<'_>>,
-        value: Option<Raw<'_>>,
-        values: &[(usize, Raw<'_>)],
+        url: Option<RawValue<'_>>,
+        value: Option<RawValue<'_>>,
+        values: &[(usize, RawValue<'_>)],
         depth: usize,
-    ) -> Written {
+    ) -> WriteResult {
         let url = url.and_then(bytes_of).and_then(|url| std::str::from_utf8(url).ok()).unwrap_or_default();
         let name = url.rsplit('/').next().unwrap_or_default();
-        let Some(message) = self.layouts.named(name) else { return self.object(layout, values, depth, "") };
+        let Some(message) = self.layouts.message_index(name) else { return self.object(layout, values, depth, "") };
         let inner = &self.layouts.messages[message];
         let payload = value.and_then(bytes_of).unwrap_or_default();
         let first = format!("\"@type\":{}", Quoted(url));
-        if inner.form == Form::Plain {
+        if inner.form == JsonForm::Plain {
             let values = self::values(inner, &[payload], self.max_bytes)?;
-            return self.object_inside(inner, &values, depth, &first);
+            return self.nested_object(inner, &values, depth, &first);
         }
         let _ = write!(self.text, "{{{first},\"value\":");
         self.message(message, &[payload], depth + 1)?;
@@ -337,29 +352,33 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn object_inside(
+    fn nested_object(
         &mut self,
         layout: &'a MessageLayout,
-        values: &[(usize, Raw<'_>)],
+        values: &[(usize, RawValue<'_>)],
         depth: usize,
         first: &str,
-    ) -> Written {
-        if depth + 1 >= NESTED_MAX {
-            return Err(Invalid(format!("the payload is nested more than {NESTED_MAX} levels deep")));
+    ) -> WriteResult {
+        if depth + 1 >= DEPTH_MAX {
+            return Err(SchemaError(format!("the payload is nested more than {DEPTH_MAX} levels deep")));
         }
         self.object(layout, values, depth + 1, first)
     }
 }
 
 /// Returns the values of a message, sorted by field index. Skips unknown fields and wrong wire types.
-fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> Result<Vec<(usize, Raw<'p>)>, Invalid> {
+fn values<'p>(
+    layout: &MessageLayout,
+    parts: &[&'p [u8]],
+    max_bytes: usize,
+) -> Result<Vec<(usize, RawValue<'p>)>, SchemaError> {
     let mut values = Vec::new();
     for part in parts {
         let mut part = *part;
         while !part.is_empty() {
             let (number, value) = wire::field(&mut part)?;
             if let (Some(at), Some(value)) = (layout.field(number), value)
-                && fits(&layout.fields[at], value)
+                && accepts_wire_type(&layout.fields[at], value)
             {
                 values.push((at, value));
                 if size_of_val(&*values) > max_bytes {
@@ -385,19 +404,21 @@ fn values<'p>(layout: &MessageLayout, parts: &[&'p [u8]], max_bytes: usize) -> R
     Ok(values)
 }
 
-fn bytes_of(value: Raw<'_>) -> Option<&[u8]> {
-    if let Raw::Bytes(bytes) = value { Some(bytes) } else { None }
+fn bytes_of(value: RawValue<'_>) -> Option<&[u8]> {
+    if let RawValue::Bytes(bytes) = value { Some(bytes) } else { None }
 }
 
-fn is_long(scalar: Scalar) -> bool {
+fn is_64_bit(scalar: Scalar) -> bool {
     matches!(scalar, Scalar::Int64 | Scalar::Uint64 | Scalar::Sint64 | Scalar::Fixed64 | Scalar::Sfixed64)
 }
 
 /// Whether a field can have a value of this wire type.
-fn fits(field: &FieldLayout, value: Raw<'_>) -> bool {
+fn accepts_wire_type(field: &FieldLayout, value: RawValue<'_>) -> bool {
     match (field.kind.wire_type(), value) {
-        (2, Raw::Bytes(_)) | (0, Raw::Varint(_)) | (1, Raw::Fixed64(_)) | (5, Raw::Fixed32(_)) => true,
-        (_, Raw::Bytes(_)) => field.is_repeated,
+        (2, RawValue::Bytes(_)) | (0, RawValue::Varint(_)) | (1, RawValue::Fixed64(_)) | (5, RawValue::Fixed32(_)) => {
+            true
+        }
+        (_, RawValue::Bytes(_)) => field.is_repeated,
         _ => false,
     }
 }

@@ -2,34 +2,35 @@
 
 use super::encode;
 use super::escapes::escaped_bytes;
-use super::known;
 use super::layout::Layouts;
-use super::merge;
 use super::model::{
-    Constant, Enum, Field, File, Label, Members, Message, Method, Oneof, Reserved, Service, Setting, Syntax, Type,
+    Enum, EnumValue, Field, File, Label, Members, Message, Method, Oneof, ProtoOption, Reserved, Service, Syntax, Type,
     Value, feature,
 };
-use super::names::{Names, Scope};
+use super::option_merge;
 use super::parser::is_scalar;
-use crate::Invalid;
+use super::symbol_table::{Scope, SymbolTable};
+use super::well_known_files;
+use crate::SchemaError;
 use crate::document::Value as Json;
 use std::sync::LazyLock;
 
 /// The field number of Confluent's `Meta` option extensions.
 const META_NUMBER: i32 = 1088;
 /// The options messages that have a `Meta` extension.
-const NOTED: [&str; 5] = ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
+const OPTIONS_WITH_META: [&str; 5] =
+    ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
 /// The layouts of `descriptor.proto`, with Confluent's `Meta` extensions added as fields named `meta`.
-pub(super) static LAYOUTS: LazyLock<Result<Layouts, Invalid>> = LazyLock::new(|| {
-    let mut file = known::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
+pub(super) static LAYOUTS: LazyLock<Result<Layouts, SchemaError>> = LazyLock::new(|| {
+    let mut file = well_known_files::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
     for kind in &mut file.types {
         if let Type::Message(message) = kind
-            && NOTED.contains(&message.name.as_str())
+            && OPTIONS_WITH_META.contains(&message.name.as_str())
         {
             message.fields.push(Field {
                 label: Some(Label::Optional),
-                kind: ".confluent.Meta".to_owned(),
+                type_name: ".confluent.Meta".to_owned(),
                 name: "meta".to_owned(),
                 number: META_NUMBER,
                 default: None,
@@ -41,7 +42,7 @@ pub(super) static LAYOUTS: LazyLock<Result<Layouts, Invalid>> = LazyLock::new(||
     Layouts::new(&file, &[])
 });
 
-pub(super) const FILE: &str = "google.protobuf.FileDescriptorProto";
+pub(super) const FILE_DESCRIPTOR_TYPE: &str = "google.protobuf.FileDescriptorProto";
 
 /// The file options, in the order in which Confluent prints them.
 pub(super) const FILE_OPTIONS: [&str; 20] = [
@@ -84,14 +85,14 @@ const FEATURES: [&str; 8] = [
 ///
 /// # Errors
 /// An option has an invalid value.
-pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u8>, Invalid> {
-    let names = Names::new(file, imports);
-    let writer = Writer { names: &names, is_proto3: file.syntax == Some(Syntax::Proto3) };
+pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u8>, SchemaError> {
+    let names = SymbolTable::new(file, imports);
+    let writer = DescriptorWriter { names: &names, is_proto3: file.syntax == Some(Syntax::Proto3) };
     let json = writer.file(file, imports);
     let layouts = LAYOUTS.as_ref().map_err(Clone::clone)?;
-    match layouts.named(FILE) {
+    match layouts.message_index(FILE_DESCRIPTOR_TYPE) {
         Some(message) => encode::encode(layouts, message, &json),
-        None => Err(Invalid("descriptors have no layout".to_owned())),
+        None => Err(SchemaError("descriptors have no layout".to_owned())),
     }
 }
 
@@ -118,26 +119,27 @@ fn list<T>(items: impl IntoIterator<Item = T>, json: impl FnMut(T) -> Json) -> O
 
 /// The attributes of a field that depend on where it is declared.
 #[derive(Clone, Copy, Default)]
-struct Role<'a> {
+struct FieldContext<'a> {
     label: Option<Label>,
     oneof: Option<usize>,
     extendee: Option<&'a str>,
 }
 
-struct Writer<'a> {
-    names: &'a Names<'a>,
+struct DescriptorWriter<'a> {
+    names: &'a SymbolTable<'a>,
     is_proto3: bool,
 }
 
-impl Writer<'_> {
+impl DescriptorWriter<'_> {
     fn file(&self, file: &File, imports: &[(String, File)]) -> Json {
-        let is_there = |path: &&String| known::file(path).is_some() || imports.iter().any(|(name, _)| name == *path);
+        let is_available =
+            |path: &&String| well_known_files::file(path).is_some() || imports.iter().any(|(name, _)| name == *path);
         let mut paths: Vec<&String> = Vec::new();
         let mut public = Vec::new();
         for (path, is_public) in
             file.imports.iter().map(|path| (path, false)).chain(file.public_imports.iter().map(|path| (path, true)))
         {
-            if !is_there(&path) {
+            if !is_available(&path) {
                 continue;
             }
             let at = paths.iter().position(|other| *other == path).unwrap_or_else(|| {
@@ -178,39 +180,50 @@ impl Writer<'_> {
         let mut oneofs: Vec<Json> = message.oneofs.iter().map(oneof).collect();
         let mut nested: Vec<Json> =
             message.types.iter().filter_map(Type::as_message).map(|message| self.message(scope, message)).collect();
-        let mut taken = std::collections::HashSet::new();
+        let mut oneof_fields = std::collections::HashSet::new();
         for (at, oneof) in message.oneofs.iter().enumerate() {
             for field in &oneof.fields {
-                taken.insert(field.name.as_str());
+                oneof_fields.insert(field.name.as_str());
                 fields.push(self.field(
                     scope,
                     field,
-                    &field.kind,
-                    Role { label: Some(Label::Optional), oneof: Some(at), extendee: None },
+                    &field.type_name,
+                    FieldContext { label: Some(Label::Optional), oneof: Some(at), extendee: None },
                 ));
             }
         }
-        for field in message.fields.iter().filter(|field| !taken.contains(field.name.as_str())) {
-            let map = field.kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "));
+        for field in message.fields.iter().filter(|field| !oneof_fields.contains(field.name.as_str())) {
+            let map = field.type_name.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "));
             if let Some((key, value)) = map {
                 let entry = entry_name(&field.name);
                 nested.push(self.map_entry(scope, &entry, key, value));
-                fields.push(self.field(scope, field, &entry, Role { label: Some(Label::Repeated), ..Role::default() }));
+                fields.push(self.field(
+                    scope,
+                    field,
+                    &entry,
+                    FieldContext { label: Some(Label::Repeated), ..FieldContext::default() },
+                ));
             } else if self.is_proto3 && field.label == Some(Label::Optional) {
                 oneofs.push(object([("name", text(&format!("_{}", field.name))), ("options", Some(object([])))]));
                 fields.push(self.field(
                     scope,
                     field,
-                    &field.kind,
-                    Role { label: field.label, oneof: Some(oneofs.len() - 1), extendee: None },
+                    &field.type_name,
+                    FieldContext { label: field.label, oneof: Some(oneofs.len() - 1), extendee: None },
                 ));
             } else {
-                fields.push(self.field(scope, field, &field.kind, Role { label: field.label, ..Role::default() }));
+                fields.push(self.field(
+                    scope,
+                    field,
+                    &field.type_name,
+                    FieldContext { label: field.label, ..FieldContext::default() },
+                ));
             }
         }
         let extensions =
             message.extends.iter().flat_map(|extend| extend.fields.iter().map(|field| (extend.name.as_str(), field)));
-        let ranges = message.extensions.iter().flat_map(|one| one.numbers.iter().map(|number| (number, &one.options)));
+        let ranges =
+            message.extensions.iter().flat_map(|item| item.numbers.iter().map(|number| (number, &item.options)));
         const OPTIONS: [&str; 4] = ["no_standard_descriptor_accessor", "deprecated", "map_entry", "features"];
         object([
             ("name", text(&message.name)),
@@ -239,13 +252,18 @@ impl Writer<'_> {
     }
 
     fn extension(&self, scope: Scope, extendee: &str, field: &Field) -> Json {
-        self.field(scope, field, &field.kind, Role { label: field.label, oneof: None, extendee: Some(extendee) })
+        self.field(
+            scope,
+            field,
+            &field.type_name,
+            FieldContext { label: field.label, oneof: None, extendee: Some(extendee) },
+        )
     }
 
-    fn field(&self, scope: Scope, field: &Field, kind: &str, role: Role<'_>) -> Json {
-        let Role { label, oneof, extendee } = role;
+    fn field(&self, scope: Scope, field: &Field, kind: &str, context: FieldContext<'_>) -> Json {
+        let FieldContext { label, oneof, extendee } = context;
         let [kind, named] = self.field_type(scope, kind);
-        let is_alone = self.is_proto3 && field.label == Some(Label::Optional) && oneof.is_some();
+        let is_proto3_optional = self.is_proto3 && field.label == Some(Label::Optional) && oneof.is_some();
         object([
             ("name", text(&field.name)),
             ("number", number(field.number)),
@@ -257,7 +275,7 @@ impl Writer<'_> {
             ("oneof_index", oneof.map(|at| Json::Number(at.to_string()))),
             ("json_name", field.json_name.as_deref().and_then(text)),
             ("options", field_options(&field.options)),
-            ("proto3_optional", is_alone.then_some(Json::Bool(true))),
+            ("proto3_optional", is_proto3_optional.then_some(Json::Bool(true))),
         ])
     }
 
@@ -265,7 +283,7 @@ impl Writer<'_> {
         if is_scalar(kind) {
             return [("type", text(&format!("TYPE_{}", kind.to_uppercase()))), ("type_name", None)];
         }
-        let found = self.names.resolve(scope, kind).map(|(_, found)| match found.kind {
+        let found = self.names.resolve(scope, kind).map(|(_, found)| match found.definition {
             Type::Message(_) => "TYPE_MESSAGE",
             Type::Enum(_) => "TYPE_ENUM",
         });
@@ -275,7 +293,7 @@ impl Writer<'_> {
 
 fn default_value(field: &Field) -> Option<String> {
     let bytes = field.default.as_ref()?.as_bytes()?;
-    Some(if field.kind == "bytes" { escaped_bytes(bytes) } else { String::from_utf8_lossy(bytes).into_owned() })
+    Some(if field.type_name == "bytes" { escaped_bytes(bytes) } else { String::from_utf8_lossy(bytes).into_owned() })
 }
 
 /// Returns the name that Confluent gives to a map's entry message.
@@ -292,13 +310,13 @@ fn entry_name(field: &str) -> String {
 }
 
 fn enums(types: &[Type]) -> impl Iterator<Item = &Enum> {
-    types.iter().filter_map(|one| if let Type::Enum(found) = one { Some(found) } else { None })
+    types.iter().filter_map(|item| if let Type::Enum(found) = item { Some(found) } else { None })
 }
 
 fn enumeration(found: &Enum) -> Json {
     const OPTIONS: [&str; 3] = ["allow_alias", "deprecated", "features"];
     const VALUE_OPTIONS: [&str; 4] = ["deprecated", "debug_redact", "features", "feature_support"];
-    let value = |constant: &Constant| {
+    let value = |constant: &EnumValue| {
         object([
             ("name", text(&constant.name)),
             ("number", number(constant.number)),
@@ -319,16 +337,16 @@ fn oneof(oneof: &Oneof) -> Json {
     object([("name", text(&oneof.name)), ("options", options.or_else(|| Some(object([]))))])
 }
 
-/// `after` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
-fn reserved_ranges(reserved: &[Vec<Reserved>], after: i32) -> Option<Json> {
-    let ranges = reserved.iter().flatten().filter_map(|value| range(value, after));
+/// `end_offset` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
+fn reserved_ranges(reserved: &[Vec<Reserved>], end_offset: i32) -> Option<Json> {
+    let ranges = reserved.iter().flatten().filter_map(|value| range(value, end_offset));
     list(ranges, |[start, end]| object([("start", number(start)), ("end", number(end))]))
 }
 
-fn range(value: &Reserved, after: i32) -> Option<[i32; 2]> {
+fn range(value: &Reserved, end_offset: i32) -> Option<[i32; 2]> {
     match value {
-        Reserved::Number(only) => Some([*only, only.wrapping_add(after)]),
-        Reserved::Range(first, last) => Some([*first, last.wrapping_add(after)]),
+        Reserved::Number(only) => Some([*only, only.wrapping_add(end_offset)]),
+        Reserved::Range(first, last) => Some([*first, last.wrapping_add(end_offset)]),
         Reserved::Name(_) => None,
     }
 }
@@ -340,15 +358,15 @@ fn reserved_names(reserved: &[Vec<Reserved>]) -> Option<Json> {
     })
 }
 
-fn extension_range(value: &Reserved, settings: &[Setting]) -> Json {
+fn extension_range(value: &Reserved, settings: &[ProtoOption]) -> Json {
     let [start, end] = range(value, 1).unwrap_or_default();
     let declarations = settings.iter().filter(|option| option.name == "declaration");
-    let mut said = match options(settings, &["features", "verification"], "") {
+    let mut members_out = match options(settings, &["features", "verification"], "") {
         Some(Json::Object(members)) => members,
         _ => Vec::new(),
     };
-    said.push(("declaration".to_owned(), Json::Array(declarations.map(|option| json(&option.value)).collect())));
-    object([("start", number(start)), ("end", number(end)), ("options", Some(Json::Object(said)))])
+    members_out.push(("declaration".to_owned(), Json::Array(declarations.map(|option| json(&option.value)).collect())));
+    object([("start", number(start)), ("end", number(end)), ("options", Some(Json::Object(members_out)))])
 }
 
 fn service(service: &Service) -> Json {
@@ -371,8 +389,8 @@ fn service(service: &Service) -> Json {
 }
 
 /// Like `options`, but also handles the repeated field options.
-fn field_options(settings: &[Setting]) -> Option<Json> {
-    let mut said = match options(settings, &FIELD_OPTIONS, "confluent.field_meta") {
+fn field_options(settings: &[ProtoOption]) -> Option<Json> {
+    let mut members_out = match options(settings, &FIELD_OPTIONS, "confluent.field_meta") {
         Some(Json::Object(members)) => members,
         _ => Vec::new(),
     };
@@ -380,53 +398,53 @@ fn field_options(settings: &[Setting]) -> Option<Json> {
         let values: Vec<Json> =
             settings.iter().filter(|option| option.name == name).map(|option| json(&option.value)).collect();
         if !values.is_empty() {
-            said.push((name.to_owned(), Json::Array(values)));
+            members_out.push((name.to_owned(), Json::Array(values)));
         }
     }
-    (!said.is_empty()).then_some(Json::Object(said))
+    (!members_out.is_empty()).then_some(Json::Object(members_out))
 }
 
 /// Converts the built-in options in `names` and Confluent's `Meta` option. Others are dropped, as Confluent does.
-fn options(settings: &[Setting], names: &[&str], meta: &str) -> Option<Json> {
+fn options(settings: &[ProtoOption], names: &[&str], meta: &str) -> Option<Json> {
     if settings.is_empty() {
         return None;
     }
     // An extension may have the name of a built-in option.
-    let is_wanted = |option: &&Setting| !option.is_custom || merge::plain_name(option) == meta;
-    let wanted: Vec<Setting> = settings.iter().filter(is_wanted).cloned().collect();
-    let values = merge::by_name(&wanted);
-    let mut said: Vec<(String, Json)> =
+    let is_wanted = |option: &&ProtoOption| !option.is_custom || option_merge::plain_name(option) == meta;
+    let wanted: Vec<ProtoOption> = settings.iter().filter(is_wanted).cloned().collect();
+    let values = option_merge::by_name(&wanted);
+    let mut members_out: Vec<(String, Json)> =
         names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
     let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(settings, name)?)?)));
     let features: Vec<(String, Json)> = features.collect();
     // Language-specific features are extensions, which are dropped.
-    said.retain(|(name, _)| name != "features");
+    members_out.retain(|(name, _)| name != "features");
     if !features.is_empty() {
-        said.push(("features".to_owned(), Json::Object(features)));
+        members_out.push(("features".to_owned(), Json::Object(features)));
     }
     if let Some(Value::Map(members)) = values.get(meta) {
-        said.extend(notes(members).map(|notes| ("meta".to_owned(), notes)));
+        members_out.extend(meta_json(members).map(|meta_json| ("meta".to_owned(), meta_json)));
     }
-    (!said.is_empty()).then_some(Json::Object(said))
+    (!members_out.is_empty()).then_some(Json::Object(members_out))
 }
 
-fn notes(members: &Members) -> Option<Json> {
-    let several = |name| match members.get(name) {
+fn meta_json(members: &Members) -> Option<Json> {
+    let as_list = |name| match members.get(name) {
         Some(Value::List(items)) => (!items.is_empty()).then(|| items.iter().map(json).collect::<Vec<_>>()),
-        one => one.map(|one| vec![json(one)]),
+        item => item.map(|item| vec![json(item)]),
     };
     let pair = |pair: Json| {
         let part = |name| pair.get(name).and_then(Json::as_str).unwrap_or_default().to_owned();
         (part("key"), Json::String(part("value")))
     };
-    let params = several("params").map(|pairs| Json::Object(pairs.into_iter().map(pair).collect()));
-    let notes = object([
+    let params = as_list("params").map(|pairs| Json::Object(pairs.into_iter().map(pair).collect()));
+    let meta_json = object([
         ("doc", members.get("doc").map(json)),
         ("params", params),
-        ("tags", several("tags").map(Json::Array)),
-        ("rules", several("rules").map(Json::Array)),
+        ("tags", as_list("tags").map(Json::Array)),
+        ("rules", as_list("rules").map(Json::Array)),
     ]);
-    (!notes.members().is_empty()).then_some(notes)
+    (!meta_json.members().is_empty()).then_some(meta_json)
 }
 
 fn json(value: &Value) -> Json {
@@ -434,8 +452,8 @@ fn json(value: &Value) -> Json {
         Value::Text(text) => Json::String(text.clone()),
         Value::Bytes(bytes) => Json::String(String::from_utf8_lossy(bytes).into_owned()),
         Value::Number(number) => Json::Number(number.clone()),
-        Value::Word(word) if word == "true" || word == "false" => Json::Bool(word == "true"),
-        Value::Word(word) => Json::String(word.clone()),
+        Value::Identifier(word) if word == "true" || word == "false" => Json::Bool(word == "true"),
+        Value::Identifier(word) => Json::String(word.clone()),
         Value::List(items) => Json::Array(items.iter().map(json).collect()),
         Value::Map(members) => {
             let member = |(name, value): &(String, Value)| match value {
@@ -445,6 +463,6 @@ fn json(value: &Value) -> Json {
             };
             Json::Object(members.entries().iter().map(member).collect())
         }
-        Value::Part(part) => Json::Object(vec![(part.name.clone(), json(&part.value))]),
+        Value::SubField(part) => Json::Object(vec![(part.name.clone(), json(&part.value))]),
     }
 }

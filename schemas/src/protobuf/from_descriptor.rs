@@ -1,18 +1,18 @@
 //! Converts a binary descriptor to the file model, as Confluent does for a schema registered in that form.
 
 use super::base64;
-use super::decode::{self, Look};
-use super::descriptor::{FILE, FILE_OPTIONS, LAYOUTS};
+use super::decode::{self, OutputStyle};
+use super::descriptor::{FILE_DESCRIPTOR_TYPE, FILE_OPTIONS, LAYOUTS};
 use super::model::{
-    Constant, Dialect, Enum, Extend, Extensions, Field, File, Label, Members, Message, Method, Oneof, Reserved,
-    Service, Setting, Syntax, Type, Value,
+    Dialect, Enum, EnumValue, Extend, Extensions, Field, File, Label, Members, Message, Method, Oneof, ProtoOption,
+    Reserved, Service, Syntax, Type, Value,
 };
-use super::reader::Reader;
+use super::tokenizer::Tokenizer;
 use crate::document::Value as Json;
-use crate::{Budget, Invalid};
+use crate::{Budget, SchemaError};
 
 /// The options with string values. All others are numbers or unquoted identifiers.
-const TEXTS: [&str; 14] = [
+const STRING_OPTIONS: [&str; 14] = [
     "java_package",
     "java_outer_classname",
     "go_package",
@@ -41,7 +41,7 @@ const FIELD_OPTIONS: [&str; 10] = [
     "feature_support",
 ];
 /// The members of message-valued options, in print order.
-const PARTS: [&str; 17] = [
+const OPTION_MEMBERS: [&str; 17] = [
     "field_presence",
     "enum_type",
     "repeated_field_encoding",
@@ -62,14 +62,21 @@ const PARTS: [&str; 17] = [
 ];
 
 /// Parses a Base64 descriptor, which may be line-wrapped. Returns `None` if the text is not one.
-pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Result<File, Invalid>> {
+pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Result<File, SchemaError>> {
     let bytes = base64::decode(&text.trim().replace(['\r', '\n'], ""), false)?;
     let layouts = LAYOUTS.as_ref().ok()?;
-    let text = decode::decode(layouts, layouts.named(FILE)?, &bytes, Look::Plain, budget.limit_bytes()).ok()?;
+    let text = decode::decode(
+        layouts,
+        layouts.message_index(FILE_DESCRIPTOR_TYPE)?,
+        &bytes,
+        OutputStyle::Plain,
+        budget.limit_bytes(),
+    )
+    .ok()?;
     // A field takes a dozen bytes in a descriptor and several hundred as JSON.
-    let json = Json::parse_within(&text, &Budget::new(budget.limit_bytes() * 3 / 2));
+    let json = Json::parse_with_budget(&text, &Budget::new(budget.limit_bytes() * 3 / 2));
     drop(text);
-    Some(json.map_err(|error| Invalid(error.why)).and_then(|json| {
+    Some(json.map_err(|error| SchemaError(error.reason)).and_then(|json| {
         budget.spend(model_bytes("", &json))?;
         Ok(file(&json, dialect))
     }))
@@ -78,10 +85,10 @@ pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Res
 /// An upper estimate of the model's memory for a part of a descriptor.
 fn model_bytes(name: &str, json: &Json) -> usize {
     match json {
-        Json::Array(items) => items.iter().map(|item| size_of::<Setting>() + model_bytes(name, item)).sum(),
+        Json::Array(items) => items.iter().map(|item| size_of::<ProtoOption>() + model_bytes(name, item)).sum(),
         Json::Object(_) if name == "source_code_info" => 0,
         Json::Object(members) => {
-            let own = if name.ends_with("_type") { size_of::<Type>() } else { size_of::<Setting>() * 2 };
+            let own = if name.ends_with("_type") { size_of::<Type>() } else { size_of::<ProtoOption>() * 2 };
             own + members.iter().map(|(name, member)| model_bytes(name, member)).sum::<usize>()
         }
         Json::String(text) => text.len() + 16,
@@ -107,7 +114,7 @@ fn is_true(json: &Json, name: &str) -> bool {
 
 /// The settings that determine how a file's fields are interpreted.
 #[derive(Clone, Copy)]
-struct Rules {
+struct FileContext {
     syntax: Syntax,
     dialect: Dialect,
 }
@@ -121,17 +128,17 @@ fn file(json: &Json, dialect: Dialect) -> File {
         }
         _ => None,
     };
-    let rules = Rules { syntax: syntax.unwrap_or(Syntax::Proto2), dialect };
-    let places = |name| items(json, name).iter().map(Json::to_string).collect::<std::collections::HashSet<_>>();
-    let (public, weak) = (places("public_dependency"), places("weak_dependency"));
+    let file_context = FileContext { syntax: syntax.unwrap_or(Syntax::Proto2), dialect };
+    let indexes = |name| items(json, name).iter().map(Json::to_string).collect::<std::collections::HashSet<_>>();
+    let (public, weak) = (indexes("public_dependency"), indexes("weak_dependency"));
     let mut file = File {
         dialect,
         syntax,
         package: text(json, "package").filter(|package| !package.is_empty()),
         services: items(json, "service").iter().map(service).collect(),
-        extends: extends(json, rules),
+        extends: extends(json, file_context),
         options: options(json, &FILE_OPTIONS, "confluent.file_meta"),
-        types: types(json, "message_type", rules),
+        types: types(json, "message_type", file_context),
         ..File::default()
     };
     for (at, path) in items(json, "dependency").iter().enumerate() {
@@ -147,26 +154,26 @@ fn file(json: &Json, dialect: Dialect) -> File {
     file
 }
 
-fn types(json: &Json, name: &str, rules: Rules) -> Vec<Type> {
-    let messages = items(json, name).iter().map(|json| Type::Message(message(json, rules)));
+fn types(json: &Json, name: &str, file_context: FileContext) -> Vec<Type> {
+    let messages = items(json, name).iter().map(|json| Type::Message(message(json, file_context)));
     messages.chain(items(json, "enum_type").iter().map(|json| Type::Enum(enumeration(json)))).collect()
 }
 
-fn extends(json: &Json, rules: Rules) -> Vec<Extend> {
+fn extends(json: &Json, file_context: FileContext) -> Vec<Extend> {
     let mut extends: Vec<Extend> = Vec::new();
-    let mut places = std::collections::HashMap::new();
+    let mut indexes = std::collections::HashMap::new();
     for json in items(json, "extension") {
         let name = text(json, "extendee").unwrap_or_default();
-        let place = *places.entry(name.clone()).or_insert(extends.len());
-        if place == extends.len() {
+        let index = *indexes.entry(name.clone()).or_insert(extends.len());
+        if index == extends.len() {
             extends.push(Extend { name, fields: Vec::new(), groups: Vec::new() });
         }
-        extends[place].fields.push(field(json, rules, false));
+        extends[index].fields.push(field(json, file_context, false));
     }
     extends
 }
 
-fn message(json: &Json, rules: Rules) -> Message {
+fn message(json: &Json, file_context: FileContext) -> Message {
     const OPTIONS: [&str; 4] = ["no_standard_descriptor_accessor", "deprecated", "map_entry", "features"];
     let oneof = |json: &Json| Oneof {
         name: text(json, "name").unwrap_or_default(),
@@ -178,10 +185,10 @@ fn message(json: &Json, rules: Rules) -> Message {
     let mut fields = Vec::new();
     for json in items(json, "field") {
         let has_oneof = json.get("oneof_index").is_some() && !is_true(json, "proto3_optional");
-        let place = usize::try_from(number(json, "oneof_index")).unwrap_or(usize::MAX);
-        match oneofs.get_mut(place).filter(|_| has_oneof) {
-            Some(oneof) => oneof.fields.push(field(json, rules, true)),
-            None => fields.push(field(json, rules, false)),
+        let index = usize::try_from(number(json, "oneof_index")).unwrap_or(usize::MAX);
+        match oneofs.get_mut(index).filter(|_| has_oneof) {
+            Some(oneof) => oneof.fields.push(field(json, file_context, true)),
+            None => fields.push(field(json, file_context, false)),
         }
     }
     oneofs.retain(|oneof| !oneof.fields.is_empty());
@@ -189,38 +196,38 @@ fn message(json: &Json, rules: Rules) -> Message {
     Message {
         visibility: None,
         name: text(json, "name").unwrap_or_default(),
-        types: types(json, "nested_type", rules),
+        types: types(json, "nested_type", file_context),
         options: options(json, &OPTIONS, "confluent.message_meta"),
         reserved: reserved(json, 1),
         fields,
         oneofs,
         extensions: items(json, "extension_range").iter().map(extensions).collect(),
         groups: Vec::new(),
-        extends: extends(json, rules),
+        extends: extends(json, file_context),
     }
 }
 
-fn range_options(json: &Json) -> Vec<Setting> {
+fn range_options(json: &Json) -> Vec<ProtoOption> {
     let declarations = json.get("options").map(|options| items(options, "declaration")).unwrap_or_default();
-    let declarations = declarations.iter().map(|json| Setting::new("declaration", value("declaration", json)));
+    let declarations = declarations.iter().map(|json| ProtoOption::new("declaration", value("declaration", json)));
     declarations.chain(options(json, &["features", "verification"], "")).collect()
 }
 
-/// `after` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
-fn range(json: &Json, after: i32) -> Reserved {
-    let (first, last) = (number(json, "start"), number(json, "end").wrapping_sub(after));
+/// `end_offset` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
+fn range(json: &Json, end_offset: i32) -> Reserved {
+    let (first, last) = (number(json, "start"), number(json, "end").wrapping_sub(end_offset));
     if first == last { Reserved::Number(first) } else { Reserved::Range(first, last) }
 }
 
-fn reserved(json: &Json, after: i32) -> Vec<Vec<Reserved>> {
-    let ranges = items(json, "reserved_range").iter().map(|json| vec![range(json, after)]);
+fn reserved(json: &Json, end_offset: i32) -> Vec<Vec<Reserved>> {
+    let ranges = items(json, "reserved_range").iter().map(|json| vec![range(json, end_offset)]);
     let names = items(json, "reserved_name").iter().filter_map(Json::as_str);
     ranges.chain(names.map(|name| vec![Reserved::Name(name.to_owned())])).collect()
 }
 
 fn enumeration(json: &Json) -> Enum {
     const VALUE_OPTIONS: [&str; 4] = ["deprecated", "debug_redact", "features", "feature_support"];
-    let constant = |json: &Json| Constant {
+    let constant = |json: &Json| EnumValue {
         name: text(json, "name").unwrap_or_default(),
         number: number(json, "number"),
         options: options(json, &VALUE_OPTIONS, "confluent.enum_value_meta"),
@@ -250,12 +257,12 @@ fn service(json: &Json) -> Service {
     }
 }
 
-fn field(json: &Json, rules: Rules, is_in_oneof: bool) -> Field {
+fn field(json: &Json, file_context: FileContext, is_in_oneof: bool) -> Field {
     let label = match text(json, "label").as_deref() {
         _ if is_in_oneof => None,
         _ if is_true(json, "proto3_optional") => Some(Label::Optional),
         Some("LABEL_REPEATED") => Some(Label::Repeated),
-        _ if rules.syntax != Syntax::Proto2 => None,
+        _ if file_context.syntax != Syntax::Proto2 => None,
         Some("LABEL_REQUIRED") => Some(Label::Required),
         _ => Some(Label::Optional),
     };
@@ -265,39 +272,41 @@ fn field(json: &Json, rules: Rules, is_in_oneof: bool) -> Field {
     };
     Field {
         label,
-        kind: text(json, "type_name").unwrap_or_else(scalar),
+        type_name: text(json, "type_name").unwrap_or_else(scalar),
         name: text(json, "name").unwrap_or_default(),
         number: number(json, "number"),
-        default: default(json, rules).map(Box::new),
+        default: default(json, file_context).map(Box::new),
         json_name: text(json, "json_name"),
         options: options(json, &FIELD_OPTIONS, "confluent.field_meta"),
     }
 }
 
-fn default(field: &Json, rules: Rules) -> Option<Value> {
-    let written = text(field, "default_value").filter(|_| rules.syntax != Syntax::Proto3)?;
-    if rules.dialect == Dialect::Confluent || text(field, "type").as_deref() != Some("TYPE_BYTES") {
-        return Some(Value::Word(written));
+fn default(field: &Json, file_context: FileContext) -> Option<Value> {
+    let written = text(field, "default_value").filter(|_| file_context.syntax != Syntax::Proto3)?;
+    if file_context.dialect == Dialect::Confluent || text(field, "type").as_deref() != Some("TYPE_BYTES") {
+        return Some(Value::Identifier(written));
     }
     // A descriptor stores the default of a `bytes` field in escaped form.
-    let bytes = Reader::new(&format!("\"{written}\";"), rules.dialect, &Budget::new(0)).quoted_bytes();
-    Some(bytes.map_or(Value::Text(written), Value::of_literal))
+    let bytes = Tokenizer::new(&format!("\"{written}\";"), file_context.dialect, &Budget::new(0)).quoted_bytes();
+    Some(bytes.map_or(Value::Text(written), Value::from_literal))
 }
 
 /// Returns a declaration's options in the order of `names`, followed by Confluent's `Meta` option.
-fn options(json: &Json, names: &[&str], meta: &str) -> Vec<Setting> {
-    let Some(said) = json.get("options") else { return Vec::new() };
+fn options(json: &Json, names: &[&str], meta: &str) -> Vec<ProtoOption> {
+    let Some(options_json) = json.get("options") else { return Vec::new() };
     let mut options = Vec::new();
     for name in names {
-        match said.get(name) {
+        match options_json.get(name) {
             // Each value of a repeated option becomes a separate option.
-            Some(Json::Array(items)) => options.extend(items.iter().map(|json| Setting::new(name, value(name, json)))),
-            Some(json) => options.push(Setting::new(name, value(name, json))),
+            Some(Json::Array(items)) => {
+                options.extend(items.iter().map(|json| ProtoOption::new(name, value(name, json))))
+            }
+            Some(json) => options.push(ProtoOption::new(name, value(name, json))),
             None => {}
         }
     }
-    if let Some(notes) = said.get("meta").filter(|_| !meta.is_empty()).and_then(notes) {
-        options.push(Setting { name: meta.to_owned(), is_custom: true, value: notes });
+    if let Some(meta_option) = options_json.get("meta").filter(|_| !meta.is_empty()).and_then(meta_option) {
+        options.push(ProtoOption { name: meta.to_owned(), is_custom: true, value: meta_option });
     }
     options
 }
@@ -305,23 +314,24 @@ fn options(json: &Json, names: &[&str], meta: &str) -> Vec<Setting> {
 fn value(name: &str, json: &Json) -> Value {
     match json {
         Json::Object(_) => {
-            let there = PARTS.iter().filter_map(|part| Some(((*part).to_owned(), value(part, json.get(part)?))));
-            Value::Map(there.collect())
+            let present =
+                OPTION_MEMBERS.iter().filter_map(|part| Some(((*part).to_owned(), value(part, json.get(part)?))));
+            Value::Map(present.collect())
         }
-        Json::String(text) if TEXTS.contains(&name) => Value::Text(text.clone()),
-        Json::String(text) => Value::Word(text.clone()),
+        Json::String(text) if STRING_OPTIONS.contains(&name) => Value::Text(text.clone()),
+        Json::String(text) => Value::Identifier(text.clone()),
         Json::Number(digits) => Value::Number(digits.clone()),
-        other => Value::Word(other.to_string()),
+        other => Value::Identifier(other.to_string()),
     }
 }
 
 /// Converts Confluent's `Meta` option.
-fn notes(json: &Json) -> Option<Value> {
-    let filled = |json: &Json, names: &[&str]| -> Members {
-        let there = names.iter().filter_map(|name| Some(((*name).to_owned(), text(json, name)?)));
-        there.filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, Value::Text(text))).collect()
+fn meta_option(json: &Json) -> Option<Value> {
+    let non_empty_members = |json: &Json, names: &[&str]| -> Members {
+        let present = names.iter().filter_map(|name| Some(((*name).to_owned(), text(json, name)?)));
+        present.filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, Value::Text(text))).collect()
     };
-    let mut notes = filled(json, &["doc"]);
+    let mut meta_option = non_empty_members(json, &["doc"]);
     let params = json.get("params").map(Json::members).unwrap_or_default();
     let pair = |(key, value): &(String, Json)| {
         let key_part = ("key".to_owned(), Value::Text(key.clone()));
@@ -331,7 +341,7 @@ fn notes(json: &Json) -> Option<Value> {
         Value::Map(parts.into_iter().collect())
     };
     let tag = |json: &Json| Value::Text(json.as_str().unwrap_or_default().to_owned());
-    let rules = items(json, "rules").iter().map(|rule| filled(rule, &["name", "doc", "expr", "sql"]));
+    let rules = items(json, "rules").iter().map(|rule| non_empty_members(rule, &["name", "doc", "expr", "sql"]));
     let rules = rules.filter(|rule| !rule.entries().is_empty()).map(Value::Map);
     for (name, values) in [
         ("params", params.iter().map(pair).collect::<Vec<_>>()),
@@ -339,8 +349,8 @@ fn notes(json: &Json) -> Option<Value> {
         ("rules", rules.collect()),
     ] {
         if !values.is_empty() {
-            notes.set(name.to_owned(), Value::List(values));
+            meta_option.set(name.to_owned(), Value::List(values));
         }
     }
-    (!notes.entries().is_empty()).then_some(Value::Map(notes))
+    (!meta_option.entries().is_empty()).then_some(Value::Map(meta_option))
 }

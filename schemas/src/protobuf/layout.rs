@@ -1,10 +1,10 @@
 //! Message layouts for encoding and decoding payloads, with fields sorted by number and all types resolved.
 
-use super::model::{Field, File, Label, Message, Setting, Syntax, Type, Value, feature};
-use super::names::{Names, Scope};
+use super::model::{Field, File, Label, Message, ProtoOption, Syntax, Type, Value, feature};
 use super::parser::is_map_key;
-use super::well_known::camel_case;
-use crate::{Invalid, allocation_bytes};
+use super::symbol_table::{Scope, SymbolTable};
+use super::well_known_json::camel_case;
+use crate::{SchemaError, allocation_bytes};
 use std::collections::HashMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) enum Scalar {
 }
 
 impl Scalar {
-    fn named(name: &str) -> Option<Scalar> {
+    fn from_name(name: &str) -> Option<Scalar> {
         Some(match name {
             "bool" => Scalar::Bool,
             "bytes" => Scalar::Bytes,
@@ -51,26 +51,26 @@ impl Scalar {
 
 /// A field's type. Enums and messages are indexes into [`Layouts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FieldType {
     Scalar(Scalar),
     Enum(usize),
     Message(usize),
 }
 
-impl Kind {
+impl FieldType {
     /// The Protobuf wire type. Type 2 is length-delimited.
     pub(super) fn wire_type(self) -> u8 {
         match self {
-            Kind::Message(_) | Kind::Scalar(Scalar::String | Scalar::Bytes) => 2,
-            Kind::Scalar(Scalar::Fixed32 | Scalar::Sfixed32 | Scalar::Float) => 5,
-            Kind::Scalar(Scalar::Fixed64 | Scalar::Sfixed64 | Scalar::Double) => 1,
+            FieldType::Message(_) | FieldType::Scalar(Scalar::String | Scalar::Bytes) => 2,
+            FieldType::Scalar(Scalar::Fixed32 | Scalar::Sfixed32 | Scalar::Float) => 5,
+            FieldType::Scalar(Scalar::Fixed64 | Scalar::Sfixed64 | Scalar::Double) => 1,
             _ => 0,
         }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum JsonForm {
     /// An ordinary message, represented as a JSON object.
     Plain,
     Any,
@@ -84,21 +84,21 @@ pub(super) enum Form {
     Wrapper,
 }
 
-impl Form {
-    fn of(full_name: &str) -> Form {
+impl JsonForm {
+    fn for_message(full_name: &str) -> JsonForm {
         match full_name.strip_prefix("google.protobuf.") {
-            Some("Any") => Form::Any,
-            Some("Duration") => Form::Duration,
-            Some("FieldMask") => Form::FieldMask,
-            Some("ListValue") => Form::ListValue,
-            Some("Struct") => Form::Struct,
-            Some("Timestamp") => Form::Timestamp,
-            Some("Value") => Form::Value,
+            Some("Any") => JsonForm::Any,
+            Some("Duration") => JsonForm::Duration,
+            Some("FieldMask") => JsonForm::FieldMask,
+            Some("ListValue") => JsonForm::ListValue,
+            Some("Struct") => JsonForm::Struct,
+            Some("Timestamp") => JsonForm::Timestamp,
+            Some("Value") => JsonForm::Value,
             Some(
                 "BoolValue" | "BytesValue" | "DoubleValue" | "FloatValue" | "Int32Value" | "Int64Value" | "StringValue"
                 | "UInt32Value" | "UInt64Value",
-            ) => Form::Wrapper,
-            _ => Form::Plain,
+            ) => JsonForm::Wrapper,
+            _ => JsonForm::Plain,
         }
     }
 }
@@ -108,7 +108,7 @@ pub(super) struct FieldLayout {
     pub(super) number: u32,
     pub(super) name: String,
     pub(super) json_name: String,
-    pub(super) kind: Kind,
+    pub(super) kind: FieldType,
     pub(super) is_repeated: bool,
     /// Whether the field's messages are map entries.
     pub(super) is_map: bool,
@@ -126,9 +126,9 @@ pub(super) struct FieldLayout {
 }
 
 impl FieldLayout {
-    pub(super) fn refuse_delimited(&self) -> Result<(), Invalid> {
+    pub(super) fn reject_delimited(&self) -> Result<(), SchemaError> {
         if self.is_delimited {
-            return Err(Invalid(format!(
+            return Err(SchemaError(format!(
                 "the field {} has message_encoding DELIMITED, which is not supported",
                 self.name
             )));
@@ -140,7 +140,7 @@ impl FieldLayout {
 #[derive(Debug)]
 pub(super) struct MessageLayout {
     pub(super) full_name: String,
-    pub(super) form: Form,
+    pub(super) form: JsonForm,
     /// Sorted by field number.
     pub(super) fields: Vec<FieldLayout>,
     names: HashMap<String, usize>,
@@ -199,20 +199,20 @@ pub(super) struct Layouts {
 
 impl Layouts {
     /// Builds the layouts. Fails if a field's type cannot be resolved.
-    pub(super) fn new(file: &File, imports: &[(String, File)]) -> Result<Layouts, Invalid> {
-        let names = Names::new(file, imports);
+    pub(super) fn new(file: &File, imports: &[(String, File)]) -> Result<Layouts, SchemaError> {
+        let names = SymbolTable::new(file, imports);
         let mut builder =
-            Builder { names: &names, places: HashMap::new(), waiting: Vec::new(), layouts: Layouts::default() };
+            LayoutBuilder { names: &names, resolved: HashMap::new(), pending: Vec::new(), layouts: Layouts::default() };
         for file in imports.iter().map(|(_, file)| file).chain([file]) {
             builder.add_types(names.package(file), &file.types);
         }
-        while let Some((scope, message, file)) = builder.waiting.pop() {
+        while let Some((scope, message, file)) = builder.pending.pop() {
             builder.fill(scope, message, file)?;
         }
         Ok(builder.layouts)
     }
 
-    pub(super) fn named(&self, full_name: &str) -> Option<usize> {
+    pub(super) fn message_index(&self, full_name: &str) -> Option<usize> {
         self.by_name.get(full_name).copied()
     }
 
@@ -226,82 +226,82 @@ impl Layouts {
         let messages = self.messages.iter().map(|message| {
             4 * size_of::<MessageLayout>() + name(&message.full_name) + message.fields.iter().map(field).sum::<usize>()
         });
-        let enums = self.enums.iter().map(|one| {
-            let constants: usize = one.constants.iter().map(|(constant, _)| name(constant)).sum();
-            4 * size_of::<EnumLayout>() + name(&one.full_name) + constants
+        let enums = self.enums.iter().map(|enum_layout| {
+            let constants: usize = enum_layout.constants.iter().map(|(constant, _)| name(constant)).sum();
+            4 * size_of::<EnumLayout>() + name(&enum_layout.full_name) + constants
         });
         messages.chain(enums).sum()
     }
 }
 
 /// Whether a message is a well-formed map entry, as protoc would generate. Any message can set `map_entry`.
-fn is_proper_entry(message: &Message) -> bool {
-    let is_single = |field: &Field| field.label != Some(Label::Repeated) && !field.kind.starts_with("map<");
-    let has = |number, is_fit: &dyn Fn(&Field) -> bool| {
-        message.fields.iter().any(|field| field.number == number && is_single(field) && is_fit(field))
+fn is_valid_map_entry(message: &Message) -> bool {
+    let is_single = |field: &Field| field.label != Some(Label::Repeated) && !field.type_name.starts_with("map<");
+    let has = |number, predicate: &dyn Fn(&Field) -> bool| {
+        message.fields.iter().any(|field| field.number == number && is_single(field) && predicate(field))
     };
     message.fields.len() == 2
         && message.oneofs.is_empty()
         && message.is_map_entry()
-        && has(1, &|key| is_map_key(&key.kind))
+        && has(1, &|key| is_map_key(&key.type_name))
         && has(2, &|_| true)
 }
 
-struct Builder<'a, 'n> {
-    names: &'n Names<'a>,
-    places: HashMap<Scope, Kind>,
+struct LayoutBuilder<'a, 'n> {
+    names: &'n SymbolTable<'a>,
+    resolved: HashMap<Scope, FieldType>,
     /// Messages that have an index but whose fields are not filled in yet.
-    waiting: Vec<(Scope, &'a Message, &'a File)>,
+    pending: Vec<(Scope, &'a Message, &'a File)>,
     layouts: Layouts,
 }
 
-impl<'a> Builder<'a, '_> {
+impl<'a> LayoutBuilder<'a, '_> {
     fn add_types(&mut self, outer: Scope, types: &'a [Type]) {
         for message in types.iter().filter_map(Type::as_message) {
             if let Some(scope) = self.names.enter(outer, &message.name) {
-                self.kind(outer, &message.name);
+                self.resolve_type(outer, &message.name);
                 self.add_types(scope, &message.types);
             }
         }
     }
 
     /// Resolves a type name. The index is assigned before the fields are filled in, so that messages can be recursive.
-    fn kind(&mut self, from: Scope, name: &str) -> Option<Kind> {
-        if let Some(scalar) = Scalar::named(name) {
-            return Some(Kind::Scalar(scalar));
+    fn resolve_type(&mut self, from: Scope, name: &str) -> Option<FieldType> {
+        if let Some(scalar) = Scalar::from_name(name) {
+            return Some(FieldType::Scalar(scalar));
         }
         let (scope, found) = self.names.resolve(from, name)?;
-        if let Some(kind) = self.places.get(&scope) {
-            return Some(*kind);
+        if let Some(resolve_type) = self.resolved.get(&scope) {
+            return Some(*resolve_type);
         }
         let full_name = self.names.full_name(scope);
-        let kind = match found.kind {
+        let resolve_type = match found.definition {
             Type::Message(message) => {
-                self.waiting.push((scope, message, found.file));
-                Kind::Message(self.add_message(full_name))
+                self.pending.push((scope, message, found.file));
+                FieldType::Message(self.add_message(full_name))
             }
             Type::Enum(found) => {
                 let constants = found.constants.iter().map(|constant| (constant.name.clone(), constant.number));
                 self.layouts.enums.push(EnumLayout::new(full_name, constants.collect()));
-                Kind::Enum(self.layouts.enums.len() - 1)
+                FieldType::Enum(self.layouts.enums.len() - 1)
             }
         };
-        self.places.insert(scope, kind);
-        Some(kind)
+        self.resolved.insert(scope, resolve_type);
+        Some(resolve_type)
     }
 
     fn add_message(&mut self, full_name: String) -> usize {
-        let place = self.layouts.messages.len();
+        let index = self.layouts.messages.len();
         if !full_name.is_empty() {
-            self.layouts.by_name.insert(full_name.clone(), place);
+            self.layouts.by_name.insert(full_name.clone(), index);
         }
-        let form = Form::of(&full_name);
+        let form = JsonForm::for_message(&full_name);
         self.layouts.messages.push(MessageLayout { full_name, form, fields: Vec::new(), names: HashMap::new() });
-        place
+        index
     }
 
-    fn fill(&mut self, scope: Scope, message: &Message, file: &File) -> Result<(), Invalid> {
-        let Some(Kind::Message(place)) = self.places.get(&scope).copied() else { return Ok(()) };
+    fn fill(&mut self, scope: Scope, message: &Message, file: &File) -> Result<(), SchemaError> {
+        let Some(FieldType::Message(index)) = self.resolved.get(&scope).copied() else { return Ok(()) };
         let mut fields = Vec::new();
         for field in &message.fields {
             fields.push(self.field(scope, field, None, file)?);
@@ -311,14 +311,14 @@ impl<'a> Builder<'a, '_> {
                 fields.push(self.field(scope, field, Some(at), file)?);
             }
         }
-        self.set_fields(place, fields);
+        self.set_fields(index, fields);
         Ok(())
     }
 
-    fn set_fields(&mut self, place: usize, mut fields: Vec<FieldLayout>) {
+    fn set_fields(&mut self, index: usize, mut fields: Vec<FieldLayout>) {
         fields.sort_by_key(|field| field.number);
         fields.dedup_by_key(|field| field.number);
-        let message = &mut self.layouts.messages[place];
+        let message = &mut self.layouts.messages[index];
         for (at, field) in fields.iter().enumerate() {
             message.names.insert(field.name.clone(), at);
         }
@@ -335,34 +335,42 @@ impl<'a> Builder<'a, '_> {
         field: &Field,
         oneof: Option<usize>,
         file: &File,
-    ) -> Result<FieldLayout, Invalid> {
-        let map = field.kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "));
-        let (kind, is_map) = match map {
+    ) -> Result<FieldLayout, SchemaError> {
+        let map = field
+            .type_name
+            .strip_prefix("map<")
+            .and_then(|resolve_type| resolve_type.strip_suffix('>')?.split_once(", "));
+        let (resolve_type, is_map) = match map {
             Some((key, value)) => (self.map_entry(scope, field, key, value, file)?, true),
             None => {
-                let found = self.names.resolve(scope, &field.kind).and_then(|(_, found)| found.kind.as_message());
-                let is_map = found.is_some_and(is_proper_entry) && field.label == Some(Label::Repeated);
-                (self.kind(scope, &field.kind).ok_or_else(|| self.unknown(scope, field, &field.kind))?, is_map)
+                let found =
+                    self.names.resolve(scope, &field.type_name).and_then(|(_, found)| found.definition.as_message());
+                let is_map = found.is_some_and(is_valid_map_entry) && field.label == Some(Label::Repeated);
+                (
+                    self.resolve_type(scope, &field.type_name)
+                        .ok_or_else(|| self.unknown_type(scope, field, &field.type_name))?,
+                    is_map,
+                )
             }
         };
         let is_repeated = is_map || field.label == Some(Label::Repeated);
-        let said = field.options.iter().rfind(|option| option.name == "packed");
+        let packed_option = field.options.iter().rfind(|option| option.name == "packed");
         let is_proto3 = file.syntax == Some(Syntax::Proto3);
         let has_feature = |name, value| {
             file.is_edition() && feature(&field.options, name).or_else(|| feature(&file.options, name)) == Some(value)
         };
-        let is_packed = match said {
-            Some(Setting { value: Value::Word(word), .. }) => word == "true",
+        let is_packed = match packed_option {
+            Some(ProtoOption { value: Value::Identifier(word), .. }) => word == "true",
             _ => is_proto3 || file.is_edition() && !has_feature("repeated_field_encoding", "EXPANDED"),
         };
-        let is_message = matches!(kind, Kind::Message(_));
+        let is_message = matches!(resolve_type, FieldType::Message(_));
         let may_be_implicit = is_proto3 || has_feature("field_presence", "IMPLICIT");
         let is_implicit = may_be_implicit && field.label.is_none() && oneof.is_none() && !is_message;
         Ok(FieldLayout {
             number: u32::try_from(field.number).unwrap_or_default(),
             name: field.name.clone(),
             json_name: field.json_name.clone().unwrap_or_else(|| camel_case(&field.name)),
-            kind,
+            kind: resolve_type,
             is_repeated,
             is_map,
             is_packed,
@@ -374,33 +382,40 @@ impl<'a> Builder<'a, '_> {
         })
     }
 
-    fn unknown(&self, scope: Scope, field: &Field, kind: &str) -> Invalid {
+    fn unknown_type(&self, scope: Scope, field: &Field, resolve_type: &str) -> SchemaError {
         let message = self.names.full_name(scope);
-        Invalid(format!(
-            "{message}.{} has the type {kind}, which is neither in the schema nor in its references",
+        SchemaError(format!(
+            "{message}.{} has the type {resolve_type}, which is neither in the schema nor in its references",
             field.name
         ))
     }
 
-    fn map_entry(&mut self, scope: Scope, field: &Field, key: &str, value: &str, file: &File) -> Result<Kind, Invalid> {
-        let place = self.add_message(String::new());
-        let part = |kind: &str, name: &str, number| Field {
+    fn map_entry(
+        &mut self,
+        scope: Scope,
+        field: &Field,
+        key: &str,
+        value: &str,
+        file: &File,
+    ) -> Result<FieldType, SchemaError> {
+        let index = self.add_message(String::new());
+        let part = |resolve_type: &str, name: &str, number| Field {
             label: None,
-            kind: kind.to_owned(),
+            type_name: resolve_type.to_owned(),
             name: name.to_owned(),
             number,
             default: None,
             json_name: None,
             options: Vec::new(),
         };
-        if !is_map_key(key) || self.kind(scope, value).is_none() {
-            return Err(self.unknown(scope, field, value));
+        if !is_map_key(key) || self.resolve_type(scope, value).is_none() {
+            return Err(self.unknown_type(scope, field, value));
         }
         let mut fields = Vec::new();
         for part in [part(key, "key", 1), part(value, "value", 2)] {
             fields.push(FieldLayout { is_delimited: false, ..self.field(scope, &part, None, file)? });
         }
-        self.set_fields(place, fields);
-        Ok(Kind::Message(place))
+        self.set_fields(index, fields);
+        Ok(FieldType::Message(index))
     }
 }

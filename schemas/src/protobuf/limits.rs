@@ -1,17 +1,17 @@
 //! Limits that no real schema reaches, to stop a small input from causing a lot of work.
 
 use super::model::{File, Message, Type};
-use crate::Invalid;
+use crate::SchemaError;
 
 /// Includes the package and the enclosing messages.
 const FULL_NAME_MAX_BYTES: usize = 500;
 /// The maximum nesting depth of message declarations. Compilers for other languages stop here too.
-pub(super) const NESTED_MAX: usize = 32;
+pub(super) const DEPTH_MAX: usize = 32;
 /// Limits ranges times options in an `extensions` declaration, because each range repeats all options.
 pub(super) const EXTENSION_OPTIONS_MAX: usize = 10_000;
 
 /// Rejects a file that exceeds a limit.
-pub(super) fn check(file: &File) -> Result<(), Invalid> {
+pub(super) fn check(file: &File) -> Result<(), SchemaError> {
     let package = file.package.as_deref().unwrap_or_default();
     let length = name(package, 0)?;
     for group in file.extends.iter().flat_map(|extend| &extend.groups) {
@@ -20,28 +20,28 @@ pub(super) fn check(file: &File) -> Result<(), Invalid> {
     types(&file.types, length, 0)
 }
 
-fn name(name: &str, outer_length: usize) -> Result<usize, Invalid> {
+fn name(name: &str, outer_length: usize) -> Result<usize, SchemaError> {
     let length = outer_length + 1 + name.len();
     if length <= FULL_NAME_MAX_BYTES + 1 {
         return Ok(length);
     }
     let start: String = name.chars().take(40).collect();
-    Err(Invalid(format!("the full name of {start} has more than {FULL_NAME_MAX_BYTES} bytes")))
+    Err(SchemaError(format!("the full name of {start} has more than {FULL_NAME_MAX_BYTES} bytes")))
 }
 
-fn types(types: &[Type], outer_length: usize, depth: usize) -> Result<(), Invalid> {
-    for one in types {
-        let length = name(one.name(), outer_length)?;
-        if let Type::Message(message) = one {
+fn types(types: &[Type], outer_length: usize, depth: usize) -> Result<(), SchemaError> {
+    for declared in types {
+        let length = name(declared.name(), outer_length)?;
+        if let Type::Message(message) = declared {
             self::message(message, length, depth)?;
         }
     }
     Ok(())
 }
 
-fn message(message: &Message, length: usize, depth: usize) -> Result<(), Invalid> {
-    if depth == NESTED_MAX {
-        return Err(Invalid(format!("messages are nested more than {NESTED_MAX} levels deep")));
+fn message(message: &Message, length: usize, depth: usize) -> Result<(), SchemaError> {
+    if depth == DEPTH_MAX {
+        return Err(SchemaError(format!("messages are nested more than {DEPTH_MAX} levels deep")));
     }
     for group in message.all_groups() {
         types(std::slice::from_ref(&group.body), length, depth + 1)?;

@@ -2,8 +2,8 @@
 //! normalized and compared by Confluent's rules. Where that would reject a file that protoc accepts, or change its
 //! meaning, protoc's interpretation applies (`model::Dialect`).
 //!
-//! `reader.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints them,
-//! and `compare.rs` compares them. `names.rs` resolves type names. `descriptor.rs` and `from_descriptor.rs` convert to
+//! `tokenizer.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints them,
+//! and `compare.rs` compares them. `symbol_table.rs` resolves type names. `descriptor.rs` and `from_descriptor.rs` convert to
 //! and from binary descriptors. `decode.rs` and `encode.rs` convert payloads using the layouts of `layout.rs`.
 
 mod base64;
@@ -13,31 +13,31 @@ mod descriptor;
 mod encode;
 mod escapes;
 mod from_descriptor;
-mod known;
 mod layout;
 mod limits;
-mod merge;
 mod model;
-mod names;
 mod numbers;
+mod option_merge;
 mod options;
 mod parser;
 mod printer;
-mod reader;
+mod symbol_table;
 mod tags;
-mod well_known;
+mod tokenizer;
+mod well_known_files;
+mod well_known_json;
 mod wire;
 
 use crate::document::Value;
-use crate::tags::{Change, Tagged};
-use crate::{Budget, Difference, Import, Invalid, Strictness, check_size, input_bytes, without_bom};
-use compare::Side;
-use decode::Look;
+use crate::tags::{TagChange, TaggedEntity};
+use crate::{Budget, Difference, Import, SchemaError, Strictness, check_size, input_bytes, without_bom};
+use compare::SchemaSide;
+use decode::OutputStyle;
 use layout::Layouts;
 use model::{Dialect, File, Message, Type};
-use names::Names;
 use printer::Style;
 use std::sync::{Arc, OnceLock};
+use symbol_table::SymbolTable;
 
 /// A parsed Protobuf schema.
 #[derive(Clone, Debug)]
@@ -54,7 +54,7 @@ struct Files {
     /// An upper estimate of the memory of `file` and `imports`.
     model_bytes: usize,
     /// Built on first use.
-    layouts: OnceLock<Result<Layouts, Invalid>>,
+    layouts: OnceLock<Result<Layouts, SchemaError>>,
 }
 
 /// The layouts of a larger model are estimated rather than built.
@@ -70,7 +70,7 @@ pub fn legacy_text(text: &str, imports: &[Import], normalize: bool) -> Option<St
 }
 
 impl Schema {
-    pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, Invalid> {
+    pub(crate) fn parse(text: &str, imports: &[Import], strictness: Strictness) -> Result<Schema, SchemaError> {
         let schema = Schema::read(text, imports, Dialect::Protoc)?;
         if strictness == Strictness::New {
             let normalized = schema.normalized()?;
@@ -79,13 +79,13 @@ impl Schema {
         Ok(schema)
     }
 
-    fn read(text: &str, imports: &[Import], dialect: Dialect) -> Result<Schema, Invalid> {
+    fn read(text: &str, imports: &[Import], dialect: Dialect) -> Result<Schema, SchemaError> {
         let input_bytes = input_bytes(text, imports);
         let budget = Budget::for_input(input_bytes);
         let file = parse(text, dialect, &budget)?;
         let import = |import: &Import| match parse(&import.text, dialect, &budget) {
             Ok(file) => Ok((import.name.clone(), file)),
-            Err(why) => Err(Invalid(format!("in {}, {why}", import.name))),
+            Err(error) => Err(SchemaError(format!("in {}, {error}", import.name))),
         };
         let files_bytes: usize = imports.iter().map(|import| size_of::<(String, File)>() + import.name.len()).sum();
         let imports = imports.iter().map(import).collect::<Result<_, _>>()?;
@@ -100,15 +100,15 @@ impl Schema {
         let model_bytes = self.files.model_bytes;
         // The layouts of a small schema may consist mostly of well-known types.
         let layouts_bytes = match model_bytes {
-            ..=MEASURED_MAX_BYTES => self.layouts().map_or_else(|why| 2 * why.0.capacity(), Layouts::heap_bytes),
+            ..=MEASURED_MAX_BYTES => self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes),
             _ => model_bytes + MEASURED_MAX_BYTES,
         };
         model_bytes + layouts_bytes + crate::allocation_bytes(self.files.text.len())
     }
 
-    fn normalized(&self) -> Result<String, Invalid> {
+    fn normalized(&self) -> Result<String, SchemaError> {
         let Files { file, imports, .. } = &*self.files;
-        let names = Names::new(file, imports);
+        let names = SymbolTable::new(file, imports);
         printer::print(file, Style::Normalized(&names, names.package(file)))
     }
 
@@ -136,47 +136,48 @@ impl Schema {
         }
     }
 
-    pub(crate) fn tags(&self) -> Result<Vec<Tagged>, Invalid> {
+    pub(crate) fn tags(&self) -> Result<Vec<TaggedEntity>, SchemaError> {
         tags::list(&self.files.file)
     }
 
-    pub(crate) fn text_with_tags(&self, changes: &[Change]) -> Result<String, Invalid> {
+    pub(crate) fn text_with_tags(&self, changes: &[TagChange]) -> Result<String, SchemaError> {
         let mut file = self.files.file.clone();
         tags::change(&mut file, changes)?;
         printer::print(&file, Style::Canonical)
     }
 
     pub(crate) fn differences(&self, writer: &Schema) -> Vec<Difference> {
-        let old = Side::new(&writer.files.file, &writer.files.imports);
-        let new = Side::new(&self.files.file, &self.files.imports);
+        let old = SchemaSide::new(&writer.files.file, &writer.files.imports);
+        let new = SchemaSide::new(&self.files.file, &self.files.imports);
         compare::differences(&old, &new)
     }
 
-    pub(crate) fn decode(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, Invalid> {
+    pub(crate) fn decode(&self, indexes: &[usize], payload: &[u8], budget: &Budget) -> Result<String, SchemaError> {
         let (layouts, message) = self.message(indexes)?;
-        decode::decode(layouts, message, payload, Look::Json, budget.limit_bytes())
+        decode::decode(layouts, message, payload, OutputStyle::Json, budget.limit_bytes())
     }
 
-    pub(crate) fn encode(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, Invalid> {
-        let json = Value::parse_within(json, budget).map_err(|why| Invalid(format!("not valid JSON: {why}")))?;
+    pub(crate) fn encode(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
+        let json =
+            Value::parse_with_budget(json, budget).map_err(|error| SchemaError(format!("not valid JSON: {error}")))?;
         let (layouts, message) = self.message(indexes)?;
         encode::encode(layouts, message, &json)
     }
 
-    fn layouts(&self) -> Result<&Layouts, Invalid> {
+    fn layouts(&self) -> Result<&Layouts, SchemaError> {
         let Files { file, imports, layouts, .. } = &*self.files;
         layouts.get_or_init(|| Layouts::new(file, imports)).as_ref().map_err(Clone::clone)
     }
 
     /// Resolves a record's message indexes: the position in the file, followed by positions in nested messages.
-    fn message(&self, indexes: &[usize]) -> Result<(&Layouts, usize), Invalid> {
+    fn message(&self, indexes: &[usize]) -> Result<(&Layouts, usize), SchemaError> {
         let layouts = self.layouts()?;
-        let file = self.files.with_types();
+        let file = self.files.message_file();
         let mut full_name = file.package.clone().unwrap_or_default();
         let mut types = &file.types;
         for index in if indexes.is_empty() { &[0] } else { indexes } {
             let message: &Message = types.iter().filter_map(Type::as_message).nth(*index).ok_or_else(|| {
-                Invalid(format!(
+                SchemaError(format!(
                     "the schema has no message at index {indexes:?}: the record was written with a different schema"
                 ))
             })?;
@@ -186,7 +187,9 @@ impl Schema {
             full_name.push_str(&message.name);
             types = &message.types;
         }
-        let message = layouts.named(&full_name).ok_or_else(|| Invalid(format!("{full_name} is not a message type")))?;
+        let message = layouts
+            .message_index(&full_name)
+            .ok_or_else(|| SchemaError(format!("{full_name} is not a message type")))?;
         Ok((layouts, message))
     }
 }
@@ -194,21 +197,21 @@ impl Schema {
 impl Files {
     /// Returns the file whose messages records refer to. A file that only has a single public import stands for the
     /// imported file.
-    fn with_types(&self) -> &File {
+    fn message_file(&self) -> &File {
         let File { types, imports, services, extends, public_imports, .. } = &self.file;
         let [path] = public_imports.as_slice() else { return &self.file };
         if !(types.is_empty() && imports.is_empty() && services.is_empty() && extends.is_empty()) {
             return &self.file;
         }
         let imported = self.imports.iter().find(|(name, _)| name == path).map(|(_, file)| file);
-        imported.or_else(|| known::file(path)).filter(|file| !file.types.is_empty()).unwrap_or(&self.file)
+        imported.or_else(|| well_known_files::file(path)).filter(|file| !file.types.is_empty()).unwrap_or(&self.file)
     }
 }
 
 /// Parses `.proto` text, or a Base64 descriptor.
-fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, Invalid> {
+fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, SchemaError> {
     let file = parser::parse(text, dialect, budget);
-    let file = file.or_else(|why| from_descriptor::parse(text, dialect, budget).unwrap_or(Err(why)))?;
+    let file = file.or_else(|error| from_descriptor::parse(text, dialect, budget).unwrap_or(Err(error)))?;
     limits::check(&file)?;
     Ok(file)
 }

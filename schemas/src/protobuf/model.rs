@@ -6,7 +6,7 @@ use std::collections::HashMap;
 pub(super) const NUMBER_MAX: i32 = (1 << 29) - 1;
 pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
 /// Members of a value in braces are indexed by name only when there are more than this.
-const FEW_MEMBERS: usize = 8;
+const LINEAR_SEARCH_MAX: usize = 8;
 
 /// The interpretation of a file. The two dialects agree wherever Confluent's text is valid and preserves the meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub(super) struct File {
     pub(super) types: Vec<Type>,
     pub(super) services: Vec<Service>,
     pub(super) extends: Vec<Extend>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 impl File {
@@ -87,7 +87,7 @@ pub(super) struct Message {
     pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
     pub(super) types: Vec<Type>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
     pub(super) reserved: Vec<Vec<Reserved>>,
     pub(super) fields: Vec<Field>,
     pub(super) oneofs: Vec<Oneof>,
@@ -110,8 +110,8 @@ impl Message {
 
     /// Whether the message has the `map_entry` option, as the generated entries in descriptors do.
     pub(super) fn is_map_entry(&self) -> bool {
-        let said = self.options.iter().rfind(|option| option.name.trim_start_matches('.') == "map_entry");
-        matches!(said.map(|option| &option.value), Some(Value::Word(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
+        let map_entry_option = self.options.iter().rfind(|option| option.name.trim_start_matches('.') == "map_entry");
+        matches!(map_entry_option.map(|option| &option.value), Some(Value::Identifier(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
     }
 
     /// A `Vec` initially reserves four items, and most of these hold one or two.
@@ -152,13 +152,13 @@ impl Label {
 pub(super) struct Field {
     pub(super) label: Option<Label>,
     /// As written: a scalar, a name, or `map<key, value>`.
-    pub(super) kind: String,
+    pub(super) type_name: String,
     pub(super) name: String,
     pub(super) number: i32,
     /// Never a list or a message.
     pub(super) default: Option<Box<Value>>,
     pub(super) json_name: Option<String>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 impl Field {
@@ -168,11 +168,11 @@ impl Field {
 }
 
 /// The value that options give to a feature of editions, in any of the ways to write it.
-pub(super) fn feature<'a>(options: &'a [Setting], name: &str) -> Option<&'a str> {
+pub(super) fn feature<'a>(options: &'a [ProtoOption], name: &str) -> Option<&'a str> {
     options.iter().filter(|option| !option.is_custom).find_map(|option| {
         match (option.name.strip_prefix("features")?, &option.value) {
             ("", Value::Map(members)) => members.get(name)?.as_text(),
-            ("", Value::Part(part)) if part.name == name => part.value.as_text(),
+            ("", Value::SubField(part)) if part.name == name => part.value.as_text(),
             (rest, value) if rest.strip_prefix('.') == Some(name) => value.as_text(),
             _ => None,
         }
@@ -184,14 +184,14 @@ pub(super) struct Oneof {
     pub(super) name: String,
     pub(super) fields: Vec<Field>,
     pub(super) groups: Vec<Group>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub(super) label: Option<Label>,
     pub(super) number: i32,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
     /// The message that the group declares, with the group's name.
     pub(super) body: Type,
 }
@@ -207,7 +207,7 @@ pub(super) enum Reserved {
 #[derive(Clone, Debug)]
 pub(super) struct Extensions {
     pub(super) numbers: Vec<Reserved>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 /// An `extend` block, which adds fields to another message.
@@ -223,23 +223,23 @@ pub(super) struct Enum {
     /// `export` or `local`.
     pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
-    pub(super) options: Vec<Setting>,
-    pub(super) constants: Vec<Constant>,
+    pub(super) options: Vec<ProtoOption>,
+    pub(super) constants: Vec<EnumValue>,
     pub(super) reserved: Vec<Vec<Reserved>>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Constant {
+pub(super) struct EnumValue {
     pub(super) name: String,
     pub(super) number: i32,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Service {
     pub(super) name: String,
     pub(super) methods: Vec<Method>,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 #[derive(Clone, Debug)]
@@ -249,12 +249,12 @@ pub(super) struct Method {
     pub(super) response: String,
     pub(super) is_request_stream: bool,
     pub(super) is_response_stream: bool,
-    pub(super) options: Vec<Setting>,
+    pub(super) options: Vec<ProtoOption>,
 }
 
 /// An option and its value.
 #[derive(Clone, Debug)]
-pub(super) struct Setting {
+pub(super) struct ProtoOption {
     /// The name, without parentheses.
     pub(super) name: String,
     /// Whether the option is an extension, written in parentheses.
@@ -262,9 +262,9 @@ pub(super) struct Setting {
     pub(super) value: Value,
 }
 
-impl Setting {
-    pub(super) fn new(name: &str, value: Value) -> Setting {
-        Setting { name: name.to_owned(), is_custom: false, value }
+impl ProtoOption {
+    pub(super) fn new(name: &str, value: Value) -> ProtoOption {
+        ProtoOption { name: name.to_owned(), is_custom: false, value }
     }
 }
 
@@ -276,21 +276,21 @@ pub(super) enum Value {
     Bytes(Vec<u8>),
     Number(String),
     /// A boolean or an enum constant.
-    Word(String),
+    Identifier(String),
     Map(Members),
     List(Vec<Value>),
     /// A sub-field assignment, as in `(name).part = value`.
-    Part(Box<Setting>),
+    SubField(Box<ProtoOption>),
 }
 
 impl Value {
-    pub(super) fn of_literal(bytes: Vec<u8>) -> Value {
+    pub(super) fn from_literal(bytes: Vec<u8>) -> Value {
         String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
     }
 
     /// Returns the text of a string, number or identifier, without quotes.
     pub(super) fn as_text(&self) -> Option<&str> {
-        if let Value::Text(text) | Value::Number(text) | Value::Word(text) = self { Some(text) } else { None }
+        if let Value::Text(text) | Value::Number(text) | Value::Identifier(text) = self { Some(text) } else { None }
     }
 
     pub(super) fn as_bytes(&self) -> Option<&[u8]> {
@@ -330,7 +330,7 @@ impl Members {
             *earlier = value;
             return;
         }
-        if self.entries.len() < FEW_MEMBERS {
+        if self.entries.len() < LINEAR_SEARCH_MAX {
             self.entries.reserve_exact(1);
         } else {
             let names = self.entries.iter().map(|(name, _)| name.clone());

@@ -12,9 +12,10 @@ const DIGITS_MAX: u64 = 5000;
 pub(super) fn normalized(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     let unmarked = digits.strip_suffix(['l', 'L']).unwrap_or(digits);
-    let is_whole = unmarked.bytes().all(|digit| digit.is_ascii_digit()) || digits.starts_with('0') && has_x(digits);
-    match if is_whole { whole(unmarked) } else { fraction(digits) } {
-        Some(number) if is_whole && number == "0" => number,
+    let is_integer =
+        unmarked.bytes().all(|digit| digit.is_ascii_digit()) || digits.starts_with('0') && has_hex_prefix(digits);
+    match if is_integer { normalize_integer(unmarked) } else { normalize_fraction(digits) } {
+        Some(number) if is_integer && number == "0" => number,
         Some(number) => format!("{sign}{number}"),
         None => text.to_owned(),
     }
@@ -24,8 +25,8 @@ pub(super) fn normalized(text: &str) -> String {
 pub(super) fn normalized_exactly(text: &str) -> String {
     let java = normalized(text);
     let digits = text.trim_start_matches('-');
-    let is_whole = digits.bytes().all(|digit| digit.is_ascii_digit()) || has_x(digits);
-    if is_whole {
+    let is_integer = digits.bytes().all(|digit| digit.is_ascii_digit()) || has_hex_prefix(digits);
+    if is_integer {
         // The sign of zero matters to a floating-point field.
         return if java == "0" && text.starts_with('-') { "-0".to_owned() } else { java };
     }
@@ -36,14 +37,14 @@ pub(super) fn normalized_exactly(text: &str) -> String {
     if is_literal && java.parse() == Ok(number) { java } else { format!("{number:?}") }
 }
 
-fn has_x(digits: &str) -> bool {
+fn has_hex_prefix(digits: &str) -> bool {
     digits.as_bytes().get(1).is_some_and(|letter| matches!(letter, b'x' | b'X'))
 }
 
 /// Converts an integer to decimal. `0x` starts a hexadecimal number and `0` an octal one.
-fn whole(digits: &str) -> Option<String> {
+fn normalize_integer(digits: &str) -> Option<String> {
     let number = match digits.strip_prefix('0').filter(|rest| !rest.is_empty()) {
-        Some(hexadecimal) if has_x(digits) => u128::from_str_radix(&hexadecimal[1..], 16),
+        Some(hexadecimal) if has_hex_prefix(digits) => u128::from_str_radix(&hexadecimal[1..], 16),
         Some(octal) => u128::from_str_radix(octal, 8),
         None if digits.is_empty() => return None,
         None => return Some(digits.to_owned()),
@@ -53,7 +54,7 @@ fn whole(digits: &str) -> Option<String> {
 
 /// Follows Java's choice of type: a float if that has the same digits, a double if that is exact, and otherwise a
 /// `BigDecimal`.
-fn fraction(text: &str) -> Option<String> {
+fn normalize_fraction(text: &str) -> Option<String> {
     let (text, suffix) = match text.as_bytes().last()? {
         b'f' | b'F' | b'd' | b'D' => text.split_at(text.len() - 1),
         _ => (text, ""),
@@ -65,21 +66,21 @@ fn fraction(text: &str) -> Option<String> {
     let is_double = double.is_finite() && (is_zero || double != 0.0);
     if is_single && (matches!(suffix, "f" | "F") || suffix.is_empty() && format!("{single:e}") == format!("{double:e}"))
     {
-        return Some(of_double(f64::from(single)));
+        return Some(format_double(f64::from(single)));
     }
     if is_double && (!suffix.is_empty() || decimal(&format!("{double:e}")).as_ref() == Some(&exact)) {
-        return Some(of_double(double));
+        return Some(format_double(double));
     }
-    of_decimal(exact)
+    format_decimal(exact)
 }
 
-fn of_double(number: f64) -> String {
+fn format_double(number: f64) -> String {
     let shortest = number.to_string();
     let decimals = shortest.split_once('.').map_or(0, |(_, decimals)| decimals.len());
-    if decimals > DECIMALS_MAX { without_zeros(format!("{number:.DECIMALS_MAX$}")) } else { shortest }
+    if decimals > DECIMALS_MAX { trim_trailing_zeros(format!("{number:.DECIMALS_MAX$}")) } else { shortest }
 }
 
-fn without_zeros(text: String) -> String {
+fn trim_trailing_zeros(text: String) -> String {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
 }
 
@@ -101,7 +102,7 @@ fn decimal(text: &str) -> Option<(String, i64)> {
 }
 
 /// Formats a decimal, rounding half to even at three places.
-fn of_decimal((mut digits, power): (String, i64)) -> Option<String> {
+fn format_decimal((mut digits, power): (String, i64)) -> Option<String> {
     if power.unsigned_abs() > DIGITS_MAX {
         return None;
     }
@@ -112,15 +113,15 @@ fn of_decimal((mut digits, power): (String, i64)) -> Option<String> {
     let decimals = power.unsigned_abs() as usize;
     let width = digits.len().max(decimals + 1);
     let digits = format!("{digits:0>width$}");
-    let (kept, cut) = digits.split_at(digits.len() - decimals.saturating_sub(DECIMALS_MAX));
+    let (kept, dropped) = digits.split_at(digits.len() - decimals.saturating_sub(DECIMALS_MAX));
     let mut kept: Vec<u8> = kept.bytes().collect();
     let is_odd = kept.last().is_some_and(|digit| digit % 2 == 1);
-    let is_up = match cut.as_bytes().first().map(|first| first.cmp(&b'5')) {
+    let rounds_up = match dropped.as_bytes().first().map(|first| first.cmp(&b'5')) {
         Some(Ordering::Greater) => true,
-        Some(Ordering::Equal) => cut.len() > 1 || is_odd,
+        Some(Ordering::Equal) => dropped.len() > 1 || is_odd,
         _ => false,
     };
-    if is_up {
+    if rounds_up {
         let nines = kept.iter().rev().take_while(|digit| **digit == b'9').count();
         let at = kept.len() - nines;
         kept[at..].fill(b'0');
@@ -131,7 +132,7 @@ fn of_decimal((mut digits, power): (String, i64)) -> Option<String> {
     }
     let mut text: String = kept.into_iter().map(char::from).collect();
     text.insert(text.len() - decimals.min(DECIMALS_MAX), '.');
-    Some(without_zeros(text))
+    Some(trim_trailing_zeros(text))
 }
 
 #[cfg(test)]
@@ -140,7 +141,7 @@ mod tests {
 
     /// The expected values are Java's output.
     #[test]
-    fn numbers_become_what_java_makes_of_them() {
+    fn number_normalization_matches_java() {
         for (text, expected) in [
             ("-0", "0"),
             ("010", "8"),

@@ -1,17 +1,17 @@
 //! Parses options: `name = value`, with dotted sub-fields and message literals.
 
-use super::model::{Members, Setting, Value};
-use super::reader::{Read, Reader};
+use super::model::{Members, ProtoOption, Value};
+use super::tokenizer::{ParseResult, Tokenizer};
 
 /// The maximum nesting depth of braces and brackets.
-const NESTED_MAX: usize = 64;
+const DEPTH_MAX: usize = 64;
 /// The memory of an option, a part of its name or a member of its value, with an entry in an index of members.
-const SETTING_BYTES: usize = size_of::<Setting>() + 80;
+const OPTION_BYTES: usize = size_of::<ProtoOption>() + 80;
 /// The memory of an item of a list.
 const ITEM_BYTES: usize = size_of::<Value>() + 32;
 
 /// Parses a bracketed option list, if present.
-pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
+pub(super) fn list(reader: &mut Tokenizer<'_>) -> ParseResult<Vec<ProtoOption>> {
     let mut options = Vec::new();
     if !reader.take_if(b'[')? {
         return Ok(options);
@@ -22,18 +22,18 @@ pub(super) fn list(reader: &mut Reader<'_>) -> Read<Vec<Setting>> {
             options.shrink_to_fit();
             return Ok(options);
         }
-        reader.require(b',')?;
+        reader.expect_byte(b',')?;
     }
 }
 
 /// Parses an option whose name and value are separated by `separator`.
-pub(super) fn option(reader: &mut Reader<'_>, separator: u8) -> Read<Setting> {
+pub(super) fn option(reader: &mut Tokenizer<'_>, separator: u8) -> ParseResult<ProtoOption> {
     nested_option(reader, separator, 0)
 }
 
 /// Parses the parts of an option name, each with a flag for parentheses. Like Java's library, does not split the first
 /// word at dots.
-fn name(reader: &mut Reader<'_>) -> Read<Vec<(String, bool)>> {
+fn name(reader: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
     let mut parts: Vec<(String, bool)> = Vec::new();
     loop {
         let first = reader.peek()?;
@@ -48,68 +48,68 @@ fn name(reader: &mut Reader<'_>) -> Read<Vec<(String, bool)>> {
         if first == b'(' || parts.is_empty() {
             parts.push((word, first == b'('));
         } else {
-            parts.extend(word.split('.').take(NESTED_MAX + 1).map(|part| (part.to_owned(), false)));
+            parts.extend(word.split('.').take(DEPTH_MAX + 1).map(|part| (part.to_owned(), false)));
         }
-        if parts.len() > NESTED_MAX + 1 || !has_dot && !reader.take_if(b'.')? {
+        if parts.len() > DEPTH_MAX + 1 || !has_dot && !reader.take_if(b'.')? {
             return Ok(parts);
         }
     }
 }
 
-fn nested_option(reader: &mut Reader<'_>, separator: u8, depth: usize) -> Read<Setting> {
+fn nested_option(reader: &mut Tokenizer<'_>, separator: u8, depth: usize) -> ParseResult<ProtoOption> {
     let mut parts = name(reader)?;
-    reader.spend(parts.len() * SETTING_BYTES)?;
+    reader.spend(parts.len() * OPTION_BYTES)?;
     let (name, is_custom) = parts.remove(0);
     let depth = depth + parts.len();
-    if depth > NESTED_MAX {
-        return reader.wrong("the name has too many parts");
+    if depth > DEPTH_MAX {
+        return reader.error("the name has too many parts");
     }
     // In a message literal, the colon is optional before a message or a list of messages.
     if separator == b'=' || !matches!(reader.peek()?, b'{' | b'<' | b'[') {
-        reader.require(separator)?;
+        reader.expect_byte(separator)?;
     }
     let mut value = value(reader, depth)?;
     for (name, is_custom) in parts.into_iter().rev() {
-        value = Value::Part(Box::new(Setting { name, is_custom, value }));
+        value = Value::SubField(Box::new(ProtoOption { name, is_custom, value }));
     }
-    Ok(Setting { name, is_custom, value })
+    Ok(ProtoOption { name, is_custom, value })
 }
 
-fn value(reader: &mut Reader<'_>, depth: usize) -> Read<Value> {
-    if depth >= NESTED_MAX {
-        return reader.wrong(&format!("the value is nested more than {NESTED_MAX} levels deep"));
+fn value(reader: &mut Tokenizer<'_>, depth: usize) -> ParseResult<Value> {
+    if depth >= DEPTH_MAX {
+        return reader.error(&format!("the value is nested more than {DEPTH_MAX} levels deep"));
     }
     match reader.peek()? {
         b'{' => members(reader, b'}', depth + 1),
         b'<' => members(reader, b'>', depth + 1),
         b'[' => {
-            reader.require(b'[')?;
+            reader.expect_byte(b'[')?;
             let mut items = Vec::new();
             while !reader.take_if(b']')? {
                 reader.spend(ITEM_BYTES)?;
                 items.push(value(reader, depth + 1)?);
                 if !reader.take_if(b',')? && reader.peek()? != b']' {
-                    return reader.wrong("expected a comma or ]");
+                    return reader.error("expected a comma or ]");
                 }
             }
             items.shrink_to_fit();
             Ok(Value::List(items))
         }
-        b'"' | b'\'' => Ok(Value::of_literal(reader.quoted_bytes()?)),
+        b'"' | b'\'' => Ok(Value::from_literal(reader.quoted_bytes()?)),
         b'-' | b'0'..=b'9' => Ok(Value::Number(reader.literal()?)),
-        _ => Ok(Value::Word(reader.literal()?)),
+        _ => Ok(Value::Identifier(reader.literal()?)),
     }
 }
 
-fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
+fn members(reader: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResult<Value> {
     reader.take()?;
     let mut members = Members::default();
     while !reader.take_if(close)? {
-        let Setting { name, value, .. } = nested_option(reader, b':', depth)?;
+        let ProtoOption { name, value, .. } = nested_option(reader, b':', depth)?;
         match (members.get_mut(&name), value) {
-            (Some(Value::Map(earlier)), Value::Part(part)) => earlier.set(part.name, bare(part.value)),
-            (_, Value::Part(part)) => {
-                let inner = [(part.name, bare(part.value))].into_iter().collect();
+            (Some(Value::Map(earlier)), Value::SubField(part)) => earlier.set(part.name, as_quoted(part.value)),
+            (_, Value::SubField(part)) => {
+                let inner = [(part.name, as_quoted(part.value))].into_iter().collect();
                 members.set(name, Value::Map(inner));
             }
             (None, value) => members.set(name, value),
@@ -121,7 +121,7 @@ fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
                 if let Value::List(items) = earlier {
                     match value {
                         Value::List(more) => items.extend(more),
-                        one => items.push(one),
+                        item => items.push(item),
                     }
                 }
             }
@@ -134,9 +134,9 @@ fn members(reader: &mut Reader<'_>, close: u8, depth: usize) -> Read<Value> {
 }
 
 /// For a dotted member of a message literal, Java's library loses the value's kind and prints it quoted.
-fn bare(value: Value) -> Value {
+fn as_quoted(value: Value) -> Value {
     match value {
-        Value::Number(text) | Value::Word(text) => Value::Text(text),
+        Value::Number(text) | Value::Identifier(text) => Value::Text(text),
         other => other,
     }
 }

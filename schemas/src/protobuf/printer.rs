@@ -2,21 +2,21 @@
 //! change.
 
 use super::escapes::{escaped, escaped_bytes};
-use super::merge::{self, Site};
 use super::model::{
-    Constant, Dialect, Enum, Extend, Extensions, Field, File, Group, Label, Members, Message, Method, NUMBER_MAX,
-    Oneof, Reserved, Service, Setting, Syntax, Type, Value,
+    Dialect, Enum, EnumValue, Extend, Extensions, Field, File, Group, Label, Members, Message, Method, NUMBER_MAX,
+    Oneof, ProtoOption, Reserved, Service, Syntax, Type, Value,
 };
-use super::names::{Names, Scope};
 use super::numbers;
+use super::option_merge::{self, OptionScope};
 use super::parser::{is_map_key, is_scalar};
-use crate::Invalid;
+use super::symbol_table::{Scope, SymbolTable};
+use crate::SchemaError;
 use std::borrow::Cow;
 
 /// The maximum output size. Indentation and normalization can greatly expand a small input.
 const TEXT_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
-type Written = Result<(), Invalid>;
+type WriteResult = Result<(), SchemaError>;
 
 /// The output style.
 #[derive(Clone, Copy)]
@@ -26,14 +26,14 @@ pub(super) enum Style<'a> {
     /// Omits extensions and custom options, except Confluent's own.
     WithoutExtensions,
     /// Removes cosmetic differences.
-    Normalized(&'a Names<'a>, Scope),
+    Normalized(&'a SymbolTable<'a>, Scope),
 }
 
 /// Prints a file.
 ///
 /// # Errors
 /// The text is too long, or normalization cannot resolve a type.
-pub(super) fn print(file: &File, style: Style<'_>) -> Result<String, Invalid> {
+pub(super) fn print(file: &File, style: Style<'_>) -> Result<String, SchemaError> {
     let mut printer = Printer {
         text: String::new(),
         indent: 0,
@@ -43,7 +43,7 @@ pub(super) fn print(file: &File, style: Style<'_>) -> Result<String, Invalid> {
         is_edition: file.is_edition(),
     };
     printer.file(file)?;
-    printer.refuse_length()?;
+    printer.check_length()?;
     Ok(printer.text)
 }
 
@@ -68,27 +68,27 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn refuse_length(&self) -> Written {
+    fn check_length(&self) -> WriteResult {
         if self.text.len() <= TEXT_MAX_BYTES {
             return Ok(());
         }
-        Err(Invalid(format!("the schema exceeds {TEXT_MAX_BYTES} bytes in its canonical form")))
+        Err(SchemaError(format!("the schema exceeds {TEXT_MAX_BYTES} bytes in its canonical form")))
     }
 
     /// Prints a section of a block, if it has items: a line break, and then each item.
-    fn part<T>(&mut self, items: &[T], mut print: impl FnMut(&mut Printer<'a>, &T) -> Written) -> Written {
+    fn section<T>(&mut self, items: &[T], mut print: impl FnMut(&mut Printer<'a>, &T) -> WriteResult) -> WriteResult {
         if !items.is_empty() {
             self.put("\n");
         }
         self.indented(|printer| {
             items.iter().try_for_each(|item| {
                 print(printer, item)?;
-                printer.refuse_length()
+                printer.check_length()
             })
         })
     }
 
-    fn indented(&mut self, print: impl FnOnce(&mut Printer<'a>) -> Written) -> Written {
+    fn indented(&mut self, print: impl FnOnce(&mut Printer<'a>) -> WriteResult) -> WriteResult {
         self.indent += 1;
         print(self)?;
         self.indent -= 1;
@@ -130,7 +130,7 @@ impl<'a> Printer<'a> {
     }
 
     /// Runs `print` with names resolved in the scope of the type `name`.
-    fn inside(&mut self, name: &str, print: impl FnOnce(&mut Printer<'a>) -> Written) -> Written {
+    fn in_scope(&mut self, name: &str, print: impl FnOnce(&mut Printer<'a>) -> WriteResult) -> WriteResult {
         let style = self.style;
         if let Style::Normalized(names, scope) = style {
             self.style = Style::Normalized(names, names.enter(scope, name).unwrap_or(scope));
@@ -141,11 +141,11 @@ impl<'a> Printer<'a> {
     }
 
     /// Returns the fully qualified name with a leading dot if normalizing, and otherwise the name as written.
-    fn type_name<'t>(&self, name: &'t str) -> Result<Cow<'t, str>, Invalid> {
+    fn type_name<'t>(&self, name: &'t str) -> Result<Cow<'t, str>, SchemaError> {
         let Style::Normalized(names, scope) = self.style else { return Ok(Cow::Borrowed(name)) };
         match names.resolve(scope, name) {
             Some((found, _)) => Ok(Cow::Owned(format!(".{}", names.full_name(found)))),
-            None => Err(Invalid(format!(
+            None => Err(SchemaError(format!(
                 "{name}, which is used in {}, is neither in the schema nor in its references",
                 match names.full_name(scope).as_str() {
                     "" => "the file",
@@ -155,7 +155,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn file(&mut self, file: &File) -> Written {
+    fn file(&mut self, file: &File) -> WriteResult {
         match file.syntax {
             Some(Syntax::Edition(year)) => self.put(&format!("edition = \"{year}\";\n")),
             Some(Syntax::Proto2) if self.is_normalized() => {}
@@ -199,39 +199,39 @@ impl<'a> Printer<'a> {
     }
 
     /// Prints messages, then enums. Normalization keeps their order, because records identify messages by index.
-    fn types(&mut self, types: &[Type], indent: usize) -> Written {
-        let is_entry = |one: &Type| self.is_normalized() && one.as_message().is_some_and(Message::is_map_entry);
-        let types: Vec<&Type> = types.iter().filter(|one| !is_entry(one)).collect();
+    fn types(&mut self, types: &[Type], indent: usize) -> WriteResult {
+        let is_entry = |item: &Type| self.is_normalized() && item.as_message().is_some_and(Message::is_map_entry);
+        let types: Vec<&Type> = types.iter().filter(|item| !is_entry(item)).collect();
         if types.is_empty() {
             return Ok(());
         }
         self.put("\n");
         self.indent += indent;
-        for one in &types {
-            if let Type::Message(message) = one {
-                self.inside(&message.name, |printer| printer.message(message))?;
+        for item in &types {
+            if let Type::Message(message) = item {
+                self.in_scope(&message.name, |printer| printer.message(message))?;
             }
         }
-        for one in &types {
-            if let Type::Enum(constants) = one {
-                self.inside(&constants.name, |printer| printer.enumeration(constants))?;
+        for item in &types {
+            if let Type::Enum(constants) = item {
+                self.in_scope(&constants.name, |printer| printer.enumeration(constants))?;
             }
         }
         self.indent -= indent;
         Ok(())
     }
 
-    fn message(&mut self, message: &Message) -> Written {
+    fn message(&mut self, message: &Message) -> WriteResult {
         self.visibility(message.visibility);
         self.put(&format!("message {} {{", message.name));
         self.message_body(message)
     }
 
     /// Prints what follows the opening brace of a message or group.
-    fn message_body(&mut self, message: &Message) -> Written {
+    fn message_body(&mut self, message: &Message) -> WriteResult {
         self.reserved(&message.reserved)?;
         let options = self.options(&message.options);
-        self.part(&options, |printer, option| {
+        self.section(&options, |printer, option| {
             printer.option_line(option);
             Ok(())
         })?;
@@ -247,7 +247,7 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    fn reserved(&mut self, reserved: &[Vec<Reserved>]) -> Written {
+    fn reserved(&mut self, reserved: &[Vec<Reserved>]) -> WriteResult {
         let mut reserved = Cow::Borrowed(reserved);
         if self.is_normalized() {
             let mut values: Vec<Vec<Reserved>> = reserved.iter().flatten().map(|value| vec![value.clone()]).collect();
@@ -258,7 +258,7 @@ impl<'a> Printer<'a> {
             });
             reserved = Cow::Owned(values);
         }
-        self.part(&reserved, |printer, values| {
+        self.section(&reserved, |printer, values| {
             printer.put("reserved ");
             printer.numbers(values);
             printer.put(";\n");
@@ -285,11 +285,11 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn extensions(&mut self, extensions: &[Extensions]) -> Written {
-        let mut ranges: Vec<(&[Reserved], &[Setting])> = Vec::new();
-        for one in extensions {
-            let each = if self.is_normalized() { 1 } else { one.numbers.len() };
-            ranges.extend(one.numbers.chunks(each).map(|numbers| (numbers, one.options.as_slice())));
+    fn extensions(&mut self, extensions: &[Extensions]) -> WriteResult {
+        let mut ranges: Vec<(&[Reserved], &[ProtoOption])> = Vec::new();
+        for item in extensions {
+            let each = if self.is_normalized() { 1 } else { item.numbers.len() };
+            ranges.extend(item.numbers.chunks(each).map(|numbers| (numbers, item.options.as_slice())));
         }
         if self.is_normalized() {
             ranges.sort_by_key(|(numbers, _)| match numbers[0] {
@@ -297,35 +297,35 @@ impl<'a> Printer<'a> {
                 Reserved::Name(_) => i32::MAX,
             });
         }
-        self.part(&ranges, |printer, (numbers, options)| {
+        self.section(&ranges, |printer, (numbers, options)| {
             printer.put("extensions ");
             printer.numbers(numbers);
             let options = printer.options(options);
-            printer.options_behind(&options);
+            printer.trailing_options(&options);
             Ok(())
         })
     }
 
-    fn oneofs(&mut self, oneofs: &[Oneof]) -> Written {
+    fn oneofs(&mut self, oneofs: &[Oneof]) -> WriteResult {
         if !self.is_normalized() {
-            return self.part(oneofs, Printer::oneof);
+            return self.section(oneofs, Printer::oneof);
         }
         let lowest_number = |oneof: &Oneof| {
-            let of_groups = oneof.groups.iter().map(|group| group.number).min().filter(|_| self.is_exact());
-            oneof.fields.iter().map(|field| field.number).min().or(of_groups)
+            let group_min = oneof.groups.iter().map(|group| group.number).min().filter(|_| self.is_exact());
+            oneof.fields.iter().map(|field| field.number).min().or(group_min)
         };
         let mut sorted: Vec<&Oneof> = oneofs.iter().filter(|oneof| lowest_number(oneof).is_some()).collect();
         sorted.sort_by_cached_key(|oneof| lowest_number(oneof));
         if sorted.is_empty() && !oneofs.is_empty() {
             self.put("\n");
         }
-        self.part(&sorted, |printer, oneof| printer.oneof(oneof))
+        self.section(&sorted, |printer, oneof| printer.oneof(oneof))
     }
 
-    fn oneof(&mut self, oneof: &Oneof) -> Written {
+    fn oneof(&mut self, oneof: &Oneof) -> WriteResult {
         self.put(&format!("oneof {} {{", oneof.name));
         let options = self.options(&oneof.options);
-        self.part(&options, |printer, option| {
+        self.section(&options, |printer, option| {
             printer.option_line(option);
             Ok(())
         })?;
@@ -342,17 +342,17 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn fields<'t>(&mut self, fields: impl IntoIterator<Item = &'t Field>) -> Written {
+    fn fields<'t>(&mut self, fields: impl IntoIterator<Item = &'t Field>) -> WriteResult {
         let fields = self.sorted(fields, |field| field.number);
-        self.part(&fields, |printer, field| printer.field(field))
+        self.section(&fields, |printer, field| printer.field(field))
     }
 
-    fn groups<'t>(&mut self, groups: impl IntoIterator<Item = &'t Group>) -> Written {
+    fn groups<'t>(&mut self, groups: impl IntoIterator<Item = &'t Group>) -> WriteResult {
         let groups = self.sorted(groups, |group| group.number);
-        self.part(&groups, |printer, group| printer.group(group))
+        self.section(&groups, |printer, group| printer.group(group))
     }
 
-    fn group(&mut self, group: &Group) -> Written {
+    fn group(&mut self, group: &Group) -> WriteResult {
         let Type::Message(body) = &group.body else { return Ok(()) };
         self.label(group.label);
         self.put(&format!("group {} = {} ", body.name, group.number));
@@ -362,28 +362,28 @@ impl<'a> Printer<'a> {
             self.put(" ");
         }
         self.put("{");
-        self.inside(&body.name, |printer| printer.message_body(body))
+        self.in_scope(&body.name, |printer| printer.message_body(body))
     }
 
     /// Prints `extend` blocks. Normalization merges them into one block per extended message.
-    fn extends(&mut self, extends: &[Extend], indent: usize) -> Written {
+    fn extends(&mut self, extends: &[Extend], indent: usize) -> WriteResult {
         if extends.is_empty() || !self.has_extensions() {
             return Ok(());
         }
         self.put("\n");
         self.indent += indent;
         let mut blocks: Vec<(Cow<'_, str>, Vec<&Extend>)> = Vec::new();
-        let mut places = std::collections::HashMap::new();
+        let mut indexes = std::collections::HashMap::new();
         for extend in extends {
             if !self.is_normalized() {
                 blocks.push((Cow::Borrowed(&extend.name), vec![extend]));
             } else if !extend.fields.is_empty() || !extend.groups.is_empty() {
                 let name = self.type_name(&extend.name)?;
-                let place = *places.entry(name.clone()).or_insert(blocks.len());
-                if place == blocks.len() {
+                let index = *indexes.entry(name.clone()).or_insert(blocks.len());
+                if index == blocks.len() {
                     blocks.push((name, Vec::new()));
                 }
-                blocks[place].1.push(extend);
+                blocks[index].1.push(extend);
             }
         }
         for (name, extends) in blocks {
@@ -396,8 +396,8 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    fn field(&mut self, field: &Field) -> Written {
-        let (kind, is_map) = self.field_type(&field.kind)?;
+    fn field(&mut self, field: &Field) -> WriteResult {
+        let (kind, is_map) = self.field_type(&field.type_name)?;
         self.label(field.label.filter(|_| !is_map || !self.is_normalized()));
         self.put(&format!("{kind} {} = {}", field.name, field.number));
         let mut options = field.options.clone();
@@ -408,21 +408,21 @@ impl<'a> Printer<'a> {
                 (_, None) => default.clone(),
                 (Some("string"), Some(text)) => Value::Text(text),
                 (Some(kind), Some(text)) if is_scalar(kind) && kind != "bool" => Value::Number(text),
-                (_, Some(text)) => Value::Word(text),
+                (_, Some(text)) => Value::Identifier(text),
             };
-            options.push(Setting::new("default", value));
+            options.push(ProtoOption::new("default", value));
         }
         if let Some(name) = &field.json_name {
-            options.push(Setting::new("json_name", Value::Text(name.clone())));
+            options.push(ProtoOption::new("json_name", Value::Text(name.clone())));
         }
         let options = self.options(&options);
-        self.options_behind(&options);
+        self.trailing_options(&options);
         Ok(())
     }
 
     /// Returns a field's type and whether it is a map. Normalization uses full names and turns generated entry
     /// messages into maps.
-    fn field_type<'t>(&self, kind: &'t str) -> Result<(Cow<'t, str>, bool), Invalid> {
+    fn field_type<'t>(&self, kind: &'t str) -> Result<(Cow<'t, str>, bool), SchemaError> {
         let Style::Normalized(names, scope) = self.style else { return Ok((Cow::Borrowed(kind), false)) };
         if is_scalar(kind) {
             return Ok((Cow::Borrowed(kind), false));
@@ -431,12 +431,16 @@ impl<'a> Printer<'a> {
             Some(inner) => inner.split_once(", ").unwrap_or((inner, "")),
             None => {
                 let name = self.type_name(kind)?;
-                let found = names.resolve(scope, &name).and_then(|(_, found)| found.kind.as_message());
+                let found = names.resolve(scope, &name).and_then(|(_, found)| found.definition.as_message());
                 let Some(entry) = found.filter(|message| message.is_map_entry()) else { return Ok((name, false)) };
                 match (entry.field("key"), entry.field("value")) {
-                    (Some(key), Some(value)) if is_map_key(&key.kind) => (key.kind.as_str(), value.kind.as_str()),
+                    (Some(key), Some(value)) if is_map_key(&key.type_name) => {
+                        (key.type_name.as_str(), value.type_name.as_str())
+                    }
                     _ => {
-                        return Err(Invalid(format!("{name} is a map entry, but does not have a valid key and value")));
+                        return Err(SchemaError(format!(
+                            "{name} is a map entry, but does not have a valid key and value"
+                        )));
                     }
                 }
             }
@@ -448,7 +452,7 @@ impl<'a> Printer<'a> {
         Ok((Cow::Owned(format!("map<{key}, {value}>")), true))
     }
 
-    fn enumeration(&mut self, constants: &Enum) -> Written {
+    fn enumeration(&mut self, constants: &Enum) -> WriteResult {
         self.visibility(constants.visibility);
         self.put(&format!("enum {} {{", constants.name));
         self.reserved(&constants.reserved)?;
@@ -471,25 +475,25 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    fn constant(&mut self, constant: &Constant) {
+    fn constant(&mut self, constant: &EnumValue) {
         self.put(&format!("{} = {}", constant.name, constant.number));
         let options = self.options(&constant.options);
-        self.options_behind(&options);
+        self.trailing_options(&options);
     }
 
-    fn service(&mut self, service: &Service) -> Written {
+    fn service(&mut self, service: &Service) -> WriteResult {
         self.put(&format!("service {} {{", service.name));
         let options = self.options(&service.options);
-        self.part(&options, |printer, option| {
+        self.section(&options, |printer, option| {
             printer.option_line(option);
             Ok(())
         })?;
-        self.part(&service.methods, Printer::method)?;
+        self.section(&service.methods, Printer::method)?;
         self.put("}\n");
         Ok(())
     }
 
-    fn method(&mut self, method: &Method) -> Written {
+    fn method(&mut self, method: &Method) -> WriteResult {
         let stream = |is_stream| if is_stream { "stream " } else { "" };
         let (request, response) = (self.type_name(&method.request)?, self.type_name(&method.response)?);
         self.put(&format!("rpc {} ({}{request})", method.name, stream(method.is_request_stream)));
@@ -497,7 +501,7 @@ impl<'a> Printer<'a> {
         let options = self.options(&method.options);
         if !options.is_empty() {
             self.put(" {");
-            self.part(&options, |printer, option| {
+            self.section(&options, |printer, option| {
                 printer.option_line(option);
                 Ok(())
             })?;
@@ -511,27 +515,27 @@ impl<'a> Printer<'a> {
 /// Options and option values.
 impl Printer<'_> {
     /// Returns the options as the current style prints them.
-    fn options<'t>(&self, options: &'t [Setting]) -> Cow<'t, [Setting]> {
+    fn options<'t>(&self, options: &'t [ProtoOption]) -> Cow<'t, [ProtoOption]> {
         match self.style {
             Style::Canonical => Cow::Borrowed(options),
             Style::WithoutExtensions => {
-                let is_kept = |option: &&Setting| !option.is_custom || option.name.starts_with("confluent.");
+                let is_kept = |option: &&ProtoOption| !option.is_custom || option.name.starts_with("confluent.");
                 Cow::Owned(options.iter().filter(is_kept).cloned().collect())
             }
             Style::Normalized(names, scope) => {
-                Cow::Owned(merge::normalized(Site { names, scope, dialect: self.dialect }, options))
+                Cow::Owned(option_merge::normalized(OptionScope { names, scope, dialect: self.dialect }, options))
             }
         }
     }
 
-    fn option_line(&mut self, option: &Setting) {
+    fn option_line(&mut self, option: &ProtoOption) {
         self.put("option ");
         self.option(option);
         self.put(";\n");
     }
 
     /// Ends a declaration with its bracketed options and a semicolon.
-    fn options_behind(&mut self, options: &[Setting]) {
+    fn trailing_options(&mut self, options: &[ProtoOption]) {
         if !options.is_empty() {
             self.put(" ");
             self.bracketed(options, Printer::option);
@@ -565,14 +569,14 @@ impl Printer<'_> {
         self.indent -= 1;
     }
 
-    fn option(&mut self, option: &Setting) {
+    fn option(&mut self, option: &ProtoOption) {
         if option.is_custom {
             self.put(&format!("({})", option.name));
         } else {
             self.put(&option.name);
         }
         match &option.value {
-            Value::Part(part) => {
+            Value::SubField(part) => {
                 self.put(".");
                 self.option(part);
             }
@@ -591,7 +595,7 @@ impl Printer<'_> {
         match value {
             Value::Text(text) => self.put(&format!("\"{}\"", escaped(text, self.dialect))),
             Value::Bytes(bytes) => self.put(&format!("\"{}\"", escaped_bytes(bytes))),
-            Value::Word(word) => self.put(word),
+            Value::Identifier(word) => self.put(word),
             Value::Number(number) if self.is_normalized() && self.is_exact() => {
                 self.put(&numbers::normalized_exactly(number));
             }
@@ -604,7 +608,7 @@ impl Printer<'_> {
                 self.lines(items, Self::value);
                 self.put("]");
             }
-            Value::Part(part) => self.option(part),
+            Value::SubField(part) => self.option(part),
         }
     }
 

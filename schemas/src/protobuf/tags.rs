@@ -2,14 +2,14 @@
 
 use std::collections::HashMap;
 
-use super::merge;
-use super::model::{Field, File, Members, Message, Setting, Type, Value};
-use crate::Invalid;
-use crate::tags::{Change, Entity, Found, Path, Tagged, distinct};
+use super::model::{Field, File, Members, Message, ProtoOption, Type, Value};
+use super::option_merge;
+use crate::SchemaError;
+use crate::tags::{Entity, TagChange, TagCollector, TagPathNode, TaggedEntity, dedup};
 
 const TAGS: &str = "tags";
 
-fn option_of(entity: Entity) -> &'static str {
+fn meta_option_name(entity: Entity) -> &'static str {
     match entity {
         Entity::Record => "confluent.message_meta",
         Entity::Field => "confluent.field_meta",
@@ -17,18 +17,18 @@ fn option_of(entity: Entity) -> &'static str {
 }
 
 /// Lists the tagged messages and fields.
-pub(super) fn list(file: &File) -> Result<Vec<Tagged>, Invalid> {
-    let mut found = Found::default();
+pub(super) fn list(file: &File) -> Result<Vec<TaggedEntity>, SchemaError> {
+    let mut found = TagCollector::default();
     visit(&file.types, None, &mut found)?;
     Ok(found.into_list())
 }
 
-fn visit(types: &[Type], around: Option<&Path<'_>>, found: &mut Found) -> Result<(), Invalid> {
+fn visit(types: &[Type], parent: Option<&TagPathNode<'_>>, found: &mut TagCollector) -> Result<(), SchemaError> {
     for message in types.iter().filter_map(Type::as_message) {
-        let path = Path { before: around, name: &message.name };
+        let path = TagPathNode { parent, name: &message.name };
         found.add(Entity::Record, &path, tags(Entity::Record, &message.options))?;
         for field in message.oneofs.iter().flat_map(|oneof| &oneof.fields).chain(&message.fields) {
-            let path = Path { before: Some(&path), name: &field.name };
+            let path = TagPathNode { parent: Some(&path), name: &field.name };
             found.add(Entity::Field, &path, tags(Entity::Field, &field.options))?;
         }
         visit(&message.types, Some(&path), found)?;
@@ -36,12 +36,12 @@ fn visit(types: &[Type], around: Option<&Path<'_>>, found: &mut Found) -> Result
     Ok(())
 }
 
-fn tags(entity: Entity, options: &[Setting]) -> Vec<String> {
+fn tags(entity: Entity, options: &[ProtoOption]) -> Vec<String> {
     if options.is_empty() {
         return Vec::new();
     }
-    match merge::by_name(options).get(option_of(entity)) {
-        Some(Value::Map(members)) => distinct(texts(members.get(TAGS))),
+    match option_merge::by_name(options).get(meta_option_name(entity)) {
+        Some(Value::Map(members)) => dedup(texts(members.get(TAGS))),
         _ => Vec::new(),
     }
 }
@@ -49,53 +49,53 @@ fn tags(entity: Entity, options: &[Setting]) -> Vec<String> {
 fn texts(tags: Option<&Value>) -> impl Iterator<Item = String> {
     let tags = match tags {
         Some(Value::List(tags)) => tags.as_slice(),
-        Some(one) => std::slice::from_ref(one),
+        Some(item) => std::slice::from_ref(item),
         None => &[],
     };
     tags.iter().filter_map(|tag| match tag {
-        Value::Text(tag) | Value::Word(tag) | Value::Number(tag) => Some(tag.clone()),
+        Value::Text(tag) | Value::Identifier(tag) | Value::Number(tag) => Some(tag.clone()),
         _ => None,
     })
 }
 
 /// Pending changes by path: one map for records and one for fields.
-type Wanted<'a> = [HashMap<&'a str, Vec<&'a Change>>; 2];
+type PendingChanges<'a> = [HashMap<&'a str, Vec<&'a TagChange>>; 2];
 
 /// Changes the tags of messages and fields.
-pub(super) fn change(file: &mut File, changes: &[Change]) -> Result<(), Invalid> {
-    let mut wanted = Wanted::default();
+pub(super) fn change(file: &mut File, changes: &[TagChange]) -> Result<(), SchemaError> {
+    let mut pending = PendingChanges::default();
     for change in changes {
-        wanted[change.entity as usize].entry(way(change)).or_default().push(change);
+        pending[change.entity as usize].entry(relative_path(change)).or_default().push(change);
     }
-    find_and_change(&mut file.types, "", &mut wanted);
+    find_and_change(&mut file.types, "", &mut pending);
     // The remaining paths did not match. Follow each one separately to report where it fails.
     for change in changes {
-        if wanted[change.entity as usize].contains_key(way(change)) {
-            let path: Vec<&str> = way(change).split('.').collect();
+        if pending[change.entity as usize].contains_key(relative_path(change)) {
+            let path: Vec<&str> = relative_path(change).split('.').collect();
             let options = match change.entity {
                 Entity::Record => &mut message(&mut file.types, &path)?.options,
                 Entity::Field => &mut field(&mut file.types, &path)?.options,
             };
-            change_one(options, change);
+            apply_change(options, change);
         }
     }
     Ok(())
 }
 
-fn way(change: &Change) -> &str {
+fn relative_path(change: &TagChange) -> &str {
     change.path.strip_prefix('.').unwrap_or(&change.path)
 }
 
-/// Applies the changes whose path matches, and removes them from `wanted`.
-fn find_and_change(types: &mut [Type], around: &str, wanted: &mut Wanted<'_>) {
-    let mut change = |entity: Entity, path: &str, options: &mut Vec<Setting>| {
-        let changes = wanted[entity as usize].remove(path).unwrap_or_default();
-        changes.into_iter().for_each(|change| change_one(options, change));
+/// Applies the changes whose path matches, and removes them from `pending`.
+fn find_and_change(types: &mut [Type], parent: &str, pending: &mut PendingChanges<'_>) {
+    let mut change = |entity: Entity, path: &str, options: &mut Vec<ProtoOption>| {
+        let changes = pending[entity as usize].remove(path).unwrap_or_default();
+        changes.into_iter().for_each(|change| apply_change(options, change));
     };
     let mut inner = Vec::new();
-    for one in types {
-        let Type::Message(message) = one else { continue };
-        let path = format!("{around}{}", message.name);
+    for item in types {
+        let Type::Message(message) = item else { continue };
+        let path = format!("{parent}{}", message.name);
         change(Entity::Record, &path, &mut message.options);
         for field in &mut message.fields {
             change(Entity::Field, &format!("{path}.{}", field.name), &mut field.options);
@@ -110,60 +110,60 @@ fn find_and_change(types: &mut [Type], around: &str, wanted: &mut Wanted<'_>) {
         inner.push((&mut message.types, path + "."));
     }
     for (types, path) in inner {
-        find_and_change(types, &path, wanted);
+        find_and_change(types, &path, pending);
     }
 }
 
 /// Applies one change. As a side effect, the options are deduplicated and reordered.
-fn change_one(options: &mut Vec<Setting>, change: &Change) {
+fn apply_change(options: &mut Vec<ProtoOption>, change: &TagChange) {
     let tags = change.apply(tags(change.entity, options).into_iter());
-    let name = option_of(change.entity);
-    let is_ours = |option: &Setting| merge::plain_name(option) == name;
-    if !tags.is_empty() && !options.iter().any(is_ours) {
-        options.push(Setting { name: name.to_owned(), is_custom: true, value: Value::Map(Members::default()) });
+    let name = meta_option_name(change.entity);
+    let is_meta_option = |option: &ProtoOption| option_merge::plain_name(option) == name;
+    if !tags.is_empty() && !options.iter().any(is_meta_option) {
+        options.push(ProtoOption { name: name.to_owned(), is_custom: true, value: Value::Map(Members::default()) });
     }
-    *options = merge::distinct(options, name);
-    let Some(place) = options.iter().position(is_ours) else { return };
-    if let Value::Map(members) = &mut options[place].value {
+    *options = option_merge::dedup(options, name);
+    let Some(index) = options.iter().position(is_meta_option) else { return };
+    if let Value::Map(members) = &mut options[index].value {
         let has_tags = !tags.is_empty();
         members.set(TAGS.to_owned(), Value::List(tags.into_iter().map(Value::Text).collect()));
         if !has_tags {
             *members = std::mem::take(members).into_entries().into_iter().filter(|(name, _)| name != TAGS).collect();
         }
         if members.entries().is_empty() {
-            options.remove(place);
+            options.remove(index);
         }
     }
 }
 
-fn nowhere(what: &str, name: &str) -> Invalid {
-    Invalid(format!("No matching {what} with name '{name}' found in the schema"))
+fn not_found(kind: &str, name: &str) -> SchemaError {
+    SchemaError(format!("No matching {kind} with name '{name}' found in the schema"))
 }
 
-fn message<'a>(types: &'a mut [Type], path: &[&str]) -> Result<&'a mut Message, Invalid> {
-    let (name, inner) = path.split_first().ok_or_else(|| nowhere("Message", ""))?;
-    let found = types.iter_mut().find_map(|one| match one {
+fn message<'a>(types: &'a mut [Type], path: &[&str]) -> Result<&'a mut Message, SchemaError> {
+    let (name, inner) = path.split_first().ok_or_else(|| not_found("Message", ""))?;
+    let found = types.iter_mut().find_map(|item| match item {
         Type::Message(message) if message.name == *name => Some(message),
         _ => None,
     });
-    let message_here = found.ok_or_else(|| nowhere("Message", name))?;
-    if inner.is_empty() { Ok(message_here) } else { message(&mut message_here.types, inner) }
+    let matched = found.ok_or_else(|| not_found("Message", name))?;
+    if inner.is_empty() { Ok(matched) } else { message(&mut matched.types, inner) }
 }
 
-fn field<'a>(types: &'a mut [Type], path: &[&str]) -> Result<&'a mut Field, Invalid> {
-    let (name, around) = path.split_last().ok_or_else(|| nowhere("Field", ""))?;
-    let no_field = || nowhere("Field", name);
-    let is_message = message(types, around).is_ok();
-    let (around, oneof) = match around.split_last() {
+fn field<'a>(types: &'a mut [Type], path: &[&str]) -> Result<&'a mut Field, SchemaError> {
+    let (name, parent) = path.split_last().ok_or_else(|| not_found("Field", ""))?;
+    let no_field = || not_found("Field", name);
+    let is_message = message(types, parent).is_ok();
+    let (parent, oneof) = match parent.split_last() {
         None => return Err(no_field()),
-        Some((oneof, around)) if !is_message => (around, Some(oneof)),
-        Some(_) => (around, None),
+        Some((oneof, parent)) if !is_message => (parent, Some(oneof)),
+        Some(_) => (parent, None),
     };
-    if around.is_empty() {
+    if parent.is_empty() {
         return Err(no_field());
     }
-    let Message { fields, oneofs, .. } = message(types, around)?;
+    let Message { fields, oneofs, .. } = message(types, parent)?;
     let fields = fields.iter_mut().filter(|_| oneof.is_none());
-    let oneofs = oneofs.iter_mut().filter(|one| oneof.is_none_or(|oneof| one.name == *oneof));
+    let oneofs = oneofs.iter_mut().filter(|item| oneof.is_none_or(|oneof| item.name == *oneof));
     fields.chain(oneofs.flat_map(|oneof| &mut oneof.fields)).find(|field| field.name == *name).ok_or_else(no_field)
 }

@@ -5,21 +5,21 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-struct Counting;
+struct CountingAllocator;
 
 thread_local! {
-    static HELD: Cell<isize> = const { Cell::new(0) };
-    static PEAK: Cell<isize> = const { Cell::new(0) };
+    static LIVE_BYTES: Cell<isize> = const { Cell::new(0) };
+    static PEAK_BYTES: Cell<isize> = const { Cell::new(0) };
 }
 
 fn count(added: usize, removed: usize) {
     let [added, removed] = [added, removed].map(|bytes| schemas::allocation_bytes(bytes).cast_signed());
-    HELD.set(HELD.get() + added - removed);
-    PEAK.set(PEAK.get().max(HELD.get()));
+    LIVE_BYTES.set(LIVE_BYTES.get() + added - removed);
+    PEAK_BYTES.set(PEAK_BYTES.get().max(LIVE_BYTES.get()));
 }
 
 // SAFETY: every call is passed to the system's allocator unchanged.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size(), 0);
         unsafe { System.alloc(layout) }
@@ -37,19 +37,19 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Returns the peak heap use of `work`, in bytes. Reserved capacity counts, although it may not be resident.
 pub(crate) fn peak_bytes<T>(work: impl FnOnce() -> T) -> (usize, T) {
-    let before = HELD.get();
-    PEAK.set(before);
+    let before = LIVE_BYTES.get();
+    PEAK_BYTES.set(before);
     let result = work();
-    ((PEAK.get() - before).cast_unsigned(), result)
+    ((PEAK_BYTES.get() - before).cast_unsigned(), result)
 }
 
 /// The memory that dropping a value frees.
 pub(crate) fn freed_bytes<T>(value: T) -> usize {
-    let before = HELD.get();
+    let before = LIVE_BYTES.get();
     drop(value);
-    (before - HELD.get()).cast_unsigned()
+    (before - LIVE_BYTES.get()).cast_unsigned()
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use protocol::records::Record;
 use readable::csv::Cell;
 use readable::{Coordinator, Part, hex, text};
-use schemas::framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER, framed};
+use schemas::framing::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -93,7 +93,7 @@ impl<'d> Decoder<'d> {
     /// shown.
     fn by_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
         let mut payload = Payload::plain(bytes);
-        let Some(framed) = framed(bytes, header) else { return payload };
+        let Some(framed) = parse_framed(bytes, header) else { return payload };
         match self.decode(&framed) {
             Ok(decoded) => payload.decoded = Some(decoded),
             // Small binary integers start with five zeros, which is not worth an error.
@@ -106,7 +106,7 @@ impl<'d> Decoder<'d> {
         payload
     }
 
-    fn decode(&self, framed: &Framed<'_>) -> Result<Decoded, String> {
+    fn decode(&self, framed: &FramedPayload<'_>) -> Result<Decoded, String> {
         let (id, size_bytes) = (framed.id, framed.payload_bytes());
         let Some(schemas) = &self.schemas else {
             return Err(format!(

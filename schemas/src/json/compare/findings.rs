@@ -1,97 +1,97 @@
 //! Collects incompatibilities and their paths.
 
-use super::kinds::{Kind, Policy};
+use super::kinds::{IncompatibilityKind, Policy};
 use crate::Difference;
-use crate::budget::clipped;
+use crate::budget::truncate_display;
 
 /// The maximum number of findings per schema. A shared subschema is reported once for each path to it.
-const FOUND_MAX: usize = 1000;
+const FINDINGS_MAX: usize = 1000;
 /// The memory limit for the findings of the outermost pair. Nested pairs get less, because all their lists are held at
 /// once.
-const FOUND_MAX_BYTES: usize = 256 << 10;
+const FINDINGS_MAX_BYTES: usize = 256 << 10;
 /// Longer paths are truncated.
 const PATH_MAX_BYTES: usize = 2048;
 
 #[derive(Clone, Debug)]
-pub(super) struct Found {
-    pub(super) kind: Kind,
+pub(super) struct Finding {
+    pub(super) kind: IncompatibilityKind,
     /// Relative to the compared schema, without `#/`.
     pub(super) path: String,
 }
 
-impl Found {
+impl Finding {
     pub(super) fn difference(&self) -> Difference {
-        let facts = self.kind.facts();
+        let info = self.kind.info();
         Difference {
-            error_type: facts.name,
-            description: facts.sentence.replacen("{path}", &format!("#/{}", self.path), 1),
+            error_type: info.name,
+            description: info.message.replacen("{path}", &format!("#/{}", self.path), 1),
             additional_info: None,
-            advice: Some(facts.advice.to_owned()),
+            advice: Some(info.advice.to_owned()),
         }
     }
 }
 
 /// The findings of one pair of schemas. The first is always kept, so the limits never change a verdict.
-pub(super) struct FoundList {
-    pub(super) found: Vec<Found>,
+pub(super) struct FindingList {
+    pub(super) items: Vec<Finding>,
     pub(super) bytes: usize,
     max_bytes: usize,
 }
 
-impl FoundList {
-    pub(super) fn at_depth(depth: usize) -> FoundList {
-        FoundList { found: Vec::new(), bytes: 0, max_bytes: FOUND_MAX_BYTES / depth.max(1) }
+impl FindingList {
+    pub(super) fn at_depth(depth: usize) -> FindingList {
+        FindingList { items: Vec::new(), bytes: 0, max_bytes: FINDINGS_MAX_BYTES / depth.max(1) }
     }
 
     fn is_full(&self) -> bool {
-        self.found.len() == FOUND_MAX || self.bytes > self.max_bytes
+        self.items.len() == FINDINGS_MAX || self.bytes > self.max_bytes
     }
 
-    fn push(&mut self, kind: Kind, path: String) {
-        self.bytes += size_of::<Found>() + path.capacity();
-        self.found.push(Found { kind, path });
+    fn push(&mut self, kind: IncompatibilityKind, path: String) {
+        self.bytes += size_of::<Finding>() + path.capacity();
+        self.items.push(Finding { kind, path });
     }
 }
 
-/// A list of [`Found`], and the current path.
-pub(super) struct Findings<'a> {
-    found: &'a mut FoundList,
+/// A list of [`Finding`], and the current path.
+pub(super) struct FindingSink<'a> {
+    list: &'a mut FindingList,
     path: String,
     policy: Policy,
 }
 
-impl<'a> Findings<'a> {
-    pub(super) fn new(found: &'a mut FoundList, policy: Policy) -> Findings<'a> {
-        Findings { found, path: String::new(), policy }
+impl<'a> FindingSink<'a> {
+    pub(super) fn new(list: &'a mut FindingList, policy: Policy) -> FindingSink<'a> {
+        FindingSink { list, path: String::new(), policy }
     }
 
-    /// Returns a view of the same list with `step` appended to the path.
-    pub(super) fn below(&mut self, step: &str) -> Findings<'_> {
-        Findings { path: joined(&self.path, step), found: self.found, policy: self.policy }
+    /// Returns a view of the same list with `segment` appended to the path.
+    pub(super) fn child(&mut self, segment: &str) -> FindingSink<'_> {
+        FindingSink { path: joined(&self.path, segment), list: self.list, policy: self.policy }
     }
 
-    pub(super) fn note(&mut self, kind: Kind) {
-        if !kind.is_allowed(self.policy) && !self.found.is_full() {
-            self.found.push(kind, self.path.clone());
+    pub(super) fn report(&mut self, kind: IncompatibilityKind) {
+        if !kind.is_allowed(self.policy) && !self.list.is_full() {
+            self.list.push(kind, self.path.clone());
         }
     }
 
-    pub(super) fn note_at(&mut self, step: &str, kind: Kind) {
-        self.below(step).note(kind);
+    pub(super) fn report_at(&mut self, segment: &str, kind: IncompatibilityKind) {
+        self.child(segment).report(kind);
     }
 
     /// Adds the findings of the subschema at the current path.
-    pub(super) fn extend(&mut self, found: &[Found]) {
-        for Found { kind, path } in found {
-            if self.found.is_full() {
+    pub(super) fn extend(&mut self, list: &[Finding]) {
+        for Finding { kind, path } in list {
+            if self.list.is_full() {
                 break;
             }
-            self.found.push(*kind, if path.is_empty() { self.path.clone() } else { joined(&self.path, path) });
+            self.list.push(*kind, if path.is_empty() { self.path.clone() } else { joined(&self.path, path) });
         }
     }
 }
 
-fn joined(path: &str, step: &str) -> String {
+fn joined(path: &str, segment: &str) -> String {
     let slash = if path.is_empty() { "" } else { "/" };
-    clipped(format_args!("{path}{slash}{step}"), PATH_MAX_BYTES)
+    truncate_display(format_args!("{path}{slash}{segment}"), PATH_MAX_BYTES)
 }

@@ -15,12 +15,12 @@ use std::collections::{HashMap, HashSet};
 use std::mem::discriminant;
 use std::rc::Rc;
 
-use super::model::{Criterion, Kept, Model, Node, NodeId, Rule};
+use super::model::{Criterion, Model, Node, NodeId, Rule, UnprocessedKeyword};
 use crate::Difference;
 use crate::document::Value;
 use combined::Branch;
-use findings::{Findings, Found, FoundList};
-use kinds::Kind;
+use findings::{Finding, FindingList, FindingSink};
+use kinds::IncompatibilityKind;
 pub(super) use kinds::Policy;
 
 /// The step limit. A step takes one to a few microseconds; each pair of schemas costs one, and large objects cost
@@ -42,25 +42,25 @@ const CHEAP_STEPS: usize = 16;
 
 /// A node in the reader's or the writer's model. The side is explicit because the two swap roles below `not`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct At {
-    is_of_reader: bool,
+struct NodeRef {
+    in_reader: bool,
     id: NodeId,
 }
 
 /// The old and the new schema.
-type Pair = (At, At);
+type Pair = (NodeRef, NodeRef);
 
 struct Comparison<'a> {
     reader: &'a Model,
     writer: &'a Model,
     policy: Policy,
     /// Memoized findings, with paths relative to the pair.
-    done: HashMap<Pair, Rc<[Found]>>,
-    begun: HashSet<Pair>,
+    memo: HashMap<Pair, Rc<[Finding]>>,
+    in_progress: HashSet<Pair>,
     /// The deduplicated branches of each combination.
-    branches: HashMap<At, Rc<[Branch]>>,
+    branches: HashMap<NodeRef, Rc<[Branch]>>,
     /// The pairs found incompatible in earlier passes.
-    known: HashMap<Pair, Rc<[Found]>>,
+    known_incompatible: HashMap<Pair, Rc<[Finding]>>,
     /// Whether this pass assumed a self-dependent pair to be compatible.
     has_assumed: bool,
     steps: usize,
@@ -76,10 +76,10 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         reader,
         writer,
         policy,
-        done: HashMap::new(),
-        begun: HashSet::new(),
+        memo: HashMap::new(),
+        in_progress: HashSet::new(),
         branches: HashMap::new(),
-        known: HashMap::new(),
+        known_incompatible: HashMap::new(),
         has_assumed: false,
         steps: 0,
         depth: 0,
@@ -87,64 +87,64 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         memo_bytes: 0,
         is_too_large: false,
     };
-    let (old, new) = (At { is_of_reader: false, id: writer.root }, At { is_of_reader: true, id: reader.root });
+    let (old, new) = (NodeRef { in_reader: false, id: writer.root }, NodeRef { in_reader: true, id: reader.root });
     loop {
-        let found = comparison.found(old, new);
+        let found = comparison.findings_for(old, new);
         if comparison.is_too_large {
-            return vec![Found { kind: Kind::TooLarge, path: String::new() }.difference()];
+            return vec![Finding { kind: IncompatibilityKind::TooLarge, path: String::new() }.difference()];
         }
-        let done = std::mem::take(&mut comparison.done);
-        let misfits: HashMap<_, _> = done.into_iter().filter(|(_, found)| !found.is_empty()).collect();
-        let is_nothing_new = misfits.keys().all(|pair| comparison.known.contains_key(pair));
+        let memo = std::mem::take(&mut comparison.memo);
+        let incompatible: HashMap<_, _> = memo.into_iter().filter(|(_, found)| !found.is_empty()).collect();
+        let is_nothing_new = incompatible.keys().all(|pair| comparison.known_incompatible.contains_key(pair));
         if !comparison.has_assumed || is_nothing_new {
-            return found.iter().map(Found::difference).collect();
+            return found.iter().map(Finding::difference).collect();
         }
         // Accumulate, because not every pass visits every pair, and an incompatible pair stays incompatible.
-        comparison.known.extend(misfits);
-        comparison.memo_bytes = comparison.known.len() * MEMO_ENTRY_BYTES;
+        comparison.known_incompatible.extend(incompatible);
+        comparison.memo_bytes = comparison.known_incompatible.len() * MEMO_ENTRY_BYTES;
         comparison.has_assumed = false;
     }
 }
 
 impl<'a> Comparison<'a> {
-    fn node(&self, at: At) -> &'a Node {
-        let model = if at.is_of_reader { self.reader } else { self.writer };
-        model.node(at.id)
+    fn node(&self, node_ref: NodeRef) -> &'a Node {
+        let model = if node_ref.in_reader { self.reader } else { self.writer };
+        model.node(node_ref.id)
     }
 
-    fn rule_bytes(&self, at: At) -> usize {
-        if at.is_of_reader { self.reader } else { self.writer }.rule_bytes(at.id)
+    fn rule_bytes(&self, node_ref: NodeRef) -> usize {
+        if node_ref.in_reader { self.reader } else { self.writer }.rule_bytes(node_ref.id)
     }
 
     /// Resolves a reference. Like Confluent's library, follows only one level.
-    fn followed(&self, at: At) -> At {
-        match &self.node(at).rule {
-            Rule::Reference(reference) => At { id: reference.target, ..at },
-            _ => at,
+    fn resolve_reference(&self, node_ref: NodeRef) -> NodeRef {
+        match &self.node(node_ref).rule {
+            Rule::Reference(reference) => NodeRef { id: reference.target, ..node_ref },
+            _ => node_ref,
         }
     }
 
     /// Compares two schemas, either of which may be absent, and records the findings.
-    fn compare(&mut self, old: Option<At>, new: Option<At>, findings: &mut Findings<'_>) {
+    fn compare(&mut self, old: Option<NodeRef>, new: Option<NodeRef>, findings: &mut FindingSink<'_>) {
         match (old, new) {
             (Some(old), Some(new)) => {
-                let found = self.found(old, new);
+                let found = self.findings_for(old, new);
                 findings.extend(&found);
             }
-            (None, Some(_)) => findings.note(Kind::SchemaAdded),
+            (None, Some(_)) => findings.report(IncompatibilityKind::SchemaAdded),
             (_, None) => {}
         }
     }
 
     /// Whether the new schema accepts everything that the old one does.
-    fn fits(&mut self, old: At, new: At) -> bool {
-        self.found(old, new).is_empty()
+    fn is_compatible(&mut self, old: NodeRef, new: NodeRef) -> bool {
+        self.findings_for(old, new).is_empty()
     }
 
-    fn found(&mut self, old: At, new: At) -> Rc<[Found]> {
-        let pair = (self.followed(old), self.followed(new));
+    fn findings_for(&mut self, old: NodeRef, new: NodeRef) -> Rc<[Finding]> {
+        let pair = (self.resolve_reference(old), self.resolve_reference(new));
         let nothing = || Rc::from([]);
-        if let Some(found) = self.done.get(&pair) {
+        if let Some(found) = self.memo.get(&pair) {
             return Rc::clone(found);
         }
         let (old, new) = (self.node(pair.0), self.node(pair.1));
@@ -158,44 +158,45 @@ impl<'a> Comparison<'a> {
         if self.is_too_large {
             return nothing();
         }
-        let has_schemas = has_schemas(&old.rule) || has_schemas(&new.rule);
-        if has_schemas && !self.begun.insert(pair) {
-            return self.known.get(&pair).map(Rc::clone).unwrap_or_else(|| {
+        let has_subschemas = has_subschemas(&old.rule) || has_subschemas(&new.rule);
+        if has_subschemas && !self.in_progress.insert(pair) {
+            return self.known_incompatible.get(&pair).map(Rc::clone).unwrap_or_else(|| {
                 self.has_assumed = true;
                 nothing()
             });
         }
         self.depth += 1;
         self.open_bytes += rule_bytes;
-        let mut list = FoundList::at_depth(self.depth);
-        self.compare_rules(pair, &mut Findings::new(&mut list, self.policy));
+        let mut list = FindingList::at_depth(self.depth);
+        self.compare_rules(pair, &mut FindingSink::new(&mut list, self.policy));
         self.open_bytes -= rule_bytes;
         self.depth -= 1;
-        let found: Rc<[Found]> = list.found.into();
-        if has_schemas {
-            self.begun.remove(&pair);
+        let found: Rc<[Finding]> = list.items.into();
+        if has_subschemas {
+            self.in_progress.remove(&pair);
         }
         let is_cheap = self.steps - steps_before <= CHEAP_STEPS && !self.has_assumed;
-        if (has_schemas || rule_bytes > RULE_BYTES_PER_STEP) && !(is_cheap && self.memo_bytes > MEMO_SELECTIVE_BYTES) {
+        if (has_subschemas || rule_bytes > RULE_BYTES_PER_STEP) && !(is_cheap && self.memo_bytes > MEMO_SELECTIVE_BYTES)
+        {
             self.memo_bytes += MEMO_ENTRY_BYTES + list.bytes;
-            self.done.insert(pair, Rc::clone(&found));
+            self.memo.insert(pair, Rc::clone(&found));
         }
         found
     }
 
-    fn compare_rules(&mut self, pair: Pair, findings: &mut Findings<'_>) {
+    fn compare_rules(&mut self, pair: Pair, findings: &mut FindingSink<'_>) {
         let (old, new) = (self.node(pair.0), self.node(pair.1));
-        if self.fits_branch(pair, old, new) {
+        if self.is_compatible_via_branch(pair, old, new) {
             return;
         }
         if discriminant(&old.rule) != discriminant(&new.rule) {
-            let is_harmless = matches!(old.rule, Rule::False) || is_empty(new);
+            let is_harmless = matches!(old.rule, Rule::False) || accepts_everything(new);
             if !(is_harmless || is_connect_bytes(old) && is_connect_bytes(new)) {
-                findings.note(Kind::TypeChanged);
+                findings.report(IncompatibilityKind::TypeChanged);
             }
             return;
         }
-        let (old_side, new_side) = (pair.0.is_of_reader, pair.1.is_of_reader);
+        let (old_side, new_side) = (pair.0.in_reader, pair.1.in_reader);
         match (&old.rule, &new.rule) {
             (Rule::String(old), Rule::String(new)) => limits::compare_strings(old, new, findings),
             (Rule::Number(old), Rule::Number(new)) => limits::compare_numbers(old, new, findings),
@@ -205,34 +206,36 @@ impl<'a> Comparison<'a> {
                 self.compare_combined(pair, old, new, findings);
             }
             (Rule::Not(old), Rule::Not(new)) => {
-                let (old, new) = (At { is_of_reader: old_side, id: *old }, At { is_of_reader: new_side, id: *new });
-                if !self.fits(new, old) {
-                    findings.note_at("not", Kind::NotTypeExtended);
+                let (old, new) = (NodeRef { in_reader: old_side, id: *old }, NodeRef { in_reader: new_side, id: *new });
+                if !self.is_compatible(new, old) {
+                    findings.report_at("not", IncompatibilityKind::NotTypeExtended);
                 }
             }
             (Rule::Object(old), Rule::Object(new)) => {
-                self.compare_objects(pair, Side::new(old, old_side), Side::new(new, new_side), findings);
+                self.compare_objects(pair, SidedRule::new(old, old_side), SidedRule::new(new, new_side), findings);
             }
             (Rule::Array(old), Rule::Array(new)) => {
-                self.compare_arrays(pair, Side::new(old, old_side), Side::new(new, new_side), findings);
+                self.compare_arrays(pair, SidedRule::new(old, old_side), SidedRule::new(new, new_side), findings);
             }
             _ => {}
         }
     }
 
     /// Whether a plain schema and a combination are compatible because of a single branch.
-    fn fits_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
+    fn is_compatible_via_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
         match (&old.rule, &new.rule) {
             (Rule::Combined(_), Rule::Combined(_)) => false,
             (_, Rule::Combined(combined)) => {
-                let side = Side::new(combined, pair.1.is_of_reader);
-                let does_one_do = combined.schemas.len() == 1 || combined.criterion != Criterion::All;
-                does_one_do && combined.schemas.iter().any(|branch| self.fits(pair.0, side.at(*branch)))
+                let side = SidedRule::new(combined, pair.1.in_reader);
+                let one_branch_suffices = combined.schemas.len() == 1 || combined.criterion != Criterion::All;
+                one_branch_suffices
+                    && combined.schemas.iter().any(|branch| self.is_compatible(pair.0, side.node_ref(*branch)))
             }
             (Rule::Combined(combined), _) => {
-                let side = Side::new(combined, pair.0.is_of_reader);
-                let does_one_do = combined.schemas.len() == 1 || combined.criterion == Criterion::All;
-                does_one_do && combined.schemas.iter().any(|branch| self.fits(side.at(*branch), pair.1))
+                let side = SidedRule::new(combined, pair.0.in_reader);
+                let one_branch_suffices = combined.schemas.len() == 1 || combined.criterion == Criterion::All;
+                one_branch_suffices
+                    && combined.schemas.iter().any(|branch| self.is_compatible(side.node_ref(*branch), pair.1))
             }
             _ => false,
         }
@@ -240,31 +243,31 @@ impl<'a> Comparison<'a> {
 }
 
 /// A rule and the model that it belongs to.
-struct Side<'a, T> {
+struct SidedRule<'a, T> {
     rule: &'a T,
-    is_of_reader: bool,
+    in_reader: bool,
 }
 
-impl<'a, T> Side<'a, T> {
-    fn new(rule: &'a T, is_of_reader: bool) -> Side<'a, T> {
-        Side { rule, is_of_reader }
+impl<'a, T> SidedRule<'a, T> {
+    fn new(rule: &'a T, in_reader: bool) -> SidedRule<'a, T> {
+        SidedRule { rule, in_reader }
     }
 
-    fn at(&self, id: NodeId) -> At {
-        At { is_of_reader: self.is_of_reader, id }
+    fn node_ref(&self, id: NodeId) -> NodeRef {
+        NodeRef { in_reader: self.in_reader, id }
     }
 }
 
-fn has_schemas(rule: &Rule) -> bool {
+fn has_subschemas(rule: &Rule) -> bool {
     matches!(rule, Rule::Object(_) | Rule::Array(_) | Rule::Combined(_) | Rule::Not(_))
 }
 
 /// Whether a schema accepts everything. Does not follow references.
-fn is_empty(node: &Node) -> bool {
+fn accepts_everything(node: &Node) -> bool {
     matches!(node.rule, Rule::True | Rule::Empty)
 }
 
 /// Kafka Connect has encoded decimals both as numbers and as strings, and marks both as `bytes`.
 fn is_connect_bytes(node: &Node) -> bool {
-    matches!(node.kept("connect.type"), Some(Kept::Value(Value::String(name))) if name == "bytes")
+    matches!(node.unprocessed("connect.type"), Some(UnprocessedKeyword::Value(Value::String(name))) if name == "bytes")
 }

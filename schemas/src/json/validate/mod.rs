@@ -4,12 +4,12 @@ mod unevaluated;
 
 use std::collections::{HashMap, HashSet};
 
-use super::fingerprint::of_value;
+use super::fingerprint::value_fingerprint;
+use super::location::{Location, shortened};
 use super::model::{ArrayRule, Combined, Criterion, Model, NodeId, NumberRule, ObjectRule, Rule, StringRule};
 use super::number::Decimal;
 use super::pattern::Pattern;
-use super::place::{Place, shortened};
-use crate::Invalid;
+use crate::SchemaError;
 use crate::document::Value;
 
 /// The step limit. Schemas that refer to themselves in several branches could otherwise cause unbounded work.
@@ -23,11 +23,11 @@ const PATTERN_STEPS: usize = 10;
 const BYTES_PER_STEP: usize = 1024;
 
 /// Validates a value. The error gives the location in the value, the violated rule and the actual value.
-pub(super) fn validate(model: &Model, value: &Value) -> Result<(), Invalid> {
-    let mut validator = Validator { model, steps: 0, depth: 0, is_too_much: false };
-    let result = validator.check(model.root, value, &Place::top("#"));
-    if validator.is_too_much {
-        return Err(Invalid(
+pub(super) fn validate(model: &Model, value: &Value) -> Result<(), SchemaError> {
+    let mut validator = Validator { model, steps: 0, depth: 0, is_too_expensive: false };
+    let result = validator.check(model.root, value, &Location::root("#"));
+    if validator.is_too_expensive {
+        return Err(SchemaError(
             "validation is too expensive: the schema has deeply nested alternatives or large regular expressions"
                 .to_owned(),
         ));
@@ -39,229 +39,247 @@ struct Validator<'a> {
     model: &'a Model,
     steps: usize,
     depth: usize,
-    is_too_much: bool,
+    is_too_expensive: bool,
 }
 
-type Verdict = Result<(), Invalid>;
+type ValidationResult = Result<(), SchemaError>;
 
-fn demand(fits: bool, place: &Place<'_>, rule: impl FnOnce() -> String, value: &Value) -> Verdict {
-    if fits { Ok(()) } else { Err(place.error(format_args!("{}, found {}", rule(), shortened(value)))) }
+fn ensure(is_ok: bool, location: &Location<'_>, rule: impl FnOnce() -> String, value: &Value) -> ValidationResult {
+    if is_ok { Ok(()) } else { Err(location.error(format_args!("{}, found {}", rule(), shortened(value)))) }
 }
 
 impl Validator<'_> {
-    fn fits(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> bool {
-        self.check(schema, value, place).is_ok()
+    fn is_valid(&mut self, schema: NodeId, value: &Value, location: &Location<'_>) -> bool {
+        self.check(schema, value, location).is_ok()
     }
 
     /// Takes a step and descends one level, unless a limit is reached.
     fn enter(&mut self) -> bool {
         self.steps += 1;
-        self.is_too_much |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
-        self.depth += usize::from(!self.is_too_much);
-        !self.is_too_much
+        self.is_too_expensive |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
+        self.depth += usize::from(!self.is_too_expensive);
+        !self.is_too_expensive
     }
 
-    fn check(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check(&mut self, schema: NodeId, value: &Value, location: &Location<'_>) -> ValidationResult {
         if !self.enter() {
-            return Err(Invalid(String::new()));
+            return Err(SchemaError(String::new()));
         }
         let parts = match &self.model.node(schema).rule {
-            Rule::Combined(combined) if combined.is_implied && combined.criterion == Criterion::All => {
+            Rule::Combined(combined) if combined.is_implicit && combined.criterion == Criterion::All => {
                 &combined.schemas
             }
             _ => &vec![schema],
         };
-        let verdict = parts.iter().try_for_each(|part| self.check_rule(*part, value, place));
-        let verdict = verdict.and_then(|()| self.check_unevaluated(parts, value, place));
+        let result = parts.iter().try_for_each(|part| self.check_rule(*part, value, location));
+        let result = result.and_then(|()| self.check_unevaluated(parts, value, location));
         // Charge a failed branch for formatting its error.
-        self.steps += verdict.as_ref().err().map_or(0, |why| why.0.len() / 128);
+        self.steps += result.as_ref().err().map_or(0, |error| error.0.len() / 128);
         self.depth -= 1;
-        verdict
+        result
     }
 
-    fn check_rule(&mut self, schema: NodeId, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check_rule(&mut self, schema: NodeId, value: &Value, location: &Location<'_>) -> ValidationResult {
         let model = self.model;
-        let wanted = |what: &str| format!("expected {what}");
+        let expected = |description: &str| format!("expected {description}");
         match &model.node(schema).rule {
             Rule::True | Rule::Empty => Ok(()),
-            Rule::False => demand(false, place, || "no value is allowed here".to_owned(), value),
-            Rule::Null => demand(*value == Value::Null, place, || wanted("null"), value),
-            Rule::Boolean => demand(matches!(value, Value::Bool(_)), place, || wanted("true or false"), value),
-            Rule::String(rule) => self.check_string(rule, value, place),
+            Rule::False => ensure(false, location, || "no value is allowed here".to_owned(), value),
+            Rule::Null => ensure(*value == Value::Null, location, || expected("null"), value),
+            Rule::Boolean => ensure(matches!(value, Value::Bool(_)), location, || expected("true or false"), value),
+            Rule::String(rule) => self.check_string(rule, value, location),
             Rule::Number(rule) => {
                 self.steps += (model.rule_bytes(schema) + scalar_bytes(value)) / (BYTES_PER_STEP / 4);
-                check_number(rule, value, place)
+                check_number(rule, value, location)
             }
-            Rule::Object(rule) => self.check_object(rule, value, place),
-            Rule::Array(rule) => self.check_array(rule, value, place),
+            Rule::Object(rule) => self.check_object(rule, value, location),
+            Rule::Array(rule) => self.check_array(rule, value, location),
             Rule::Enum(values) => {
                 let list = || shortened(values.iter().take(40).map(shortened).collect::<Vec<_>>().join(", "));
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
                 let is_one = values.iter().any(|other| is_equal(other, value));
-                demand(is_one, place, || format!("expected one of {}", list()), value)
+                ensure(is_one, location, || format!("expected one of {}", list()), value)
             }
             Rule::Const(constant) => {
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
-                let constant_text = || wanted(&shortened(constant));
-                demand(is_equal(constant, value), place, constant_text, value)
+                let constant_text = || expected(&shortened(constant));
+                ensure(is_equal(constant, value), location, constant_text, value)
             }
             Rule::Not(schema) => {
-                let fits = self.fits(*schema, value, place);
-                demand(!fits, place, || "expected a value that does not match the \"not\" schema".to_owned(), value)
+                let is_valid = self.is_valid(*schema, value, location);
+                ensure(
+                    !is_valid,
+                    location,
+                    || "expected a value that does not match the \"not\" schema".to_owned(),
+                    value,
+                )
             }
             Rule::If(rule) => {
                 let Some(condition) = rule.condition else { return Ok(()) };
-                let branch = if self.fits(condition, value, place) { rule.then } else { rule.otherwise };
-                branch.map_or(Ok(()), |schema| self.check(schema, value, place))
+                let branch = if self.is_valid(condition, value, location) { rule.then } else { rule.otherwise };
+                branch.map_or(Ok(()), |schema| self.check(schema, value, location))
             }
-            Rule::Combined(combined) => self.check_combined(combined, value, place),
-            Rule::Reference(reference) => self.check(reference.target, value, place),
+            Rule::Combined(combined) => self.check_combined(combined, value, location),
+            Rule::Reference(reference) => self.check(reference.target, value, location),
             Rule::MetaSchema(draft) => {
                 let is_schema = matches!(value, Value::Bool(_) | Value::Object(_));
-                demand(is_schema, place, || format!("expected a JSON Schema of draft {draft}"), value)
+                ensure(is_schema, location, || format!("expected a JSON Schema of draft {draft}"), value)
             }
         }
     }
 
-    fn finds(&mut self, pattern: &Pattern, text: &str) -> Option<bool> {
-        if self.is_too_much {
+    fn pattern_matches(&mut self, pattern: &Pattern, text: &str) -> Option<bool> {
+        if self.is_too_expensive {
             return None;
         }
         let search = pattern.search(text);
-        self.steps += search.microseconds.min(STEPS_MAX) * PATTERN_STEPS;
-        self.is_too_much |= self.steps > STEPS_MAX;
-        if self.is_too_much { None } else { search.finds() }
+        self.steps += search.cost_us.min(STEPS_MAX) * PATTERN_STEPS;
+        self.is_too_expensive |= self.steps > STEPS_MAX;
+        if self.is_too_expensive { None } else { search.is_match() }
     }
 
-    fn check_combined(&mut self, combined: &Combined, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check_combined(&mut self, combined: &Combined, value: &Value, location: &Location<'_>) -> ValidationResult {
         if combined.criterion == Criterion::All {
-            return combined.schemas.iter().try_for_each(|schema| self.check(*schema, value, place));
+            return combined.schemas.iter().try_for_each(|schema| self.check(*schema, value, location));
         }
         let mut first_error = None;
-        let mut fitting = 0;
+        let mut matching = 0;
         for schema in &combined.schemas {
-            match self.check(*schema, value, place) {
-                Ok(()) => fitting += 1,
+            match self.check(*schema, value, location) {
+                Ok(()) => matching += 1,
                 Err(error) => first_error = first_error.or(Some(error)),
             }
-            if fitting > usize::from(combined.criterion == Criterion::One) {
+            if matching > usize::from(combined.criterion == Criterion::One) {
                 break;
             }
         }
         let keyword = combined.criterion.keyword();
-        match (combined.criterion, fitting, first_error) {
+        match (combined.criterion, matching, first_error) {
             (_, 1, _) | (Criterion::Any, 2.., _) => Ok(()),
             (_, 0, Some(error)) if combined.schemas.len() == 1 => Err(error),
-            (_, 0, Some(error)) => Err(Invalid(format!("{error} (and no other subschema of {keyword} matches)"))),
-            (_, 0, None) => demand(false, place, || format!("no value can match an empty {keyword}"), value),
-            _ => demand(false, place, || format!("expected exactly one subschema of {keyword} to match"), value),
+            (_, 0, Some(error)) => Err(SchemaError(format!("{error} (and no other subschema of {keyword} matches)"))),
+            (_, 0, None) => ensure(false, location, || format!("no value can match an empty {keyword}"), value),
+            _ => ensure(false, location, || format!("expected exactly one subschema of {keyword} to match"), value),
         }
     }
 
-    fn check_string(&mut self, rule: &StringRule, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check_string(&mut self, rule: &StringRule, value: &Value, location: &Location<'_>) -> ValidationResult {
         let Value::String(text) = value else {
-            return demand(!rule.is_required, place, || "expected a string".to_owned(), value);
+            return ensure(!rule.requires_type, location, || "expected a string".to_owned(), value);
         };
         self.steps += text.len() / BYTES_PER_STEP;
         let length = || i32::try_from(text.chars().count()).unwrap_or(i32::MAX);
-        if let Some(least) = rule.min_length {
-            demand(length() >= least, place, || format!("expected at least {least} characters"), value)?;
+        if let Some(min) = rule.min_length {
+            ensure(length() >= min, location, || format!("expected at least {min} characters"), value)?;
         }
-        if let Some(most) = rule.max_length {
-            demand(length() <= most, place, || format!("expected at most {most} characters"), value)?;
+        if let Some(max) = rule.max_length {
+            ensure(length() <= max, location, || format!("expected at most {max} characters"), value)?;
         }
         if let Some(pattern) = &rule.pattern {
-            let fits = self.finds(pattern, text) != Some(false);
-            demand(fits, place, || format!("expected a string that matches the pattern {}", pattern.text), value)?;
+            let is_valid = self.pattern_matches(pattern, text) != Some(false);
+            ensure(
+                is_valid,
+                location,
+                || format!("expected a string that matches the pattern {}", pattern.text),
+                value,
+            )?;
         }
         Ok(())
     }
 
-    fn check_array(&mut self, rule: &ArrayRule, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check_array(&mut self, rule: &ArrayRule, value: &Value, location: &Location<'_>) -> ValidationResult {
         let Value::Array(items) = value else {
-            return demand(!rule.is_required, place, || "expected an array".to_owned(), value);
+            return ensure(!rule.requires_type, location, || "expected an array".to_owned(), value);
         };
-        check_count(items.len(), (rule.min_items, rule.max_items), "items", place, value)?;
+        check_count(items.len(), (rule.min_items, rule.max_items), "items", location, value)?;
         self.steps += items.len() / 4;
         let mut contained = 0;
         for (at, item) in items.iter().enumerate() {
             let name = at.to_string();
-            let place = place.below(&name);
-            let own = rule.first.as_ref().and_then(|first| first.get(at)).copied();
-            match own.or(rule.all).or(rule.additional) {
-                Some(schema) => self.check(schema, item, &place)?,
-                None => demand(rule.allows_additional, &place, || "additional items are not allowed".to_owned(), item)?,
+            let location = location.child(&name);
+            let own = rule.prefix_items.as_ref().and_then(|first| first.get(at)).copied();
+            match own.or(rule.items).or(rule.additional) {
+                Some(schema) => self.check(schema, item, &location)?,
+                None => {
+                    ensure(rule.allows_additional, &location, || "additional items are not allowed".to_owned(), item)?
+                }
             }
             if let Some(schema) = rule.contains {
-                contained += i32::from(self.fits(schema, item, &place));
+                contained += i32::from(self.is_valid(schema, item, &location));
             }
         }
         if rule.contains.is_some() {
-            let (least, most) = (rule.min_contains.unwrap_or(1), rule.max_contains.unwrap_or(i32::MAX));
-            let is_right = (least..=most).contains(&contained);
-            demand(is_right, place, || format!("expected at least {least} items that match \"contains\""), value)?;
+            let (min, max) = (rule.min_contains.unwrap_or(1), rule.max_contains.unwrap_or(i32::MAX));
+            let is_in_range = (min..=max).contains(&contained);
+            ensure(is_in_range, location, || format!("expected at least {min} items that match \"contains\""), value)?;
         }
         if rule.has_unique_items {
             self.steps += value.heap_bytes() / 64;
             let mut seen = HashSet::new();
-            let are_unique = items.iter().all(|item| seen.insert(of_value(item)));
-            demand(are_unique, place, || "expected unique items".to_owned(), value)?;
+            let are_unique = items.iter().all(|item| seen.insert(value_fingerprint(item)));
+            ensure(are_unique, location, || "expected unique items".to_owned(), value)?;
         }
         Ok(())
     }
 
-    fn check_object(&mut self, rule: &ObjectRule, value: &Value, place: &Place<'_>) -> Verdict {
+    fn check_object(&mut self, rule: &ObjectRule, value: &Value, location: &Location<'_>) -> ValidationResult {
         let Value::Object(members) = value else {
-            return demand(!rule.is_required, place, || "expected an object".to_owned(), value);
+            return ensure(!rule.requires_type, location, || "expected an object".to_owned(), value);
         };
-        check_count(members.len(), (rule.min_properties, rule.max_properties), "properties", place, value)?;
+        check_count(members.len(), (rule.min_properties, rule.max_properties), "properties", location, value)?;
         self.steps +=
             (members.len() + rule.required.len() + rule.dependencies.len() + rule.schema_dependencies.len()) / 4;
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
         let has = |name: &String| names.contains(name.as_str());
         if let Some(missing) = rule.required.iter().find(|name| !has(name)) {
-            return Err(place.error(format_args!("the property {missing} is missing")));
+            return Err(location.error(format_args!("the property {missing} is missing")));
         }
         for (name, needed) in rule.dependencies.iter().filter(|(name, _)| names.contains(name)) {
             if let Some(missing) = needed.iter().find(|name| !has(name)) {
-                return Err(place.error(format_args!("the property {name} requires {missing}, which is missing")));
+                return Err(location.error(format_args!("the property {name} requires {missing}, which is missing")));
             }
         }
         // A schema may apply to this same object again at every level, so the set is not held while descending.
         drop(names);
         if !rule.schema_dependencies.is_empty() {
             for schema in members.iter().filter_map(|(name, _)| rule.schema_dependencies.get(name)) {
-                self.check(*schema, value, place)?;
+                self.check(*schema, value, location)?;
             }
         }
         for (name, member) in members {
-            self.check_member(rule, name, member, place)?;
+            self.check_member(rule, name, member, location)?;
         }
         Ok(())
     }
 
-    fn check_member(&mut self, rule: &ObjectRule, name: &str, value: &Value, place: &Place<'_>) -> Verdict {
-        let place = place.below(name);
-        if let Some(schema) = rule.names {
-            self.check(schema, &Value::String(name.to_owned()), &place)?;
+    fn check_member(
+        &mut self,
+        rule: &ObjectRule,
+        name: &str,
+        value: &Value,
+        location: &Location<'_>,
+    ) -> ValidationResult {
+        let location = location.child(name);
+        if let Some(schema) = rule.property_names {
+            self.check(schema, &Value::String(name.to_owned()), &location)?;
         }
         let own = rule.properties.get(name);
-        let mut is_described = own.is_some();
+        let mut is_covered = own.is_some();
         if let Some(schema) = own {
-            self.check(*schema, value, &place)?;
+            self.check(*schema, value, &location)?;
         }
         for (pattern, schema) in &rule.patterns {
-            let found = self.finds(pattern, name);
+            let found = self.pattern_matches(pattern, name);
             if found == Some(true) {
-                self.check(*schema, value, &place)?;
+                self.check(*schema, value, &location)?;
             }
-            is_described |= found != Some(false);
+            is_covered |= found != Some(false);
         }
         match rule.additional {
-            _ if is_described => Ok(()),
-            Some(schema) => self.check(schema, value, &place),
+            _ if is_covered => Ok(()),
+            Some(schema) => self.check(schema, value, &location),
             None => {
-                demand(rule.allows_additional, &place, || "additional properties are not allowed".to_owned(), value)
+                ensure(rule.allows_additional, &location, || "additional properties are not allowed".to_owned(), value)
             }
         }
     }
@@ -273,44 +291,48 @@ fn scalar_bytes(value: &Value) -> usize {
 
 fn check_count(
     count: usize,
-    (least, most): (Option<i32>, Option<i32>),
-    what: &str,
-    place: &Place<'_>,
+    (min, max): (Option<i32>, Option<i32>),
+    description: &str,
+    location: &Location<'_>,
     value: &Value,
-) -> Verdict {
+) -> ValidationResult {
     let count = i32::try_from(count).unwrap_or(i32::MAX);
-    if let Some(least) = least {
-        demand(count >= least, place, || format!("expected at least {least} {what}"), value)?;
+    if let Some(min) = min {
+        ensure(count >= min, location, || format!("expected at least {min} {description}"), value)?;
     }
-    if let Some(most) = most {
-        demand(count <= most, place, || format!("expected at most {most} {what}"), value)?;
+    if let Some(max) = max {
+        ensure(count <= max, location, || format!("expected at most {max} {description}"), value)?;
     }
     Ok(())
 }
 
-fn check_number(rule: &NumberRule, value: &Value, place: &Place<'_>) -> Verdict {
+fn check_number(rule: &NumberRule, value: &Value, location: &Location<'_>) -> ValidationResult {
     let Value::Number(digits) = value else {
-        let is_free = !rule.is_required && !rule.is_integer;
-        return demand(is_free, place, || "expected a number".to_owned(), value);
+        let allows_other_types = !rule.requires_type && !rule.is_integer;
+        return ensure(allows_other_types, location, || "expected a number".to_owned(), value);
     };
     let Some(number) = Decimal::parse(digits) else {
-        return Err(place.error("the exponent is too large"));
+        return Err(location.error("the exponent is too large"));
     };
-    demand(!rule.is_integer || number.is_whole(), place, || "expected an integer".to_owned(), value)?;
-    let bound = |text: &Option<String>, fits: &dyn Fn(std::cmp::Ordering) -> bool, rule: &str| match text {
+    ensure(!rule.is_integer || number.is_integer(), location, || "expected an integer".to_owned(), value)?;
+    let bound = |text: &Option<String>, is_ok: &dyn Fn(std::cmp::Ordering) -> bool, rule: &str| match text {
         Some(text) => {
-            let fits = Decimal::parse(text).is_none_or(|bound| fits(number.compare(&bound)));
-            demand(fits, place, || format!("expected {rule} {text}"), value)
+            let is_ok = Decimal::parse(text).is_none_or(|bound| is_ok(number.compare(&bound)));
+            ensure(is_ok, location, || format!("expected {rule} {text}"), value)
         }
         None => Ok(()),
     };
-    bound(&rule.minimum, &|order| order.is_gt() || order.is_eq() && !rule.is_above_minimum, "a number of at least")?;
-    bound(&rule.maximum, &|order| order.is_lt() || order.is_eq() && !rule.is_below_maximum, "a number of at most")?;
+    bound(
+        &rule.minimum,
+        &|order| order.is_gt() || order.is_eq() && !rule.is_minimum_exclusive,
+        "a number of at least",
+    )?;
+    bound(&rule.maximum, &|order| order.is_lt() || order.is_eq() && !rule.is_maximum_exclusive, "a number of at most")?;
     bound(&rule.exclusive_minimum, &|order| order.is_gt(), "a number greater than")?;
     bound(&rule.exclusive_maximum, &|order| order.is_lt(), "a number less than")?;
     let divisor = rule.multiple_of.as_deref().and_then(Decimal::parse);
-    let fits = divisor.is_none_or(|divisor| number.is_multiple_of(&divisor));
-    demand(fits, place, || format!("expected a multiple of {}", rule.multiple_of.as_deref().unwrap_or("")), value)
+    let is_ok = divisor.is_none_or(|divisor| number.is_multiple_of(&divisor));
+    ensure(is_ok, location, || format!("expected a multiple of {}", rule.multiple_of.as_deref().unwrap_or("")), value)
 }
 
 /// JSON Schema equality: `1.0` equals `1`, and member order is ignored.

@@ -1,13 +1,13 @@
 //! `unevaluatedProperties` and `unevaluatedItems`, which apply to the members that no sibling keyword evaluated.
 
-use super::{Validator, Verdict};
+use super::{ValidationResult, Validator};
 use crate::document::Value;
+use crate::json::location::Location;
 use crate::json::model::{NodeId, Rule};
-use crate::json::place::Place;
 
 /// A property of an object or an item of an array.
 #[derive(Clone, Copy)]
-enum Part<'a> {
+enum Member<'a> {
     Property(&'a str),
     Item(usize, &'a Value),
 }
@@ -15,23 +15,34 @@ enum Part<'a> {
 impl Validator<'_> {
     /// Checks the members that none of `schemas`, the parts of one schema, evaluated. The value must already satisfy
     /// their other keywords.
-    pub(super) fn check_unevaluated(&mut self, schemas: &[NodeId], value: &Value, place: &Place<'_>) -> Verdict {
+    pub(super) fn check_unevaluated(
+        &mut self,
+        schemas: &[NodeId],
+        value: &Value,
+        location: &Location<'_>,
+    ) -> ValidationResult {
         let model = self.model;
         for schema in schemas {
             match (&model.node(*schema).rule, value) {
                 (Rule::Object(rule), Value::Object(members)) => {
-                    let Some(left_over) = rule.unevaluated else { continue };
+                    let Some(unevaluated) = rule.unevaluated else { continue };
                     for (name, member) in members {
-                        if !schemas.iter().any(|schema| self.describes(*schema, value, Part::Property(name), place)) {
-                            self.check(left_over, member, &place.below(name))?;
+                        if !schemas
+                            .iter()
+                            .any(|schema| self.evaluates(*schema, value, Member::Property(name), location))
+                        {
+                            self.check(unevaluated, member, &location.child(name))?;
                         }
                     }
                 }
                 (Rule::Array(rule), Value::Array(items)) => {
-                    let Some(left_over) = rule.unevaluated else { continue };
+                    let Some(unevaluated) = rule.unevaluated else { continue };
                     for (at, item) in items.iter().enumerate() {
-                        if !schemas.iter().any(|schema| self.describes(*schema, value, Part::Item(at, item), place)) {
-                            self.check(left_over, item, &place.below(&at.to_string()))?;
+                        if !schemas
+                            .iter()
+                            .any(|schema| self.evaluates(*schema, value, Member::Item(at, item), location))
+                        {
+                            self.check(unevaluated, item, &location.child(&at.to_string()))?;
                         }
                     }
                 }
@@ -42,45 +53,46 @@ impl Validator<'_> {
     }
 
     /// Whether a schema that the value satisfies evaluates the given part of it.
-    fn describes(&mut self, schema: NodeId, value: &Value, part: Part<'_>, place: &Place<'_>) -> bool {
+    fn evaluates(&mut self, schema: NodeId, value: &Value, part: Member<'_>, location: &Location<'_>) -> bool {
         if !self.enter() {
             return false;
         }
-        let describes = self.rule_describes(schema, value, part, place);
+        let evaluates = self.rule_evaluates(schema, value, part, location);
         self.depth -= 1;
-        describes
+        evaluates
     }
 
-    fn rule_describes(&mut self, schema: NodeId, value: &Value, part: Part<'_>, place: &Place<'_>) -> bool {
+    fn rule_evaluates(&mut self, schema: NodeId, value: &Value, part: Member<'_>, location: &Location<'_>) -> bool {
         let model = self.model;
-        let mut branch = |schema: NodeId| self.fits(schema, value, place) && self.describes(schema, value, part, place);
+        let mut branch =
+            |schema: NodeId| self.is_valid(schema, value, location) && self.evaluates(schema, value, part, location);
         match (&model.node(schema).rule, part) {
             (Rule::Reference(reference), _) => branch(reference.target),
             (Rule::Combined(combined), _) => combined.schemas.iter().any(|schema| branch(*schema)),
             (Rule::If(rule), _) => match rule.condition {
-                Some(condition) if self.fits(condition, value, place) => {
-                    self.describes(condition, value, part, place)
-                        || rule.then.is_some_and(|then| self.describes(then, value, part, place))
+                Some(condition) if self.is_valid(condition, value, location) => {
+                    self.evaluates(condition, value, part, location)
+                        || rule.then.is_some_and(|then| self.evaluates(then, value, part, location))
                 }
-                _ => rule.otherwise.is_some_and(|otherwise| self.describes(otherwise, value, part, place)),
+                _ => rule.otherwise.is_some_and(|otherwise| self.evaluates(otherwise, value, part, location)),
             },
-            (Rule::Object(rule), Part::Property(name)) => {
+            (Rule::Object(rule), Member::Property(name)) => {
                 rule.properties.get(name).is_some()
                     || rule.additional.is_some()
-                    || rule.patterns.iter().any(|(pattern, _)| self.finds(pattern, name) != Some(false))
+                    || rule.patterns.iter().any(|(pattern, _)| self.pattern_matches(pattern, name) != Some(false))
                     || rule.schema_dependencies.iter().any(|(name, schema)| {
                         self.steps += 1 + value.members().len() / 64;
                         self.steps <= super::STEPS_MAX
                             && value.get(name).is_some()
-                            && self.fits(*schema, value, place)
-                            && self.describes(*schema, value, part, place)
+                            && self.is_valid(*schema, value, location)
+                            && self.evaluates(*schema, value, part, location)
                     })
             }
-            (Rule::Array(rule), Part::Item(at, item)) => {
-                rule.all.is_some()
+            (Rule::Array(rule), Member::Item(at, item)) => {
+                rule.items.is_some()
                     || rule.additional.is_some()
-                    || rule.first.as_ref().is_some_and(|first| at < first.len())
-                    || rule.contains.is_some_and(|schema| self.fits(schema, item, place))
+                    || rule.prefix_items.as_ref().is_some_and(|first| at < first.len())
+                    || rule.contains.is_some_and(|schema| self.is_valid(schema, item, location))
             }
             _ => false,
         }

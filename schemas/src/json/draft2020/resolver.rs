@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::Scope;
-use super::keywords::{HOLDERS, is_known};
-use crate::Invalid;
+use super::keywords::{CONTAINER_KEYWORDS, is_known};
+use crate::SchemaError;
 use crate::document::Value;
-use crate::json::documents::{Documents, child, draft_of, step};
-use crate::json::place::Place;
+use crate::json::documents::{Documents, child, draft_of, unescape_segment};
+use crate::json::location::Location;
 use crate::json::uri;
 
 /// The base URI of a document without an `$id`.
@@ -21,58 +21,68 @@ pub(super) enum Target<'a> {
     MetaSchema(&'static str),
 }
 
-pub(super) struct Targets<'a> {
+pub(super) struct RefResolver<'a> {
     pub(super) documents: &'a Documents,
     names: HashMap<String, usize>,
     /// The schemas that have a URI, with their inner scope.
     schemas: HashMap<Rc<str>, (&'a Value, Scope)>,
     /// The imported documents that have been referenced.
-    pub(super) opened: Vec<Rc<str>>,
+    pub(super) referenced_documents: Vec<Rc<str>>,
 }
 
-impl<'a> Targets<'a> {
+impl<'a> RefResolver<'a> {
     /// Also returns the scope that encloses the root document.
-    pub(super) fn new(documents: &'a Documents) -> Result<(Targets<'a>, Scope), Invalid> {
+    pub(super) fn new(documents: &'a Documents) -> Result<(RefResolver<'a>, Scope), SchemaError> {
         let mut names = HashMap::new();
         for ((name, _), number) in documents.imports.iter().zip(1..) {
             names.insert(uri::resolve("mem://input", name), number);
             names.insert(format!("./{name}"), number);
         }
         names.extend(documents.imports.iter().zip(1..).map(|((name, _), number)| (name.clone(), number)));
-        let mut targets = Targets { documents, names, schemas: HashMap::new(), opened: Vec::new() };
+        let mut resolver = RefResolver { documents, names, schemas: HashMap::new(), referenced_documents: Vec::new() };
         let scope = Scope { document: 0, base: NO_BASE.into() };
-        targets.collect(&documents.root, &scope, &Place::top("#"), Known::Keyword)?;
-        let inside = targets.inside(&documents.root, &scope, &Place::top("#"))?;
-        targets.schemas.entry(Rc::clone(&inside.base)).or_insert((&documents.root, inside));
-        Ok((targets, scope))
+        resolver.collect(&documents.root, &scope, &Location::root("#"), MemberKind::Keyword)?;
+        let inner_scope = resolver.enter_scope(&documents.root, &scope, &Location::root("#"))?;
+        resolver.schemas.entry(Rc::clone(&inner_scope.base)).or_insert((&documents.root, inner_scope));
+        Ok((resolver, scope))
     }
 
     /// Returns the scope inside `value`, applying its `$id`.
-    pub(super) fn inside(&self, value: &Value, around: &Scope, place: &Place<'_>) -> Result<Scope, Invalid> {
-        let mut scope = around.clone();
+    pub(super) fn enter_scope(
+        &self,
+        value: &Value,
+        enclosing: &Scope,
+        location: &Location<'_>,
+    ) -> Result<Scope, SchemaError> {
+        let mut scope = enclosing.clone();
         if let Some(id) = value.get("$id").and_then(Value::as_str)
             && !scope.base.ends_with(id)
         {
-            scope.base = without_end(&resolve(&scope.base, id, &place.below("$id"))?).into();
+            scope.base = without_empty_fragment(&resolve(&scope.base, id, &location.child("$id"))?).into();
             self.documents.charge_uri(&scope.base)?;
         }
         Ok(scope)
     }
 
-    pub(super) fn resolve(&self, reference: &str, scope: &Scope, place: &Place<'_>) -> Result<Rc<str>, Invalid> {
-        let (document, _) = uri::without_fragment(reference);
-        let is_whole = uri::is_valid(reference) && (uri::has_scheme(reference) || self.names.contains_key(document));
-        let resolved = if is_whole { reference.to_owned() } else { resolve(&scope.base, reference, place)? };
+    pub(super) fn resolve(
+        &self,
+        reference: &str,
+        scope: &Scope,
+        location: &Location<'_>,
+    ) -> Result<Rc<str>, SchemaError> {
+        let (document, _) = uri::split_fragment(reference);
+        let is_absolute = uri::is_valid(reference) && (uri::has_scheme(reference) || self.names.contains_key(document));
+        let resolved = if is_absolute { reference.to_owned() } else { resolve(&scope.base, reference, location)? };
         self.documents.charge_uri(&resolved)?;
-        Ok(without_end(&resolved).into())
+        Ok(without_empty_fragment(&resolved).into())
     }
 
-    pub(super) fn find(&mut self, uri: &str) -> Result<Target<'a>, Invalid> {
+    pub(super) fn find(&mut self, uri: &str) -> Result<Target<'a>, SchemaError> {
         if let Some((value, scope)) = self.schemas.get(uri) {
             return Ok(Target::Schema(value, scope.clone()));
         }
-        let error = |why: &str| Invalid(format!("$ref {}: {why}", uri.strip_prefix(NO_BASE).unwrap_or(uri)));
-        let (document_uri, fragment) = uri::without_fragment(uri);
+        let error = |reason: &str| SchemaError(format!("$ref {}: {reason}", uri.strip_prefix(NO_BASE).unwrap_or(uri)));
+        let (document_uri, fragment) = uri::split_fragment(uri);
         if !self.schemas.contains_key(document_uri) {
             let Some(number) = self.names.get(document_uri).copied() else {
                 return match draft_of(document_uri) {
@@ -90,11 +100,11 @@ impl<'a> Targets<'a> {
             let documents = self.documents;
             let document = documents.get(number);
             let scope = Scope { document: number, base: document_uri.into() };
-            let place = Place::top(document_uri);
-            self.collect(document, &scope, &place, Known::Keyword)?;
-            let inside = self.inside(document, &scope, &place)?;
-            self.schemas.insert(document_uri.into(), (document, inside));
-            self.opened.push(document_uri.into());
+            let location = Location::root(document_uri);
+            self.collect(document, &scope, &location, MemberKind::Keyword)?;
+            let inner_scope = self.enter_scope(document, &scope, &location)?;
+            self.schemas.insert(document_uri.into(), (document, inner_scope));
+            self.referenced_documents.push(document_uri.into());
         }
         if let Some((value, scope)) = self.schemas.get(uri) {
             return Ok(Target::Schema(value, scope.clone()));
@@ -104,13 +114,13 @@ impl<'a> Targets<'a> {
         if steps.next().is_some_and(|first| !first.is_empty()) {
             return Err(error("no such $anchor; a JSON Pointer to a schema must start with #/"));
         }
-        let place = Place::top(uri);
+        let location = Location::root(uri);
         if value.get("$id").is_some_and(|id| id.as_str().is_none()) {
             return Err(error("the $id of the referenced document is not a string"));
         }
         for name in steps {
-            let name = step(name);
-            scope = self.inside(value, &scope, &place)?;
+            let name = unescape_segment(name);
+            scope = self.enter_scope(value, &scope, &location)?;
             value = child(value, &name)
                 .ok_or_else(|| error(&format!("the reference cannot be resolved: {name} does not exist")))?;
         }
@@ -118,32 +128,38 @@ impl<'a> Targets<'a> {
     }
 
     /// Indexes all schemas under `value` that have their own URI.
-    fn collect(&mut self, value: &'a Value, around: &Scope, place: &Place<'_>, known: Known) -> Result<(), Invalid> {
+    fn collect(
+        &mut self,
+        value: &'a Value,
+        enclosing: &Scope,
+        location: &Location<'_>,
+        member_kind: MemberKind,
+    ) -> Result<(), SchemaError> {
         match value {
             Value::Object(members) => {
-                let scope = self.inside(value, around, place)?;
+                let scope = self.enter_scope(value, enclosing, location)?;
                 let text = |keyword| value.get(keyword).and_then(Value::as_str);
                 if text("$id").is_some() {
-                    self.note(Rc::clone(&scope.base), value, &scope, place)?;
+                    self.register(Rc::clone(&scope.base), value, &scope, location)?;
                 }
                 for keyword in ["$anchor", "$dynamicAnchor"] {
                     if let Some(anchor) = text(keyword) {
-                        let uri = resolve(&scope.base, &format!("#{anchor}"), &place.below(keyword))?;
+                        let uri = resolve(&scope.base, &format!("#{anchor}"), &location.child(keyword))?;
                         self.documents.charge_uri(&uri)?;
-                        self.note(uri.into(), value, &scope, place)?;
+                        self.register(uri.into(), value, &scope, location)?;
                     }
                 }
                 for (name, value) in members.iter().filter(|(name, _)| name != "enum" && name != "const") {
                     // Confluent's library skips unknown keywords only in imported documents.
-                    let next = if scope.document == 0 { Known::Keyword } else { known.below(name) };
-                    if next != Known::Unknown {
-                        self.collect(value, &scope, &place.below(name), next)?;
+                    let next = if scope.document == 0 { MemberKind::Keyword } else { member_kind.child(name) };
+                    if next != MemberKind::Unknown {
+                        self.collect(value, &scope, &location.child(name), next)?;
                     }
                 }
             }
-            Value::Array(items) if known != Known::Keyword || around.document == 0 => {
+            Value::Array(items) if member_kind != MemberKind::Keyword || enclosing.document == 0 => {
                 for (at, value) in items.iter().enumerate() {
-                    self.collect(value, around, &place.below(&at.to_string()), Known::Keyword)?;
+                    self.collect(value, enclosing, &location.child(&at.to_string()), MemberKind::Keyword)?;
                 }
             }
             _ => {}
@@ -151,10 +167,16 @@ impl<'a> Targets<'a> {
         Ok(())
     }
 
-    fn note(&mut self, uri: Rc<str>, value: &'a Value, scope: &Scope, place: &Place<'_>) -> Result<(), Invalid> {
+    fn register(
+        &mut self,
+        uri: Rc<str>,
+        value: &'a Value,
+        scope: &Scope,
+        location: &Location<'_>,
+    ) -> Result<(), SchemaError> {
         match self.schemas.insert(Rc::clone(&uri), (value, scope.clone())) {
             Some((other, _)) if !std::ptr::eq(other, value) => {
-                Err(place.error(format_args!("another schema has the same $id or anchor, {uri}")))
+                Err(location.error(format_args!("another schema has the same $id or anchor, {uri}")))
             }
             _ => Ok(()),
         }
@@ -163,33 +185,33 @@ impl<'a> Targets<'a> {
 
 /// How Confluent's library classifies a member while it searches for URIs.
 #[derive(Clone, Copy, PartialEq)]
-enum Known {
+enum MemberKind {
     Keyword,
     /// The value of a keyword such as `properties`, whose members may have any name.
-    Holder,
+    Container,
     Unknown,
 }
 
-impl Known {
-    fn below(self, name: &str) -> Known {
+impl MemberKind {
+    fn child(self, name: &str) -> MemberKind {
         match self {
-            _ if HOLDERS.contains(&name) => Known::Holder,
-            _ if self == Known::Holder || is_known(name) => Known::Keyword,
-            _ => Known::Unknown,
+            _ if CONTAINER_KEYWORDS.contains(&name) => MemberKind::Container,
+            _ if self == MemberKind::Container || is_known(name) => MemberKind::Keyword,
+            _ => MemberKind::Unknown,
         }
     }
 }
 
-fn resolve(base: &str, reference: &str, place: &Place<'_>) -> Result<String, Invalid> {
+fn resolve(base: &str, reference: &str, location: &Location<'_>) -> Result<String, SchemaError> {
     if !uri::is_valid(reference) {
-        return Err(place.error(format_args!(
+        return Err(location.error(format_args!(
             "{reference} is not a valid URI: percent-encode spaces (%20) and characters such as <, > and |"
         )));
     }
-    let has_no_parts = base.starts_with("urn:") || base.starts_with("tag:");
-    Ok(if has_no_parts { format!("{base}{reference}") } else { uri::resolve(base, reference) })
+    let is_opaque = base.starts_with("urn:") || base.starts_with("tag:");
+    Ok(if is_opaque { format!("{base}{reference}") } else { uri::resolve(base, reference) })
 }
 
-fn without_end(uri: &str) -> &str {
+fn without_empty_fragment(uri: &str) -> &str {
     uri.strip_suffix('#').unwrap_or(uri)
 }

@@ -3,30 +3,31 @@
 
 use std::collections::BTreeSet;
 
-use crate::node::Node;
+use crate::harness::TestRegistry;
 
 const CONVERSATION: &str = include_str!("conversation.txt");
 const TOPIC: &str = include_str!("topic.txt");
 /// Parse error messages come from third-party libraries, so only their error codes are compared.
-const IN_OTHER_WORDS: [&str; 3] = [
+const CODE_ONLY_PREFIXES: [&str; 3] = [
     r#"400 {"error_code":400,"message":""#,
     r#"422 {"error_code":422,"message":""#,
     r#"422 {"error_code":42201,"message":"Invalid "#,
 ];
 
-fn is_same(theirs: &str, ours: &str) -> bool {
+fn is_same(confluent: &str, ottla: &str) -> bool {
     // Ottla appends advice after Confluent's messages.
-    let advice = ours.find(", {advice: '").or_else(|| ours.find(",\"{advice: '"));
-    let end = advice.and_then(|at| Some((at, at + ours[at..].find("'}")? + 2)));
-    let ours = end.map_or(ours.to_owned(), |(start, end)| {
-        format!("{}{}", &ours[..start], ours[end..].trim_start_matches(['"'; 1].as_slice()))
+    let advice = ottla.find(", {advice: '").or_else(|| ottla.find(",\"{advice: '"));
+    let end = advice.and_then(|at| Some((at, at + ottla[at..].find("'}")? + 2)));
+    let ottla = end.map_or(ottla.to_owned(), |(start, end)| {
+        format!("{}{}", &ottla[..start], ottla[end..].trim_start_matches(['"'; 1].as_slice()))
     });
-    theirs == ours || IN_OTHER_WORDS.iter().any(|start| theirs.starts_with(start) && ours.starts_with(start))
+    confluent == ottla
+        || CODE_ONLY_PREFIXES.iter().any(|start| confluent.starts_with(start) && ottla.starts_with(start))
 }
 
 #[test]
-fn we_answer_as_confluents_registry_does() {
-    let mut node = Node::new();
+fn responses_and_records_match_confluent() {
+    let mut node = TestRegistry::new();
     let mut lines = CONVERSATION.lines().enumerate().peekable();
     let mut differences = Vec::new();
     while let Some((number, line)) = lines.next() {
@@ -36,24 +37,24 @@ fn we_answer_as_confluents_registry_does() {
         let mut parts = line.splitn(3, ' ');
         let (method, url) = (parts.next().unwrap(), parts.next().unwrap());
         let (status, body) = node.send(method, url, parts.next().unwrap_or_default());
-        let ours = format!("{status} {body}");
-        let (_, theirs) = lines.next().unwrap();
-        let deliberately = lines.next_if(|(_, line)| line.starts_with("ours "));
-        let is_expected = match deliberately {
-            Some((_, expected)) => expected[5..] == ours,
-            None => is_same(theirs, &ours),
+        let ottla = format!("{status} {body}");
+        let (_, confluent) = lines.next().unwrap();
+        let known_difference = lines.next_if(|(_, line)| line.starts_with("ours "));
+        let is_expected = match known_difference {
+            Some((_, expected)) => expected[5..] == ottla,
+            None => is_same(confluent, &ottla),
         };
         if !is_expected {
-            differences.push(format!("line {}: {line}\n  theirs {theirs}\n  ours   {ours}", number + 1));
+            differences.push(format!("line {}: {line}\n  theirs {confluent}\n  ours   {ottla}", number + 1));
         }
     }
     assert!(differences.is_empty(), "{} differences\n{}", differences.len(), differences.join("\n"));
-    let ours: Vec<String> = node.written(0).into_iter().filter(|record| !record.contains("NOOP")).collect();
-    assert_eq!(ours.join("\n"), theirs_without_needless_deletions().join("\n"));
+    let ottla: Vec<String> = node.written(0).into_iter().filter(|record| !record.contains("NOOP")).collect();
+    assert_eq!(ottla.join("\n"), confluent_records_without_redundant_tombstones().join("\n"));
 }
 
 /// Confluent Schema Registry also writes tombstones for keys that do not exist.
-fn theirs_without_needless_deletions() -> Vec<&'static str> {
+fn confluent_records_without_redundant_tombstones() -> Vec<&'static str> {
     let mut present = BTreeSet::new();
     let mut needed = Vec::new();
     for record in TOPIC.lines() {

@@ -4,20 +4,20 @@ use crate::context::IdRecord;
 use crate::http::Response;
 use crate::records::{self, Key};
 use crate::store::Store;
-use crate::subject::Name;
+use crate::subject::QualifiedName;
 use crate::{Outcome, Record};
 
 /// The pending changes of one request.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct WritePlan {
     records: Vec<Record>,
     /// The versions that the plan removes or overwrites.
-    gone: Vec<(String, u32)>,
+    removed_versions: Vec<(String, u32)>,
     /// The scope whose ID record is already in `records`.
     ids_scope: Option<String>,
 }
 
-impl Plan {
+impl WritePlan {
     pub(crate) fn write(&mut self, record: Record) {
         self.records.push(record);
     }
@@ -34,31 +34,33 @@ impl Plan {
 
     pub(crate) fn remove_version(&mut self, store: &Store, subject: &str, version: u32) {
         self.delete(store, &Key::Schema { subject: subject.to_owned(), version });
-        self.gone.push((subject.to_owned(), version));
+        self.removed_versions.push((subject.to_owned(), version));
     }
 
     /// Notes that a version will be overwritten.
     pub(crate) fn replace_version(&mut self, subject: &str, version: u32) {
-        self.gone.push((subject.to_owned(), version));
+        self.removed_versions.push((subject.to_owned(), version));
     }
 
     /// Finishes the plan. Adds an ID record wherever compaction would lose the highest ID, which could then be reused
     /// for another schema.
-    pub(crate) fn outcome(mut self, store: &Store, answer: Response) -> Outcome {
+    pub(crate) fn into_outcome(mut self, store: &Store, response: Response) -> Outcome {
         if self.records.is_empty() {
-            return Outcome::Answer(answer);
+            return Outcome::Respond(response);
         }
-        let mut scopes: Vec<String> = self.gone.iter().map(|(subject, _)| Name::parse(subject).scope()).collect();
+        let mut scopes: Vec<String> =
+            self.removed_versions.iter().map(|(subject, _)| QualifiedName::parse(subject).scope()).collect();
         scopes.sort_unstable();
         scopes.dedup();
         scopes.retain(|scope| Some(scope) != self.ids_scope.as_ref());
-        let gone: Vec<(&str, u32)> = self.gone.iter().map(|(subject, version)| (subject.as_str(), *version)).collect();
+        let removed_versions: Vec<(&str, u32)> =
+            self.removed_versions.iter().map(|(subject, version)| (subject.as_str(), *version)).collect();
         for scope in scopes {
-            let context = store.context(&scope).filter(|context| !context.remembers_last_id_without(&gone));
+            let context = store.context(&scope).filter(|context| !context.remembers_last_id_without(&removed_versions));
             if let Some(context) = context {
                 self.records.insert(0, records::ids(&scope, context.id_record()));
             }
         }
-        Outcome::Write { records: self.records, answer }
+        Outcome::Write { records: self.records, response }
     }
 }

@@ -1,7 +1,7 @@
 //! The symbol table: resolves type and extension names relative to the scope in which they are used.
 
-use super::known;
 use super::model::{Extend, Field, File, Message, Type};
+use super::well_known_files;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -11,37 +11,37 @@ pub(super) struct Scope(usize);
 
 /// A type and the file that declares it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Found<'a> {
-    pub(super) kind: &'a Type,
+pub(super) struct ResolvedType<'a> {
+    pub(super) definition: &'a Type,
     pub(super) file: &'a File,
 }
 
 #[derive(Clone)]
-struct Entry<'a> {
-    outer: Option<Scope>,
-    part: &'a str,
-    found: Option<Found<'a>>,
+struct SymbolEntry<'a> {
+    parent: Option<Scope>,
+    name: &'a str,
+    resolved_type: Option<ResolvedType<'a>>,
     extension: Option<&'a Field>,
     field: Option<&'a Field>,
 }
 
 /// All names visible to a file. Well-known types are visible without an import.
 #[derive(Clone)]
-pub(super) struct Names<'a> {
-    entries: Vec<Entry<'a>>,
-    inner: HashMap<(Scope, &'a str), Scope>,
+pub(super) struct SymbolTable<'a> {
+    entries: Vec<SymbolEntry<'a>>,
+    children: HashMap<(Scope, &'a str), Scope>,
 }
 
-static KNOWN: LazyLock<Names<'static>> = LazyLock::new(|| Names::known(|_| true));
+static WELL_KNOWN: LazyLock<SymbolTable<'static>> = LazyLock::new(|| SymbolTable::well_known(|_| true));
 
-impl<'a> Names<'a> {
+impl<'a> SymbolTable<'a> {
     /// Builds the table for `file` and its imports.
-    pub(super) fn new(file: &'a File, imports: &'a [(String, File)]) -> Names<'a> {
+    pub(super) fn new(file: &'a File, imports: &'a [(String, File)]) -> SymbolTable<'a> {
         let is_replaced = |path: &str| imports.iter().any(|(name, _)| name == path);
-        let mut names = if known::files().iter().any(|(path, _)| is_replaced(path)) {
-            Names::known(|path| !is_replaced(path))
+        let mut names = if well_known_files::files().iter().any(|(path, _)| is_replaced(path)) {
+            SymbolTable::well_known(|path| !is_replaced(path))
         } else {
-            KNOWN.clone()
+            WELL_KNOWN.clone()
         };
         for (_, file) in imports {
             names.add_file(file);
@@ -50,10 +50,10 @@ impl<'a> Names<'a> {
         names
     }
 
-    fn known(is_wanted: impl Fn(&str) -> bool) -> Names<'static> {
-        let root = Entry { outer: None, part: "", found: None, extension: None, field: None };
-        let mut names = Names { entries: vec![root], inner: HashMap::new() };
-        known::files().iter().filter(|(path, _)| is_wanted(path)).for_each(|(_, file)| names.add_file(file));
+    fn well_known(is_wanted: impl Fn(&str) -> bool) -> SymbolTable<'static> {
+        let root = SymbolEntry { parent: None, name: "", resolved_type: None, extension: None, field: None };
+        let mut names = SymbolTable { entries: vec![root], children: HashMap::new() };
+        well_known_files::files().iter().filter(|(path, _)| is_wanted(path)).for_each(|(_, file)| names.add_file(file));
         names
     }
 
@@ -66,10 +66,10 @@ impl<'a> Names<'a> {
         }
     }
 
-    fn add_types(&mut self, outer: Scope, types: &'a [Type], file: &'a File) {
+    fn add_types(&mut self, parent: Scope, types: &'a [Type], file: &'a File) {
         for kind in types {
-            let scope = self.add(outer, kind.name());
-            self.entries[scope.0].found = Some(Found { kind, file });
+            let scope = self.add(parent, kind.name());
+            self.entries[scope.0].resolved_type = Some(ResolvedType { definition: kind, file });
             if let Type::Message(message) = kind {
                 for field in message.all_fields() {
                     let field_scope = self.add(scope, &field.name);
@@ -82,20 +82,26 @@ impl<'a> Names<'a> {
         }
     }
 
-    fn add_extensions(&mut self, outer: Scope, extends: &'a [Extend]) {
+    fn add_extensions(&mut self, parent: Scope, extends: &'a [Extend]) {
         for field in extends.iter().flat_map(|extend| &extend.fields) {
-            let scope = self.add(outer, &field.name);
+            let scope = self.add(parent, &field.name);
             self.entries[scope.0].extension = Some(field);
         }
     }
 
-    fn add(&mut self, outer: Scope, name: &'a str) -> Scope {
+    fn add(&mut self, parent: Scope, name: &'a str) -> Scope {
         if name.is_empty() {
-            return outer;
+            return parent;
         }
-        name.split('.').fold(outer, |outer, part| {
-            *self.inner.entry((outer, part)).or_insert_with(|| {
-                self.entries.push(Entry { outer: Some(outer), part, found: None, extension: None, field: None });
+        name.split('.').fold(parent, |parent, part| {
+            *self.children.entry((parent, part)).or_insert_with(|| {
+                self.entries.push(SymbolEntry {
+                    parent: Some(parent),
+                    name: part,
+                    resolved_type: None,
+                    extension: None,
+                    field: None,
+                });
                 Scope(self.entries.len() - 1)
             })
         })
@@ -107,29 +113,29 @@ impl<'a> Names<'a> {
         package.and_then(|package| self.enter(Scope(0), package)).unwrap_or(Scope(0))
     }
 
-    /// Looks up a name in `outer`, without searching enclosing scopes.
-    pub(super) fn enter(&self, outer: Scope, name: &str) -> Option<Scope> {
-        name.split('.').try_fold(outer, |outer, part| self.inner.get(&(outer, part)).copied())
+    /// Looks up a name in `parent`, without searching enclosing scopes.
+    pub(super) fn enter(&self, parent: Scope, name: &str) -> Option<Scope> {
+        name.split('.').try_fold(parent, |parent, part| self.children.get(&(parent, part)).copied())
     }
 
-    fn find(&self, from: Scope, name: &str, is_wanted: impl Fn(&Entry<'a>) -> bool) -> Option<Scope> {
+    fn find(&self, from: Scope, name: &str, is_wanted: impl Fn(&SymbolEntry<'a>) -> bool) -> Option<Scope> {
         let (mut next, name) = match name.strip_prefix('.') {
             Some(name) => (Some(Scope(0)), name),
             None => (Some(from), name),
         };
-        while let Some(outer) = next {
-            if let Some(scope) = self.enter(outer, name).filter(|scope| is_wanted(&self.entries[scope.0])) {
+        while let Some(parent) = next {
+            if let Some(scope) = self.enter(parent, name).filter(|scope| is_wanted(&self.entries[scope.0])) {
                 return Some(scope);
             }
-            next = self.entries[outer.0].outer;
+            next = self.entries[parent.0].parent;
         }
         None
     }
 
     /// Resolves a type name, searching outward from `from`.
-    pub(super) fn resolve(&self, from: Scope, name: &str) -> Option<(Scope, Found<'a>)> {
-        let scope = self.find(from, name, |entry| entry.found.is_some())?;
-        Some((scope, self.entries[scope.0].found?))
+    pub(super) fn resolve(&self, from: Scope, name: &str) -> Option<(Scope, ResolvedType<'a>)> {
+        let scope = self.find(from, name, |entry| entry.resolved_type.is_some())?;
+        Some((scope, self.entries[scope.0].resolved_type?))
     }
 
     /// Resolves an extension name, searching outward from `from`.
@@ -144,22 +150,22 @@ impl<'a> Names<'a> {
     }
 
     /// The package or message that declares a name.
-    pub(super) fn outer(&self, scope: Scope) -> Scope {
-        self.entries[scope.0].outer.unwrap_or(scope)
+    pub(super) fn parent(&self, scope: Scope) -> Scope {
+        self.entries[scope.0].parent.unwrap_or(scope)
     }
 
     /// Returns the message that a scope represents, if any.
     pub(super) fn message(&self, scope: Scope) -> Option<&'a Message> {
-        self.entries[scope.0].found?.kind.as_message()
+        self.entries[scope.0].resolved_type?.definition.as_message()
     }
 
     /// Whether protoc would resolve the first component of `full_name`, written in `from` without a leading dot, to an
     /// inner name.
     pub(super) fn is_shadowed(&self, from: Scope, full_name: &str) -> bool {
         let first = full_name.split('.').next().unwrap_or_default();
-        let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].outer);
-        scopes.filter(|scope| *scope != Scope(0)).filter_map(|scope| self.enter(scope, first)).any(|inner| {
-            let entry = &self.entries[inner.0];
+        let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].parent);
+        scopes.filter(|scope| *scope != Scope(0)).filter_map(|scope| self.enter(scope, first)).any(|children| {
+            let entry = &self.entries[children.0];
             first == full_name || entry.field.is_none() && entry.extension.is_none()
         })
     }
@@ -170,8 +176,8 @@ impl<'a> Names<'a> {
         let mut next = Some(scope);
         while let Some(scope) = next {
             let entry = &self.entries[scope.0];
-            parts.push(entry.part);
-            next = entry.outer;
+            parts.push(entry.name);
+            next = entry.parent;
         }
         parts.pop();
         parts.reverse();

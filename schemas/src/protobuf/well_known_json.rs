@@ -3,12 +3,12 @@
 use chrono::{DateTime, Datelike, NaiveDate, Timelike};
 
 /// The valid range, from the start of year 1 to the end of year 9999.
-const SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
+const TIMESTAMP_SECONDS_RANGE: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 const DURATION_MAX_SECONDS: u64 = 315_576_000_000;
 
 /// Formats a timestamp as `2020-01-02T03:04:05.006Z`. Returns `None` if it is out of range.
 pub(super) fn timestamp(seconds: i64, nanos: i32) -> Option<String> {
-    if !SECONDS.contains(&seconds) || !(0..1_000_000_000).contains(&nanos) {
+    if !TIMESTAMP_SECONDS_RANGE.contains(&seconds) || !(0..1_000_000_000).contains(&nanos) {
         return None;
     }
     let time = DateTime::from_timestamp(seconds, 0)?;
@@ -38,9 +38,9 @@ pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
     let mut parts = time.split(':').map(digits);
     let (hour, minute, second) = (parts.next()??, parts.next()??, parts.next()??);
-    let small = |number: i64| u32::try_from(number).ok();
-    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, small(month)?, small(day)?)?;
-    let local = date.and_hms_opt(small(hour)?, small(minute)?, small(second)?)?;
+    let to_u32 = |number: i64| u32::try_from(number).ok();
+    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, to_u32(month)?, to_u32(day)?)?;
+    let local = date.and_hms_opt(to_u32(hour)?, to_u32(minute)?, to_u32(second)?)?;
     let offset = if zone.eq_ignore_ascii_case("z") {
         0
     } else {
@@ -49,7 +49,7 @@ pub(super) fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
         if zone.starts_with('-') { -seconds } else { seconds }
     };
     let seconds = local.and_utc().timestamp() - offset;
-    SECONDS.contains(&seconds).then_some((seconds, nanos(fraction)?))
+    TIMESTAMP_SECONDS_RANGE.contains(&seconds).then_some((seconds, nanos(fraction)?))
 }
 
 fn digits(text: &str) -> Option<i64> {
@@ -82,10 +82,10 @@ pub(super) fn parse_duration(text: &str) -> Option<(i64, i32)> {
 
 /// Converts `some_name` to `someName`.
 pub(super) fn camel_case(name: &str) -> String {
-    let mut is_after_line = false;
+    let mut is_after_underscore = false;
     let letters = name.chars().filter_map(|letter| {
-        let was_after_line = std::mem::replace(&mut is_after_line, letter == '_');
-        (letter != '_').then_some(if was_after_line { letter.to_ascii_uppercase() } else { letter })
+        let was_after_underscore = std::mem::replace(&mut is_after_underscore, letter == '_');
+        (letter != '_').then_some(if was_after_underscore { letter.to_ascii_uppercase() } else { letter })
     });
     letters.collect()
 }
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_and_read() {
+    fn timestamps_round_trip() {
         for (text, seconds, nanos) in [
             ("1970-01-01T00:00:00Z", 0, 0),
             ("0001-01-01T00:00:00Z", -62_135_596_800, 0),
@@ -119,7 +119,7 @@ mod tests {
             assert_eq!(parse_timestamp(text), Some((seconds, nanos)));
         }
         assert_eq!(parse_timestamp("2024-02-29T12:30:01+01:00"), Some((1_709_206_201, 0)));
-        for wrong in [
+        for invalid in [
             "",
             "2023-02-29T00:00:00Z",
             "2023-01-01",
@@ -127,13 +127,13 @@ mod tests {
             "2023-01-01T00:00:00",
             "2023-01-01T00:00:00+é",
         ] {
-            assert_eq!(parse_timestamp(wrong), None, "{wrong}");
+            assert_eq!(parse_timestamp(invalid), None, "{invalid}");
         }
         assert_eq!(timestamp(i64::MAX, 0), None);
     }
 
     #[test]
-    fn durations_are_written_and_read() {
+    fn durations_round_trip() {
         for (text, seconds, nanos) in
             [("0s", 0, 0), ("-1.500s", -1, -500_000_000), ("3.000000001s", 3, 1), ("-0.100s", 0, -100_000_000)]
         {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_change_their_case() {
+    fn field_mask_paths_convert_between_cases() {
         assert_eq!(camel_case("user.display_name"), "user.displayName");
         assert_eq!(snake_case("user.displayName"), "user.display_name");
     }

@@ -29,7 +29,7 @@ pub(super) fn perl(letter: char) -> Option<CharSet> {
 
 /// Looks up a POSIX class by the name between `[:` and `:]`.
 pub(super) fn posix(name: &str) -> Option<CharSet> {
-    let is_in: fn(u8) -> bool = match name {
+    let contains: fn(u8) -> bool = match name {
         "alnum" => |byte| byte.is_ascii_alphanumeric(),
         "alpha" => |byte| byte.is_ascii_alphabetic(),
         "ascii" => |_| true,
@@ -46,13 +46,13 @@ pub(super) fn posix(name: &str) -> Option<CharSet> {
         "xdigit" => |byte| byte.is_ascii_hexdigit(),
         _ => return None,
     };
-    Some(CharSet::new(is_in, false))
+    Some(CharSet::new(contains, false))
 }
 
 /// Looks up a Unicode general category or script.
 pub(super) fn unicode(name: &str) -> Option<CharSet> {
     let is_punctuation = |byte: u8| byte.is_ascii_punctuation() && !SYMBOLS.contains(&byte);
-    let some = |bytes: &'static [u8]| CharSet::new(|byte| bytes.contains(&byte), false);
+    let set_of = |bytes: &'static [u8]| CharSet::new(|byte| bytes.contains(&byte), false);
     Some(match name {
         "Any" => CharSet::new(|_| true, true),
         "L" | "Latin" => CharSet::new(|byte| byte.is_ascii_alphabetic(), true),
@@ -62,17 +62,17 @@ pub(super) fn unicode(name: &str) -> Option<CharSet> {
         "C" | "Cc" => CharSet::new(|byte| byte.is_ascii_control(), false),
         "N" | "Nd" => CharSet::new(|byte| byte.is_ascii_digit(), false),
         "P" => CharSet::new(is_punctuation, false),
-        "Pc" => some(b"_"),
-        "Pd" => some(b"-"),
-        "Ps" => some(b"([{"),
-        "Pe" => some(b")]}"),
+        "Pc" => set_of(b"_"),
+        "Pd" => set_of(b"-"),
+        "Ps" => set_of(b"([{"),
+        "Pe" => set_of(b")]}"),
         "Po" => CharSet::new(|byte| is_punctuation(byte) && !b"_-([{)]}".contains(&byte), false),
-        "S" => some(SYMBOLS),
-        "Sc" => some(b"$"),
-        "Sk" => some(b"^`"),
-        "Sm" => some(b"+<=>|~"),
-        "Z" | "Zs" => some(b" "),
-        "Cf" | "Co" | "Cs" | "M" | "Mc" | "Me" | "Mn" | "Nl" | "No" | "Pf" | "Pi" | "So" | "Zl" | "Zp" => some(b""),
+        "S" => set_of(SYMBOLS),
+        "Sc" => set_of(b"$"),
+        "Sk" => set_of(b"^`"),
+        "Sm" => set_of(b"+<=>|~"),
+        "Z" | "Zs" => set_of(b" "),
+        "Cf" | "Co" | "Cs" | "M" | "Mc" | "Me" | "Mn" | "Nl" | "No" | "Pf" | "Pi" | "So" | "Zl" | "Zp" => set_of(b""),
         "Common" => CharSet::new(|byte| !byte.is_ascii_alphabetic(), false),
         _ if SCRIPTS.split(' ').any(|script| script == name) => CharSet::new(|_| false, true),
         _ => return None,

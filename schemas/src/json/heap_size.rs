@@ -1,6 +1,6 @@
 //! Computes the memory use and the children of model nodes.
 
-use super::model::{Kept, Named, Node, NodeId, Notes, ObjectRule, Rule};
+use super::model::{Annotations, NameMap, Node, NodeId, ObjectRule, Rule, UnprocessedKeyword};
 use crate::allocation_bytes;
 use crate::document::{Value, items_heap_bytes};
 
@@ -24,7 +24,7 @@ fn texts_bytes(texts: &Vec<String>) -> usize {
     vec_bytes(texts) + texts.iter().map(|text| text_bytes(text)).sum::<usize>()
 }
 
-fn named_bytes<T>(named: &Named<T>) -> usize {
+fn named_bytes<T>(named: &NameMap<T>) -> usize {
     let entries = allocation_bytes(named.len() * size_of::<(String, u32, T)>());
     entries + named.iter().map(|(name, _)| text_bytes(name)).sum::<usize>()
 }
@@ -42,7 +42,7 @@ pub(super) fn rule_bytes(rule: &Rule) -> usize {
             boxed_bytes(&**rule) + optional_bytes(bounds) + optional_bytes([&rule.multiple_of])
         }
         Rule::Object(rule) => object_bytes(rule),
-        Rule::Array(rule) => boxed_bytes(&**rule) + rule.first.as_ref().map_or(0, vec_bytes),
+        Rule::Array(rule) => boxed_bytes(&**rule) + rule.prefix_items.as_ref().map_or(0, vec_bytes),
         Rule::Enum(values) => items_heap_bytes(values),
         Rule::Const(value) => boxed_bytes(&**value) + value.heap_bytes(),
         Rule::If(rule) => boxed_bytes(&**rule),
@@ -61,35 +61,36 @@ fn object_bytes(rule: &ObjectRule) -> usize {
 }
 
 /// The heap memory of a node's annotations.
-pub(super) fn notes_bytes(node: &Node) -> usize {
-    let Some(notes): Option<&Notes> = node.notes.as_deref() else { return 0 };
-    let kept = notes.kept.iter().map(|(name, kept)| {
+pub(super) fn annotations_bytes(node: &Node) -> usize {
+    let Some(annotations): Option<&Annotations> = node.annotations.as_deref() else { return 0 };
+    let unprocessed = annotations.unprocessed.iter().map(|(name, unprocessed)| {
         text_bytes(name)
-            + match kept {
-                Kept::Value(value) => value.heap_bytes(),
-                Kept::Object(text) => text_bytes(text),
-                Kept::Schema(_) => 0,
+            + match unprocessed {
+                UnprocessedKeyword::Value(value) => value.heap_bytes(),
+                UnprocessedKeyword::Object(text) => text_bytes(text),
+                UnprocessedKeyword::Schema(_) => 0,
             }
     });
-    let texts = optional_bytes([&notes.id, &notes.title, &notes.description]);
-    let default = notes.default.as_ref().map_or(0, Value::heap_bytes);
-    boxed_bytes(notes) + texts + default + vec_bytes(&notes.kept) + kept.sum::<usize>()
+    let texts = optional_bytes([&annotations.id, &annotations.title, &annotations.description]);
+    let default = annotations.default.as_ref().map_or(0, Value::heap_bytes);
+    boxed_bytes(annotations) + texts + default + vec_bytes(&annotations.unprocessed) + unprocessed.sum::<usize>()
 }
 
 /// The nodes that a recursive walk enters from this one. Such walks do not follow references.
 pub(super) fn children(node: &Node) -> Vec<NodeId> {
-    let kept = node.notes.iter().flat_map(|notes| &notes.kept);
-    let mut children: Vec<NodeId> =
-        kept.filter_map(|(_, kept)| if let Kept::Schema(id) = kept { Some(*id) } else { None }).collect();
+    let unprocessed = node.annotations.iter().flat_map(|annotations| &annotations.unprocessed);
+    let mut children: Vec<NodeId> = unprocessed
+        .filter_map(|(_, unprocessed)| if let UnprocessedKeyword::Schema(id) = unprocessed { Some(*id) } else { None })
+        .collect();
     match &node.rule {
         Rule::Object(rule) => {
             children.extend(rule.properties.iter().chain(rule.schema_dependencies.iter()).map(|(_, id)| *id));
             children.extend(rule.patterns.iter().map(|(_, id)| *id));
-            children.extend([rule.additional, rule.names].into_iter().flatten());
+            children.extend([rule.additional, rule.property_names].into_iter().flatten());
         }
         Rule::Array(rule) => {
-            children.extend(rule.first.iter().flatten());
-            children.extend([rule.all, rule.additional, rule.contains].into_iter().flatten());
+            children.extend(rule.prefix_items.iter().flatten());
+            children.extend([rule.items, rule.additional, rule.contains].into_iter().flatten());
         }
         Rule::Not(id) => children.push(*id),
         Rule::If(rule) => children.extend([rule.condition, rule.then, rule.otherwise].into_iter().flatten()),

@@ -1,14 +1,14 @@
 //! The tokenizer for `.proto` files.
 
 use super::model::Dialect;
-use crate::{Budget, Invalid};
+use crate::{Budget, SchemaError};
 
-pub(super) type Read<T> = Result<T, Invalid>;
+pub(super) type ParseResult<T> = Result<T, SchemaError>;
 
 /// A position in a text. The reader accepts what protoc accepts, and what Java's library accepts.
-pub(super) struct Reader<'a> {
+pub(super) struct Tokenizer<'a> {
     text: &'a str,
-    at: usize,
+    position: usize,
     /// A line feed, as for protoc, unless the file's lines end with carriage returns alone.
     line_end: char,
     dialect: Dialect,
@@ -17,15 +17,15 @@ pub(super) struct Reader<'a> {
     pub(super) scope_bytes: usize,
 }
 
-impl<'a> Reader<'a> {
-    pub(super) fn new(text: &'a str, dialect: Dialect, budget: &'a Budget) -> Reader<'a> {
+impl<'a> Tokenizer<'a> {
+    pub(super) fn new(text: &'a str, dialect: Dialect, budget: &'a Budget) -> Tokenizer<'a> {
         let lines = text.trim_end();
         let line_end = if lines.contains('\r') && !lines.contains('\n') { '\r' } else { '\n' };
-        Reader { text, at: 0, line_end, dialect, budget, scope_bytes: 0 }
+        Tokenizer { text, position: 0, line_end, dialect, budget, scope_bytes: 0 }
     }
 
     /// Charges the memory of a part of the model.
-    pub(super) fn spend(&self, bytes: usize) -> Read<()> {
+    pub(super) fn spend(&self, bytes: usize) -> ParseResult<()> {
         self.budget.spend(bytes)
     }
 
@@ -33,30 +33,30 @@ impl<'a> Reader<'a> {
         self.budget.spent_bytes()
     }
 
-    pub(super) fn at(&self) -> usize {
-        self.at
+    pub(super) fn position(&self) -> usize {
+        self.position
     }
 
-    pub(super) fn wrong<T>(&self, why: &str) -> Read<T> {
-        self.wrong_at(self.at, why)
+    pub(super) fn error<T>(&self, reason: &str) -> ParseResult<T> {
+        self.error_at(self.position, reason)
     }
 
-    pub(super) fn wrong_at<T>(&self, at: usize, why: &str) -> Read<T> {
-        let before = &self.text[..self.text.floor_char_boundary(at)];
-        let line_start = before.rfind(self.line_end).map_or(0, |at| at + 1);
+    pub(super) fn error_at<T>(&self, position: usize, reason: &str) -> ParseResult<T> {
+        let before = &self.text[..self.text.floor_char_boundary(position)];
+        let line_start = before.rfind(self.line_end).map_or(0, |position| position + 1);
         let line = before.matches(self.line_end).count() + 1;
-        Err(Invalid(format!("line {line}, column {}: {why}", before[line_start..].chars().count() + 1)))
+        Err(SchemaError(format!("line {line}, column {}: {reason}", before[line_start..].chars().count() + 1)))
     }
 
     fn byte(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+        self.text.as_bytes().get(self.position).copied()
     }
 
     /// Skips whitespace and comments. Returns true at the end of the text.
-    pub(super) fn is_at_end(&mut self) -> Read<bool> {
+    pub(super) fn is_at_end(&mut self) -> ParseResult<bool> {
         while let Some(byte) = self.byte() {
             match byte {
-                b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => self.at += 1,
+                b' ' | b'\t' | b'\r' | b'\n' | 0x0b | 0x0c => self.position += 1,
                 b'/' => self.skip_comment()?,
                 _ => return Ok(false),
             }
@@ -64,74 +64,74 @@ impl<'a> Reader<'a> {
         Ok(true)
     }
 
-    fn skip_comment(&mut self) -> Read<()> {
-        let rest = &self.text[self.at..];
+    fn skip_comment(&mut self) -> ParseResult<()> {
+        let rest = &self.text[self.position..];
         if rest.starts_with("//") {
-            self.at += rest.find(self.line_end).map_or(rest.len(), |end| end + 1);
+            self.position += rest.find(self.line_end).map_or(rest.len(), |end| end + 1);
         } else if let Some(body) = rest.strip_prefix("/*") {
             match body.find("*/") {
-                Some(end) => self.at += end + 4,
-                None => return self.wrong("unterminated comment"),
+                Some(end) => self.position += end + 4,
+                None => return self.error("unterminated comment"),
             }
         } else {
-            return self.wrong("a comment must start with // or /*");
+            return self.error("a comment must start with // or /*");
         }
         Ok(())
     }
 
     /// Returns the next significant byte without consuming it.
-    pub(super) fn peek(&mut self) -> Read<u8> {
+    pub(super) fn peek(&mut self) -> ParseResult<u8> {
         if self.is_at_end()? {
-            return self.wrong("unexpected end of input");
+            return self.error("unexpected end of input");
         }
-        Ok(self.text.as_bytes()[self.at])
+        Ok(self.text.as_bytes()[self.position])
     }
 
-    pub(super) fn take(&mut self) -> Read<u8> {
+    pub(super) fn take(&mut self) -> ParseResult<u8> {
         let byte = self.peek()?;
-        self.at += 1;
+        self.position += 1;
         Ok(byte)
     }
 
-    pub(super) fn take_if(&mut self, wanted: u8) -> Read<bool> {
-        let is_there = self.peek()? == wanted;
-        self.at += usize::from(is_there);
-        Ok(is_there)
+    pub(super) fn take_if(&mut self, expected: u8) -> ParseResult<bool> {
+        let is_match = self.peek()? == expected;
+        self.position += usize::from(is_match);
+        Ok(is_match)
     }
 
-    pub(super) fn require(&mut self, wanted: u8) -> Read<()> {
-        if self.take_if(wanted)? {
+    pub(super) fn expect_byte(&mut self, expected: u8) -> ParseResult<()> {
+        if self.take_if(expected)? {
             return Ok(());
         }
-        let found = self.text[self.at..].chars().next().unwrap_or_default();
-        self.wrong(&format!("expected '{}', found '{found}'", char::from(wanted)))
+        let found = self.text[self.position..].chars().next().unwrap_or_default();
+        self.error(&format!("expected '{}', found '{found}'", char::from(expected)))
     }
 
-    pub(super) fn word(&mut self) -> Read<&'a str> {
+    pub(super) fn word(&mut self) -> ParseResult<&'a str> {
         self.is_at_end()?;
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.position..];
         let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.');
         let length = rest.bytes().take_while(|byte| is_part(byte)).count();
         if length == 0 {
-            return self.wrong("expected an identifier");
+            return self.error("expected an identifier");
         }
-        self.at += length;
+        self.position += length;
         Ok(&rest[..length])
     }
 
     /// Whether one of these words comes next. Nothing is consumed.
     pub(super) fn is_at_word(&mut self, words: &[&str]) -> bool {
-        let at = self.at;
+        let position = self.position;
         // Check first, because a failed read scans the text for its line number.
-        let is_there = self.is_at_end() == Ok(false)
+        let is_match = self.is_at_end() == Ok(false)
             && self.byte().is_some_and(|byte| byte.is_ascii_alphabetic())
             && self.word().is_ok_and(|word| words.contains(&word));
-        self.at = at;
-        is_there
+        self.position = position;
+        is_match
     }
 
     /// Reads the rest of a dotted name. Whitespace and comments may surround the dots.
-    pub(super) fn rest_of_dotted(&mut self, first: &str) -> Read<String> {
+    pub(super) fn dotted_name(&mut self, first: &str) -> ParseResult<String> {
         let mut name = first.to_owned();
         while name.ends_with('.') || self.peek()? == b'.' {
             name.push_str(self.word()?);
@@ -140,44 +140,44 @@ impl<'a> Reader<'a> {
     }
 
     /// A word, or a name in parentheses or brackets. In brackets it may be the type URL of an `Any`.
-    pub(super) fn name(&mut self) -> Read<String> {
+    pub(super) fn name(&mut self) -> ParseResult<String> {
         let close = match self.peek()? {
             b'(' => b')',
             b'[' => b']',
             _ => return self.word().map(str::to_owned),
         };
-        self.at += 1;
+        self.position += 1;
         let mut name = String::new();
         loop {
             name.push_str(self.word()?);
-            let rest = self.text[self.at..].trim_start();
+            let rest = self.text[self.position..].trim_start();
             if close == b']' && rest.starts_with('/') && !rest[1..].starts_with(['/', '*']) {
-                self.at = self.text.len() - rest.len() + 1;
+                self.position = self.text.len() - rest.len() + 1;
                 name.push('/');
             } else if !name.ends_with('.') && self.peek()? != b'.' {
-                self.require(close)?;
+                self.expect_byte(close)?;
                 return Ok(name);
             }
         }
     }
 
     /// Reads a number or identifier as written, dropping any whitespace after its sign.
-    pub(super) fn literal(&mut self) -> Read<String> {
+    pub(super) fn literal(&mut self) -> ParseResult<String> {
         let mut text = self.word()?.to_owned();
         if text == "-" && matches!(self.peek()?, b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z') {
             text.push_str(self.word()?);
         }
         let is_number = text.trim_start_matches(['-', '.']).starts_with(|first: char| first.is_ascii_digit());
         if is_number && text.ends_with(['e', 'E']) && self.byte() == Some(b'+') {
-            self.at += 1;
+            self.position += 1;
             text.push('+');
             text.push_str(self.word()?);
         }
         Ok(text)
     }
 
-    pub(super) fn number(&mut self) -> Read<i32> {
-        let at = self.at;
+    pub(super) fn number(&mut self) -> ParseResult<i32> {
+        let position = self.position;
         let word = self.literal()?;
         let (sign, digits) = word.strip_prefix('-').map_or(("", word.as_str()), |digits| ("-", digits));
         let is_octal = digits.starts_with('0') && digits.bytes().all(|digit| matches!(digit, b'0'..=b'7'));
@@ -186,34 +186,34 @@ impl<'a> Reader<'a> {
             None if is_octal && self.dialect == Dialect::Protoc => i32::from_str_radix(&word, 8),
             None => word.parse(),
         };
-        number.or_else(|_| self.wrong_at(at, &format!("expected an integer, found {word}")))
+        number.or_else(|_| self.error_at(position, &format!("expected an integer, found {word}")))
     }
 
-    pub(super) fn is_at_quote(&mut self) -> Read<bool> {
+    pub(super) fn is_at_quote(&mut self) -> ParseResult<bool> {
         Ok(matches!(self.peek()?, b'"' | b'\''))
     }
 
     /// A string literal that is used as a name.
-    pub(super) fn quoted(&mut self) -> Read<String> {
+    pub(super) fn quoted(&mut self) -> ParseResult<String> {
         Ok(String::from_utf8_lossy(&self.quoted_bytes()?).into_owned())
     }
 
     /// Reads a string literal, concatenating adjacent ones.
-    pub(super) fn quoted_bytes(&mut self) -> Read<Vec<u8>> {
-        let start = self.at;
+    pub(super) fn quoted_bytes(&mut self) -> ParseResult<Vec<u8>> {
+        let start = self.position;
         let mut bytes = Vec::new();
         if !self.is_at_quote()? {
-            return self.wrong("expected a quoted string");
+            return self.error("expected a quoted string");
         }
         while self.is_at_quote()? {
             let quote = self.take()?;
             loop {
-                let rest = &self.text.as_bytes()[self.at..];
+                let rest = &self.text.as_bytes()[self.position..];
                 let Some(end) = rest.iter().position(|byte| *byte == quote || *byte == b'\\') else {
-                    return self.wrong_at(start, "unterminated string");
+                    return self.error_at(start, "unterminated string");
                 };
                 bytes.extend_from_slice(&rest[..end]);
-                self.at += end + 1;
+                self.position += end + 1;
                 if rest[end] == quote {
                     break;
                 }
@@ -225,9 +225,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Appends the bytes of the escape sequence whose backslash was read.
-    fn escape(&mut self, bytes: &mut Vec<u8>) -> Read<()> {
-        let Some(letter) = self.text[self.at..].chars().next() else {
-            return self.wrong("unexpected end of input");
+    fn escape(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
+        let Some(letter) = self.text[self.position..].chars().next() else {
+            return self.error("unexpected end of input");
         };
         let character = match letter {
             'x' | 'X' | '0'..='7' => {
@@ -240,7 +240,7 @@ impl<'a> Reader<'a> {
                 char::from_u32(code).unwrap_or_default()
             }
             _ => {
-                self.at += letter.len_utf8();
+                self.position += letter.len_utf8();
                 match letter {
                     'u' | 'U' if self.dialect == Dialect::Protoc => match self.unicode_escape(letter) {
                         Some(code) => {
@@ -264,14 +264,14 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn numeric_escape(&mut self, is_hexadecimal: bool) -> Read<u32> {
+    fn numeric_escape(&mut self, is_hexadecimal: bool) -> ParseResult<u32> {
         let (radix, digits_max) = if is_hexadecimal { (16, 2) } else { (8, 3) };
-        self.at += usize::from(is_hexadecimal);
-        let digits = self.text[self.at..].chars().take(digits_max);
+        self.position += usize::from(is_hexadecimal);
+        let digits = self.text[self.position..].chars().take(digits_max);
         let digits: Vec<u32> = digits.map_while(|digit| digit.to_digit(radix)).collect();
-        self.at += digits.len();
+        self.position += digits.len();
         if digits.is_empty() {
-            return self.wrong("expected hexadecimal digits after \\x");
+            return self.error("expected hexadecimal digits after \\x");
         }
         Ok(digits.iter().fold(0, |code, digit| code * radix + digit))
     }
@@ -279,18 +279,19 @@ impl<'a> Reader<'a> {
     /// The code point after `\u` or `\U`, joined with a following low surrogate. `None` if no valid digits follow.
     fn unicode_escape(&mut self, letter: char) -> Option<u32> {
         let text = self.text;
-        let code_at = |at: usize, length: usize| {
-            let digits =
-                text.get(at..at + length).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        let code_at = |position: usize, length: usize| {
+            let digits = text
+                .get(position..position + length)
+                .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
             u32::from_str_radix(digits?, 16).ok()
         };
         let length = if letter == 'u' { 4 } else { 8 };
-        let code = code_at(self.at, length).filter(|code| *code <= u32::from(char::MAX))?;
-        self.at += length;
-        let is_high_surrogate = (0xd800..0xdc00).contains(&code) && text[self.at..].starts_with("\\u");
-        match code_at(self.at + 2, 4).filter(|low| is_high_surrogate && (0xdc00..0xe000).contains(low)) {
+        let code = code_at(self.position, length).filter(|code| *code <= u32::from(char::MAX))?;
+        self.position += length;
+        let is_high_surrogate = (0xd800..0xdc00).contains(&code) && text[self.position..].starts_with("\\u");
+        match code_at(self.position + 2, 4).filter(|low| is_high_surrogate && (0xdc00..0xe000).contains(low)) {
             Some(low) => {
-                self.at += 6;
+                self.position += 6;
                 Some(0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00))
             }
             None => Some(code),

@@ -6,14 +6,15 @@
 use std::mem::{discriminant, take};
 
 use crate::json::model::{
-    ArrayRule, Combined, Criterion, Kept, Node, NodeId, Nodes, Notes, NumberRule, ObjectRule, Rule, StringRule,
+    Annotations, ArrayRule, Combined, Criterion, ModelBuilder, Node, NodeId, NumberRule, ObjectRule, Rule, StringRule,
+    UnprocessedKeyword,
 };
 
 /// Joins the constraints of two keywords. Returns `None` if the model exceeds a limit.
-pub(super) fn join(nodes: &mut Nodes, before: Node, next: Node) -> Option<Node> {
+pub(super) fn join(nodes: &mut ModelBuilder, before: Node, next: Node) -> Option<Node> {
     let (before, next) = match merge(before, next) {
         Ok(merged) => return Some(merged),
-        Err(apart) => apart,
+        Err(unmerged) => unmerged,
     };
     if is_implied(&before, Criterion::Any) && has_type_of(nodes, &before, &next) {
         return with_type(nodes, before, next);
@@ -27,40 +28,40 @@ pub(super) fn join(nodes: &mut Nodes, before: Node, next: Node) -> Option<Node> 
             add(nodes, &mut schemas, schema)?;
         }
     }
-    Some(Rule::Combined(Combined { criterion: Criterion::All, schemas, is_implied: true }).into())
+    Some(Rule::Combined(Combined { criterion: Criterion::All, schemas, is_implicit: true }).into())
 }
 
 /// Whether the node is an implicit combination, created by joining or by a list of types.
 pub(super) fn is_implied(node: &Node, criterion: Criterion) -> bool {
-    matches!(&node.rule, Rule::Combined(combined) if combined.is_implied && combined.criterion == criterion)
+    matches!(&node.rule, Rule::Combined(combined) if combined.is_implicit && combined.criterion == criterion)
 }
 
 /// Returns the branches of an implicit `allOf`, or else the schema itself.
-pub(super) fn schemas_of(nodes: &mut Nodes, mut node: Node) -> Option<Vec<NodeId>> {
+pub(super) fn schemas_of(nodes: &mut ModelBuilder, mut node: Node) -> Option<Vec<NodeId>> {
     match &mut node.rule {
-        Rule::Combined(combined) if combined.is_implied && combined.criterion == Criterion::All => {
+        Rule::Combined(combined) if combined.is_implicit && combined.criterion == Criterion::All => {
             Some(take(&mut combined.schemas))
         }
         _ => Some(vec![nodes.add(node)?]),
     }
 }
 
-fn has_type_of(nodes: &Nodes, types: &Node, node: &Node) -> bool {
+fn has_type_of(nodes: &ModelBuilder, types: &Node, node: &Node) -> bool {
     let Rule::Combined(types) = &types.rule else { return false };
     types.schemas.iter().any(|schema| discriminant(&nodes.get(*schema).rule) == discriminant(&node.rule))
 }
 
 /// Merges a node's constraints into the matching branch of a list of types.
-fn with_type(nodes: &mut Nodes, mut types: Node, node: Node) -> Option<Node> {
+fn with_type(nodes: &mut ModelBuilder, mut types: Node, node: Node) -> Option<Node> {
     let Rule::Combined(combined) = &mut types.rule else { return None };
     let mut schemas = take(&mut combined.schemas);
     let node = nodes.add(node)?;
     add(nodes, &mut schemas, node)?;
-    Some(Rule::Combined(Combined { criterion: Criterion::Any, schemas, is_implied: true }).into())
+    Some(Rule::Combined(Combined { criterion: Criterion::Any, schemas, is_implicit: true }).into())
 }
 
 /// Adds a schema to a list. An array, number, object or string schema is merged into the first one of the same type.
-fn add(nodes: &mut Nodes, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<()> {
+fn add(nodes: &mut ModelBuilder, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<()> {
     let rule = &nodes.get(schema).rule;
     let is_merged = matches!(rule, Rule::Array(_) | Rule::Number(_) | Rule::Object(_) | Rule::String(_));
     let kind = discriminant(rule);
@@ -83,34 +84,37 @@ fn merge(before: Node, next: Node) -> Result<Node, (Node, Node)> {
         (Rule::Object(one), Rule::Object(other)) => Rule::Object(Box::new(merged_objects(*one, *other))),
         (Rule::String(one), Rule::String(other)) => Rule::String(Box::new(merged_strings(*one, *other))),
         (one, other) => {
-            return Err((Node { rule: one, notes: before.notes }, Node { rule: other, notes: next.notes }));
+            return Err((
+                Node { rule: one, annotations: before.annotations },
+                Node { rule: other, annotations: next.annotations },
+            ));
         }
     };
-    let notes = match (before.notes, next.notes) {
-        (Some(before), Some(next)) => Some(Box::new(merged_notes(*before, *next))),
+    let annotations = match (before.annotations, next.annotations) {
+        (Some(before), Some(next)) => Some(Box::new(merged_annotations(*before, *next))),
         (before, next) => before.or(next),
     };
-    Ok(Node { rule, notes })
+    Ok(Node { rule, annotations })
 }
 
-fn merged_notes(before: Notes, next: Notes) -> Notes {
-    let mut kept: Vec<(String, Kept)> = before.kept;
-    kept.retain(|(name, _)| next.kept.iter().all(|(other, _)| other != name));
-    kept.extend(next.kept);
-    Notes {
+fn merged_annotations(before: Annotations, next: Annotations) -> Annotations {
+    let mut unprocessed: Vec<(String, UnprocessedKeyword)> = before.unprocessed;
+    unprocessed.retain(|(name, _)| next.unprocessed.iter().all(|(other, _)| other != name));
+    unprocessed.extend(next.unprocessed);
+    Annotations {
         id: next.id.or(before.id),
         title: next.title.or(before.title),
         description: next.description.or(before.description),
         default: next.default.or(before.default),
         read_only: next.read_only.or(before.read_only),
         write_only: next.write_only.or(before.write_only),
-        kept,
+        unprocessed,
     }
 }
 
 fn merged_strings(before: StringRule, next: StringRule) -> StringRule {
     StringRule {
-        is_required: before.is_required || next.is_required,
+        requires_type: before.requires_type || next.requires_type,
         min_length: next.min_length.or(before.min_length),
         max_length: next.max_length.or(before.max_length),
         pattern: next.pattern.or(before.pattern),
@@ -120,14 +124,14 @@ fn merged_strings(before: StringRule, next: StringRule) -> StringRule {
 
 fn merged_numbers(before: NumberRule, next: NumberRule) -> NumberRule {
     NumberRule {
-        is_required: before.is_required || next.is_required,
+        requires_type: before.requires_type || next.requires_type,
         is_integer: before.is_integer || next.is_integer,
         minimum: next.minimum.or(before.minimum),
         maximum: next.maximum.or(before.maximum),
         exclusive_minimum: next.exclusive_minimum.or(before.exclusive_minimum),
         exclusive_maximum: next.exclusive_maximum.or(before.exclusive_maximum),
-        is_above_minimum: false,
-        is_below_maximum: false,
+        is_minimum_exclusive: false,
+        is_maximum_exclusive: false,
         multiple_of: next.multiple_of.or(before.multiple_of),
     }
 }
@@ -138,7 +142,7 @@ fn merged_objects(before: ObjectRule, next: ObjectRule) -> ObjectRule {
     let mut patterns = before.patterns;
     patterns.extend(next.patterns);
     ObjectRule {
-        is_required: before.is_required || next.is_required,
+        requires_type: before.requires_type || next.requires_type,
         properties: before.properties.merged(next.properties),
         required,
         patterns,
@@ -148,14 +152,14 @@ fn merged_objects(before: ObjectRule, next: ObjectRule) -> ObjectRule {
         max_properties: next.max_properties.or(before.max_properties),
         dependencies: before.dependencies.merged(next.dependencies),
         schema_dependencies: before.schema_dependencies.merged(next.schema_dependencies),
-        names: next.names.or(before.names),
+        property_names: next.property_names.or(before.property_names),
         unevaluated: next.unevaluated.or(before.unevaluated),
     }
 }
 
 fn merged_arrays(before: ArrayRule, next: ArrayRule) -> ArrayRule {
-    let all = next.all.or(before.all);
-    let first = match (before.first, next.first) {
+    let all = next.items.or(before.items);
+    let first = match (before.prefix_items, next.prefix_items) {
         (Some(mut before), Some(next)) => {
             before.extend(next);
             Some(before)
@@ -163,13 +167,13 @@ fn merged_arrays(before: ArrayRule, next: ArrayRule) -> ArrayRule {
         (before, next) => before.or(next),
     };
     ArrayRule {
-        is_required: before.is_required || next.is_required,
+        requires_type: before.requires_type || next.requires_type,
         min_items: next.min_items.or(before.min_items),
         max_items: next.max_items.or(before.max_items),
         has_unique_items: before.has_unique_items || next.has_unique_items,
         allows_additional: all.is_some() || before.allows_additional && next.allows_additional,
-        all,
-        first,
+        items: all,
+        prefix_items: first,
         additional: next.additional.or(before.additional),
         contains: next.contains.or(before.contains),
         min_contains: next.min_contains.or(before.min_contains),

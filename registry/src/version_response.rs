@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use schemas::Kind;
+use schemas::SchemaKind;
 use schemas::document::Quoted;
 
 use crate::Registry;
 use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
-use crate::json::Object;
+use crate::json::ObjectBuilder;
 use crate::store::Version;
 
 /// A schema version to return to the client.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub(crate) struct VersionView {
     pub(crate) subject: String,
     pub(crate) version: u32,
     pub(crate) id: u32,
@@ -25,9 +25,9 @@ pub(crate) struct Found {
     pub(crate) tags: Vec<String>,
 }
 
-impl Found {
-    pub(crate) fn stored(subject: &str, version: &Version) -> Found {
-        Found {
+impl VersionView {
+    pub(crate) fn stored(subject: &str, version: &Version) -> VersionView {
+        VersionView {
             subject: subject.to_owned(),
             version: version.number,
             id: version.id,
@@ -37,16 +37,16 @@ impl Found {
         }
     }
 
-    fn write_record(&self, object: &mut Object) {
+    fn write_record(&self, object: &mut ObjectBuilder) {
         if let Some((timestamp_ms, is_deleted)) = self.record {
             object.value("ts", timestamp_ms).value("deleted", is_deleted);
         }
     }
 
     /// Clients that predate other schema types assume Avro when the type is absent, and some reject the field.
-    fn write_type(&self, object: &mut Object, request: &Request<'_>) {
+    fn write_type(&self, object: &mut ObjectBuilder, request: &Request<'_>) {
         let schema_type = &self.definition.schema_type;
-        if *schema_type != SchemaType::Known(Kind::Avro) || request.accepts_unknown_properties {
+        if *schema_type != SchemaType::Supported(SchemaKind::Avro) || request.accepts_unknown_properties {
             object.text("schemaType", schema_type.name());
         }
     }
@@ -54,28 +54,28 @@ impl Found {
     /// Serializes the version with its fields in the same order as Confluent Schema Registry.
     pub(crate) fn json(&self, text: &str, request: &Request<'_>, aliases: &[&str]) -> String {
         let definition = &self.definition;
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         object.text("subject", &self.subject).value("version", self.version).value("id", self.id);
         self.write_type(object.value("guid", Quoted(&definition.guid.to_string())), request);
-        object.list("references", &definition.references).maybe("metadata", definition.metadata.as_ref());
+        object.list("references", &definition.references).optional("metadata", definition.metadata.as_ref());
         self.write_record(object.text("schema", text).list("schemaTags", &self.tags));
         object.list("aliases", aliases.iter().map(|alias| Quoted(alias)));
-        object.maybe("ruleSet", definition.rules.as_ref()).end()
+        object.optional("ruleSet", definition.rules.as_ref()).finish()
     }
 
     /// Serializes the response to a registration.
-    pub(crate) fn registered_json(&self, text: &str, request: &Request<'_>) -> String {
+    pub(crate) fn registration_json(&self, text: &str, request: &Request<'_>) -> String {
         let definition = &self.definition;
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         object.value("id", self.id).value("version", self.version);
         self.write_type(object.value("guid", Quoted(&definition.guid.to_string())), request);
-        object.list("references", &definition.references).maybe("metadata", definition.metadata.as_ref());
-        self.write_record(object.maybe("ruleSet", definition.rules.as_ref()).text("schema", text));
-        object.end()
+        object.list("references", &definition.references).optional("metadata", definition.metadata.as_ref());
+        self.write_record(object.optional("ruleSet", definition.rules.as_ref()).text("schema", text));
+        object.finish()
     }
 
     /// Serializes the response to a lookup by ID or GUID. The version is included if the request named a subject.
-    pub(crate) fn known_json(
+    pub(crate) fn by_id_json(
         &self,
         text: &str,
         request: &Request<'_>,
@@ -83,34 +83,34 @@ impl Found {
         max_id: Option<u32>,
     ) -> String {
         let definition = &self.definition;
-        let mut object = Object::new();
+        let mut object = ObjectBuilder::new();
         if has_subject {
             object.text("subject", &self.subject).value("version", self.version);
         }
         self.write_type(object.value("guid", Quoted(&definition.guid.to_string())), request);
         object.text("schema", text).list("references", &definition.references);
-        object.maybe("metadata", definition.metadata.as_ref()).maybe("ruleSet", definition.rules.as_ref());
-        self.write_record(object.list("schemaTags", &self.tags).maybe("maxId", max_id));
-        object.end()
+        object.optional("metadata", definition.metadata.as_ref()).optional("ruleSet", definition.rules.as_ref());
+        self.write_record(object.list("schemaTags", &self.tags).optional("maxId", max_id));
+        object.finish()
     }
 }
 
 impl Registry {
     /// Returns the schema text in the requested format. A format that the schema type does not support is ignored.
-    pub(crate) fn formatted(&self, found: &Found, format: Option<&str>) -> Result<String, Error> {
-        let text = &found.definition.text;
+    pub(crate) fn formatted(&self, view: &VersionView, format: Option<&str>) -> Result<String, Error> {
+        let text = &view.definition.text;
         let Some(format) = format else { return Ok(text.to_string()) };
-        let schema = self.schemas.schema(&self.store, &found.subject, &found.definition);
-        let schema = schema.map_err(|why| Error::invalid_schema(&why.to_string()))?;
+        let schema = self.schemas.schema(&self.store, &view.subject, &view.definition);
+        let schema = schema.map_err(|error| Error::invalid_schema(&error.to_string()))?;
         Ok(schema.formatted_text(format).unwrap_or_else(|| text.to_string()))
     }
 
     pub(crate) fn version_response(
         &self,
-        found: &Found,
+        view: &VersionView,
         request: &Request<'_>,
         format: Option<&str>,
     ) -> Result<Response, Error> {
-        Ok(Response::json(found.json(&self.formatted(found, format)?, request, &[])))
+        Ok(Response::json(view.json(&self.formatted(view, format)?, request, &[])))
     }
 }

@@ -1,14 +1,14 @@
 //! Test harness that drives a registry and its topic as a broker would.
 
-use registry::{Level, Outcome, Record, Registry, Request, Settings};
+use registry::{CompatibilityLevel, Outcome, Record, Registry, Request, Settings};
 
-pub(crate) struct Node {
+pub(crate) struct TestRegistry {
     pub(crate) registry: Registry,
     pub(crate) topic: Vec<Record>,
 }
 
 fn empty() -> Registry {
-    Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: Level::Backward })
+    Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: CompatibilityLevel::Backward })
 }
 
 /// Builds a registry by replaying the topic from the start.
@@ -26,7 +26,7 @@ pub(crate) fn compacted(topic: &[Record]) -> Vec<Record> {
     (0..topic.len()).filter(|at| is_last(*at) && topic[*at].value.is_some()).map(|at| topic[at].clone()).collect()
 }
 
-pub(crate) fn ask(registry: &Registry, method: &str, url: &str, body: &str, leads: bool) -> Outcome {
+pub(crate) fn handle_request(registry: &Registry, method: &str, url: &str, body: &str, is_leader: bool) -> Outcome {
     let (path, query) = url.split_once('?').unwrap_or((url, ""));
     let request = Request {
         method,
@@ -38,10 +38,10 @@ pub(crate) fn ask(registry: &Registry, method: &str, url: &str, body: &str, lead
         body: body.as_bytes(),
         may_read: None,
     };
-    registry.handle(&request, leads)
+    registry.handle(&request, is_leader)
 }
 
-impl Node {
+impl TestRegistry {
     /// The keys and values from offset `from` on.
     pub(crate) fn written(&self, from: usize) -> Vec<String> {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
@@ -49,25 +49,25 @@ impl Node {
         self.topic[from..].iter().map(|record| format!("{}\t{}", text(&record.key), value(&record.value))).collect()
     }
 
-    pub(crate) fn new() -> Node {
-        Node { registry: empty(), topic: Vec::new() }
+    pub(crate) fn new() -> TestRegistry {
+        TestRegistry { registry: empty(), topic: Vec::new() }
     }
 
     /// Sends a request, applies its records and returns the response.
     pub(crate) fn send(&mut self, method: &str, url: &str, body: &str) -> (u16, String) {
-        let answer = match ask(&self.registry, method, url, body, true) {
-            Outcome::Answer(answer) => answer,
-            Outcome::Write { records, answer } => {
+        let response = match handle_request(&self.registry, method, url, body, true) {
+            Outcome::Respond(response) => response,
+            Outcome::Write { records, response } => {
                 assert!(!records.is_empty());
                 for record in records {
                     let offset = self.topic.len().try_into().unwrap();
                     self.registry.apply(offset, 0, &record.key, record.value.as_deref());
                     self.topic.push(record);
                 }
-                answer
+                response
             }
-            Outcome::Leader => panic!("{method} {url} was refused by the leader"),
+            Outcome::ForwardToLeader => panic!("{method} {url} was refused by the leader"),
         };
-        (answer.status, answer.body)
+        (response.status, response.body)
     }
 }

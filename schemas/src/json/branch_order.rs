@@ -8,12 +8,12 @@ use crate::document::Value;
 
 /// The sort key of a schema. The sort is stable.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
+struct SortKey {
     kind: Kind,
-    notes: [Option<String>; 3],
+    annotations: [Option<String>; 3],
     /// Shorter lists sort first.
     names: Vec<(usize, Vec<String>)>,
-    schemas: (usize, Vec<Rc<Key>>),
+    schemas: (usize, Vec<Rc<SortKey>>),
 }
 
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,9 +38,9 @@ enum Kind {
 
 /// Memoized sort keys. A schema's key includes the keys of its subschemas.
 #[derive(Default)]
-pub(super) struct Keys(HashMap<NodeId, Rc<Key>>);
+pub(super) struct SortKeys(HashMap<NodeId, Rc<SortKey>>);
 
-impl Keys {
+impl SortKeys {
     /// Returns the schemas in Confluent's order.
     pub(super) fn sorted(&mut self, model: &Model, schemas: &[NodeId]) -> Vec<NodeId> {
         let mut schemas = schemas.to_vec();
@@ -48,7 +48,7 @@ impl Keys {
         schemas
     }
 
-    fn key(&mut self, model: &Model, id: NodeId) -> Rc<Key> {
+    fn key(&mut self, model: &Model, id: NodeId) -> Rc<SortKey> {
         if let Some(key) = self.0.get(&id) {
             return Rc::clone(key);
         }
@@ -59,13 +59,13 @@ impl Keys {
 }
 
 /// Returns the indexes of the models, sorted by their root schemas.
-pub(super) fn places(models: &[Model]) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..models.len()).collect();
-    places.sort_by_cached_key(|place| Keys::default().key(&models[*place], models[*place].root));
-    places
+pub(super) fn sorted_indexes(models: &[Model]) -> Vec<usize> {
+    let mut indexes: Vec<usize> = (0..models.len()).collect();
+    indexes.sort_by_cached_key(|index| SortKeys::default().key(&models[*index], models[*index].root));
+    indexes
 }
 
-fn key(keys: &mut Keys, model: &Model, id: NodeId) -> Key {
+fn key(keys: &mut SortKeys, model: &Model, id: NodeId) -> SortKey {
     let mut key = |id: NodeId| keys.key(model, id);
     let (kind, names, schemas) = match &model.node(id).rule {
         Rule::True => (Kind::True, vec![], vec![]),
@@ -77,11 +77,11 @@ fn key(keys: &mut Keys, model: &Model, id: NodeId) -> Key {
         Rule::Number(_) => (Kind::Number, vec![], vec![]),
         Rule::Object(object) => {
             let properties = object.properties.iter().map(|(name, _)| name.to_owned());
-            (Kind::Object, vec![counted(properties), counted(object.required.iter().cloned())], vec![])
+            (Kind::Object, vec![sorted_with_len(properties), sorted_with_len(object.required.iter().cloned())], vec![])
         }
-        Rule::Array(array) => (Kind::Array, vec![], array.all.iter().map(|all| key(*all)).collect()),
-        Rule::Enum(values) => (Kind::Enum, vec![counted(values.iter().map(shown))], vec![]),
-        Rule::Const(value) => (Kind::Const, vec![counted(std::iter::once(shown(value)))], vec![]),
+        Rule::Array(array) => (Kind::Array, vec![], array.items.iter().map(|all| key(*all)).collect()),
+        Rule::Enum(values) => (Kind::Enum, vec![sorted_with_len(values.iter().map(display_value))], vec![]),
+        Rule::Const(value) => (Kind::Const, vec![sorted_with_len(std::iter::once(display_value(value)))], vec![]),
         Rule::Not(schema) => (Kind::Not, vec![], vec![key(*schema)]),
         Rule::If(rule) => {
             let schemas = [rule.condition, rule.then, rule.otherwise];
@@ -91,22 +91,24 @@ fn key(keys: &mut Keys, model: &Model, id: NodeId) -> Key {
             let mut schemas: Vec<_> = combined.schemas.iter().map(|schema| key(*schema)).collect();
             schemas.sort();
             let criterion = std::iter::once(combined.criterion.keyword().to_owned());
-            (Kind::Combined, vec![counted(criterion)], schemas)
+            (Kind::Combined, vec![sorted_with_len(criterion)], schemas)
         }
         // Do not follow references, which may be cyclic.
         Rule::Reference(_) | Rule::MetaSchema(_) => (Kind::Reference, vec![], vec![]),
     };
-    let notes = model.node(id).notes.as_deref();
-    let notes = notes.map(|notes| [notes.title.clone(), notes.description.clone(), notes.default.as_ref().map(shown)]);
-    Key { kind, notes: notes.unwrap_or_default(), names, schemas: (schemas.len(), schemas) }
+    let annotations = model.node(id).annotations.as_deref();
+    let annotations = annotations.map(|annotations| {
+        [annotations.title.clone(), annotations.description.clone(), annotations.default.as_ref().map(display_value)]
+    });
+    SortKey { kind, annotations: annotations.unwrap_or_default(), names, schemas: (schemas.len(), schemas) }
 }
 
-fn counted(names: impl Iterator<Item = String>) -> (usize, Vec<String>) {
+fn sorted_with_len(names: impl Iterator<Item = String>) -> (usize, Vec<String>) {
     let mut names: Vec<String> = names.collect();
     names.sort_unstable();
     (names.len(), names)
 }
 
-fn shown(value: &Value) -> String {
+fn display_value(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

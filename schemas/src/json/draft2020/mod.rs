@@ -1,0 +1,211 @@
+//! Parses drafts 2019-09 and 2020-12 as Confluent does, applying the rules of 2020-12 to both.
+//!
+//! A reference target is parsed once, when the definitions around the reference are closed. An earlier reference gets
+//! a copy of the target in its state at that time. This matters because Confluent's comparison distinguishes identical
+//! schemas from merely equal ones.
+
+mod join;
+mod keywords;
+mod resolver;
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::rc::Rc;
+
+use super::documents::Documents;
+use super::location::Location;
+use super::model::{Model, ModelBuilder, Node, NodeId, Reference, Rule, TOO_LARGE_MESSAGE};
+use crate::SchemaError;
+use crate::document::Value;
+use resolver::{RefResolver, Target};
+
+/// Nested definitions resolve their references individually up to this depth. Deeper ones leave them to the enclosing
+/// level.
+const RESOLVE_DEPTH_MAX: usize = 3;
+
+/// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
+const INLINED_DEPTH_MAX: usize = 64;
+
+/// Once a model is this large, references to one schema share a node. Until then each gets a copy, as in the registry's
+/// library; the difference shows only in how often a finding within a cycle is reported.
+const COPIES_MAX_BYTES: usize = 1 << 20;
+
+/// The context in which a schema's references are resolved.
+#[derive(Clone)]
+struct Scope {
+    document: usize,
+    /// The URI that references are relative to.
+    base: Rc<str>,
+}
+
+/// An unresolved reference.
+struct UnresolvedRef {
+    reference: NodeId,
+    uri: Rc<str>,
+}
+
+struct Parser<'a> {
+    targets: RefResolver<'a>,
+    nodes: ModelBuilder,
+    /// The reference targets parsed so far, by URI.
+    parsed: HashMap<Rc<str>, Node>,
+    /// The URIs of the schemas whose parsing has started.
+    started: HashSet<Rc<str>>,
+    unresolved: VecDeque<UnresolvedRef>,
+    /// Maps the placeholder of each reference to its target, which is created later.
+    resolved_targets: HashMap<NodeId, NodeId>,
+    /// The latest copy of each schema in `read`.
+    copies: HashMap<Rc<str>, NodeId>,
+    resolve_depth: usize,
+    /// The current nesting depth of the parser.
+    depth: usize,
+}
+
+/// A schema whose references are being resolved.
+#[derive(Default)]
+struct ResolveFrame {
+    /// Within this step, all references to a URI share one node.
+    shared: HashMap<Rc<str>, NodeId>,
+    /// The reference that led to this schema, and the schema.
+    pending_target: Option<(NodeId, Node)>,
+}
+
+/// Builds the model of the root document.
+pub(super) fn read(documents: &Documents, nodes: ModelBuilder) -> Result<Model, SchemaError> {
+    let (targets, scope) = RefResolver::new(documents)?;
+    let mut parser = Parser {
+        targets,
+        nodes,
+        parsed: HashMap::new(),
+        started: HashSet::new(),
+        unresolved: VecDeque::new(),
+        resolved_targets: HashMap::new(),
+        copies: HashMap::new(),
+        resolve_depth: 0,
+        depth: 0,
+    };
+    let location = Location::root("#");
+    let uri =
+        parser.targets.resolve("#", &parser.targets.enter_scope(&documents.root, &scope, &location)?, &location)?;
+    let node = parser.schema(&documents.root, &scope, &location, Some(&uri))?;
+    parser.resolve_references()?;
+    // Confluent's library parses all of a referenced document, so errors in its unreferenced parts are reported too.
+    while let Some(uri) = parser.targets.referenced_documents.pop() {
+        if !parser.parsed.contains_key(&uri)
+            && let Target::Schema(value, scope) = parser.targets.find(&uri)?
+        {
+            parser.schema(value, &scope, &Location::root(&uri), Some(&uri))?;
+            parser.resolve_references()?;
+        }
+    }
+    let root = parser.add(node, &location)?;
+    let resolved_targets = parser.resolved_targets;
+    Ok(parser.nodes.finish_with_targets(root, &resolved_targets))
+}
+
+impl<'a> Parser<'a> {
+    fn add(&mut self, node: Node, location: &Location<'_>) -> Result<NodeId, SchemaError> {
+        self.nodes.add(node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))
+    }
+
+    /// Parses a schema. `uri` is set if references may address it.
+    fn schema(
+        &mut self,
+        value: &'a Value,
+        enclosing: &Scope,
+        location: &Location<'_>,
+        uri: Option<&Rc<str>>,
+    ) -> Result<Node, SchemaError> {
+        self.started.extend(uri.cloned());
+        self.depth += 1;
+        let node = match value {
+            Value::Bool(true) => Rule::True.into(),
+            Value::Bool(false) => Rule::False.into(),
+            Value::Object(members) => {
+                let scope = self.targets.enter_scope(value, enclosing, location)?;
+                keywords::read(self, members, &scope, location, uri)?
+            }
+            other => return Err(location.not_a_schema(other)),
+        };
+        self.depth -= 1;
+        if let Some(uri) = uri {
+            self.copies.remove(uri);
+            self.parsed.insert(Rc::clone(uri), node.clone());
+        }
+        Ok(node)
+    }
+
+    /// Inlines the target of a `$dynamicRef`, as Confluent's library does. A recursive one, on which the library
+    /// fails, stays a reference.
+    fn inlined(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
+        let uri = self.targets.resolve(text, scope, location)?;
+        if let Some(node) = self.parsed.get(&uri) {
+            self.nodes.charge_copy(node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?;
+            return Ok(node.clone());
+        }
+        if self.started.contains(&uri) || self.depth > INLINED_DEPTH_MAX {
+            return self.reference(text, scope, location);
+        }
+        match self.targets.find(&uri)? {
+            Target::Schema(value, scope) => {
+                self.targets.documents.charge_copy(value)?;
+                self.schema(value, &scope, &Location::root(&uri), Some(&uri))
+            }
+            Target::MetaSchema(draft) => Ok(Rule::MetaSchema(draft.into()).into()),
+        }
+    }
+
+    fn reference(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
+        let uri = self.targets.resolve(text, scope, location)?;
+        let target = self.add(Rule::Empty.into(), location)?;
+        let text = uri.strip_prefix(resolver::NO_BASE).unwrap_or(&uri).to_owned();
+        self.unresolved.push_back(UnresolvedRef { reference: target, uri });
+        Ok(Rule::Reference(Box::new(Reference { text, target })).into())
+    }
+
+    /// Resolves the open references, parsing their targets if necessary.
+    fn resolve_references(&mut self) -> Result<(), SchemaError> {
+        // The target of a reference is read on top of the current stack, so deep definitions leave it to an outer call.
+        if self.resolve_depth == RESOLVE_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {
+            return Ok(());
+        }
+        self.resolve_depth += 1;
+        let mut deferred = VecDeque::new();
+        let mut frames = vec![ResolveFrame::default()];
+        while let Some(frame) = frames.last_mut() {
+            let Some(unresolved) = self.unresolved.pop_front() else {
+                if let Some((reference, node)) = frames.pop().and_then(|frame| frame.pending_target) {
+                    let target = self.add(node, &Location::root("#"))?;
+                    self.resolved_targets.insert(reference, target);
+                }
+                continue;
+            };
+            let location = Location::root(&unresolved.uri);
+            if let Some(target) = frame.shared.get(&unresolved.uri) {
+                self.resolved_targets.insert(unresolved.reference, *target);
+            } else if let Some(node) = self.parsed.get(&unresolved.uri) {
+                let target =
+                    match self.copies.get(&unresolved.uri).filter(|_| self.nodes.spent_bytes() > COPIES_MAX_BYTES) {
+                        Some(copy) => *copy,
+                        None => self.nodes.add(node.clone()).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?,
+                    };
+                self.copies.insert(Rc::clone(&unresolved.uri), target);
+                frame.shared.insert(Rc::clone(&unresolved.uri), target);
+                self.resolved_targets.insert(unresolved.reference, target);
+            } else if self.started.contains(&unresolved.uri) {
+                deferred.push_back(unresolved);
+            } else {
+                let node = match self.targets.find(&unresolved.uri)? {
+                    Target::Schema(value, scope) => self.schema(value, &scope, &location, Some(&unresolved.uri))?,
+                    Target::MetaSchema(draft) => Rule::MetaSchema(draft.into()).into(),
+                };
+                frames.push(ResolveFrame {
+                    pending_target: Some((unresolved.reference, node)),
+                    ..ResolveFrame::default()
+                });
+            }
+        }
+        self.unresolved = deferred;
+        self.resolve_depth -= 1;
+        Ok(())
+    }
+}
