@@ -17,16 +17,16 @@ fn main() -> io::Result<()> {
 /// Removes lines that contain only a comment. Assumes that no multi-line string in a script has a line that looks like
 /// one.
 fn without_comments(text: &str) -> String {
-    let (mut kept, mut is_inside) = (String::with_capacity(text.len()), false);
+    let (mut kept, mut in_comment) = (String::with_capacity(text.len()), false);
     for line in text.lines() {
-        let words = line.trim();
+        let trimmed = line.trim();
         // A type annotation comment may be followed by code on the same line.
-        let begins = words.starts_with("/*") && words.find("*/").is_none_or(|end| end + 2 == words.len());
-        if !(is_inside || begins || words.starts_with("//")) {
+        let opens_comment = trimmed.starts_with("/*") && trimmed.find("*/").is_none_or(|end| end + 2 == trimmed.len());
+        if !(in_comment || opens_comment || trimmed.starts_with("//")) {
             kept.push_str(line);
             kept.push('\n');
         }
-        is_inside = (is_inside || begins) && !words.ends_with("*/");
+        in_comment = (in_comment || opens_comment) && !trimmed.ends_with("*/");
     }
     kept
 }

@@ -5,7 +5,7 @@ mod faults;
 use std::time::Duration;
 
 use client::Target;
-use load::{Length, Workload};
+use load::{RunLength, Workload};
 
 use crate::Outcome;
 use crate::contender::Trio;
@@ -41,8 +41,8 @@ impl Part {
             // Includes broker startup.
             Part::Idle => REST + IDLE + Duration::from_secs(10),
             Part::Load(workload) => match workload.length {
-                Length::Time(length) => workload.warmup + length,
-                Length::Records(_) | Length::Everything => PIECE * 5,
+                RunLength::Time(length) => workload.warmup + length,
+                RunLength::Records(_) | RunLength::Everything => PIECE * 5,
             },
             Part::Fault(Fault::Restarts) => Duration::from_secs(40),
             Part::Fault(_) => Duration::from_secs(25),

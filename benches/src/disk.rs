@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::Acks;
-use load::{Length, Produce, Workload};
+use load::{ProducerSettings, RunLength, Workload};
 use protocol::records::BatchBuilder;
 
 use crate::measure::{Measure, Numbers};
@@ -39,7 +39,7 @@ impl Writing {
 
 /// Returns the size of a real full batch, which is not page-aligned. Aligned writes use larger pages and are about a
 /// sixth faster.
-fn full_batch_bytes(produce: &Produce) -> usize {
+fn full_batch_bytes(produce: &ProducerSettings) -> usize {
     let value = vec![0; produce.values.bytes()];
     let mut batch = BatchBuilder::new(0);
     while batch.is_empty() || batch.size_estimate() + value.len() < produce.batch_bytes {
@@ -53,7 +53,7 @@ fn full_batch_bytes(produce: &Produce) -> usize {
 /// # Errors
 /// I/O errors, or `InvalidInput` unless this is a timed produce workload that creates its topic.
 pub(crate) async fn measure(directory: &Path, workload: &Workload) -> io::Result<Numbers> {
-    let (Some(writing), Length::Time(length)) = (Writing::of(workload), workload.length) else {
+    let (Some(writing), RunLength::Time(length)) = (Writing::of(workload), workload.length) else {
         return Err(io::ErrorKind::InvalidInput.into());
     };
     let files = tempfile::tempdir_in(directory)?;

@@ -3,7 +3,7 @@
 use std::future::pending;
 
 use client::Target;
-use load::{Latency, Phase, Progress, Side, Summary, Workload};
+use load::{ClientSummary, Latency, Phase, Progress, Summary, Workload};
 
 use crate::Outcome;
 use crate::measure::{Measure, Numbers};
@@ -76,7 +76,7 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     Ok(numbers)
 }
 
-fn side_numbers(side: &Side) -> Numbers {
+fn side_numbers(side: &ClientSummary) -> Numbers {
     Numbers::from([
         (Measure::MbPerSecond, side.megabytes_per_second),
         (Measure::RecordsPerSecond, side.records_per_second),

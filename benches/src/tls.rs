@@ -9,7 +9,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use client::Target;
-use load::{Length, Workload};
+use load::{RunLength, Workload};
 
 use crate::Outcome;
 use crate::contender::Contender;
@@ -40,8 +40,8 @@ impl OverTls {
     pub(crate) fn estimate(&self) -> Duration {
         match self {
             OverTls::Load(workload) => match workload.length {
-                Length::Time(length) => workload.warmup + length,
-                Length::Records(_) | Length::Everything => PIECE * 5,
+                RunLength::Time(length) => workload.warmup + length,
+                RunLength::Records(_) | RunLength::Everything => PIECE * 5,
             },
             OverTls::CatchUp { .. } => Duration::from_secs(5),
             OverTls::Visits { length, .. } => *length,

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use client::Target;
-use load::{Length, Workload};
+use load::{RunLength, Workload};
 
 use crate::Outcome;
 use crate::measure::{Measure, Numbers};
@@ -18,8 +18,8 @@ const BETTER: f64 = 1.05;
 /// a workload that reads a whole backlog, each pass is one interval.
 pub(crate) async fn warm(workload: &Workload, target: &Target, piece: Duration, limit: Duration) -> Outcome<Duration> {
     let length = match workload.length {
-        Length::Everything => Length::Everything,
-        Length::Time(_) | Length::Records(_) => Length::Time(piece),
+        RunLength::Everything => RunLength::Everything,
+        RunLength::Time(_) | RunLength::Records(_) => RunLength::Time(piece),
     };
     let piece = Workload { warmup: Duration::ZERO, length, ..workload.clone() };
     let is_paced = workload.produce.as_ref().is_some_and(|produce| produce.rate.is_some());

@@ -10,7 +10,7 @@ use client::{
     ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, Isolation, StartOffset, TopicPartition,
     list_offsets,
 };
-use readable::{Coordinator, Filter, Part, Sought, csv};
+use readable::{Coordinator, Filter, FilterInput, Part, csv};
 use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -138,11 +138,11 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         if args.read.topics.len() > 1 {
             return Err(Failure::Usage("CSV output has no topic column; consume one topic at a time".into()));
         }
-        say_data(csv::HEAD)?;
+        say_data(csv::HEADER_ROW)?;
     }
     let scope = if io::stdout().is_terminal() { LogicalScope::All } else { LogicalScope::Decimals };
     let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
-        let mut decode = |scope| match Coordinator::of_topic(&record.topic) {
+        let mut decode = |scope| match Coordinator::for_topic(&record.topic) {
             Some(coordinator) => Ok(of_coordinator(coordinator, record)),
             None => decoder.decoded(record, scope),
         };
@@ -181,9 +181,9 @@ fn of_coordinator(coordinator: Coordinator, record: &FetchedRecord) -> Option<Fe
     Some(FetchedRecord { key: Some(read.key.into()), value, ..record.clone() })
 }
 
-fn sought(record: &FetchedRecord) -> Sought<'_> {
+fn sought(record: &FetchedRecord) -> FilterInput<'_> {
     let headers = record.headers.iter().map(|(name, value)| (name.into(), part(value))).collect();
-    Sought { key: part(&record.key), value: part(&record.value), headers }
+    FilterInput { key: part(&record.key), value: part(&record.value), headers }
 }
 
 fn part(bytes: &Option<Bytes>) -> Option<Part<'_>> {

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use client::Target;
 use security::Mechanism;
-use snippets::{Access, Login};
+use snippets::{ClientAuthn, ConnectionSettings};
 
 use crate::faces::Properties;
 use crate::failure::{Failure, Outcome};
@@ -33,18 +33,18 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
                     .into(),
             ));
         }
-        Some(login) => Login::Password { mechanism: login.mechanism().name(), user: login.user() },
-        None if tls.is_some() && has_certificate(properties) => Login::Certificate,
-        None => Login::Nothing,
+        Some(login) => ClientAuthn::Password { mechanism: login.mechanism().name(), user: login.user() },
+        None if tls.is_some() && has_certificate(properties) => ClientAuthn::Certificate,
+        None => ClientAuthn::None,
     };
     let brokers: Vec<String> = target.bootstrap.split(',').map(|broker| broker.trim().to_owned()).collect();
     let authority = tls.as_ref().and_then(|_| authority(properties));
     let (has_tls, topic) = (tls.is_some(), args.topic.as_str());
-    let access = Access { brokers: &brokers, has_tls, login, authority: authority.as_deref(), topic };
+    let access = ConnectionSettings { brokers: &brokers, has_tls, authn: login, ca_pem: authority.as_deref(), topic };
     let wanted = snippets::all(&access).into_iter().find(|snippet| snippet.name == args.client);
     let text = wanted.map(|snippet| snippet.text).unwrap_or_default();
     say(&text)?;
-    let left = left_to_do(&text, properties, access.authority.is_some());
+    let left = left_to_do(&text, properties, access.ca_pem.is_some());
     if !left.is_empty() {
         // Use standard error, so that redirected output contains only the snippet.
         eprintln!("\nottla: next steps: {}", left.join("; "));

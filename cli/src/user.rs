@@ -216,7 +216,7 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
         _ => read_text(file)?,
     };
     let invalid = |cause: &str| Err(Failure::Input(format!("{}: {cause}", file.display())));
-    let password = declared::without_blank_end(&text);
+    let password = declared::trim_trailing_blank_lines(&text);
     if declared::is_blank(password) {
         return invalid("the password is empty");
     }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::{Cluster, Connection};
-use declared::{DeclaredLogin, DeclaredRule, DeclaredUser, SecretText};
+use declared::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, SecretText};
 use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
@@ -98,13 +98,13 @@ fn report(done: &Applied, dry_run: bool) -> Outcome {
 
 async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> Applied {
     // The principal of a TLS client is its certificate's full subject.
-    let name = match declared.login {
-        DeclaredLogin::Certificate => format!("CN={}", declared.name),
+    let name = match declared.authentication {
+        DeclaredAuthentication::Certificate => format!("CN={}", declared.name),
         _ => declared.name.clone(),
     };
     let mut done = Applied {
         user: format!("User:{name}"),
-        source: declared.place.to_string(),
+        source: declared.location.to_string(),
         changes: Vec::new(),
         password: None,
         error: None,
@@ -128,10 +128,10 @@ async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> App
 
 async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done: &mut Applied) -> Outcome {
     let name = &declared.name;
-    match &declared.login {
-        DeclaredLogin::Certificate | DeclaredLogin::Elsewhere => Ok(()),
+    match &declared.authentication {
+        DeclaredAuthentication::Certificate | DeclaredAuthentication::Unspecified => Ok(()),
         // The current password cannot be compared, so it is always set.
-        DeclaredLogin::PasswordOfSecret { secret, password: Some(password) } => {
+        DeclaredAuthentication::PasswordFromSecret { secret, password: Some(password) } => {
             let password = plain(secret, password)?;
             done.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));
             if dry_run {
@@ -140,12 +140,12 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
             user::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await
         }
         _ if user::exists(cluster, name).await? => Ok(()),
-        DeclaredLogin::PasswordOfSecret { secret, password: None } => Err(Failure::Input(format!(
+        DeclaredAuthentication::PasswordFromSecret { secret, password: None } => Err(Failure::Input(format!(
             "the password is in secret {secret}, which is not in the input; add its file, or run `ottla user \
              create --password-file - {}` and apply again",
             ShellOperand(name)
         ))),
-        DeclaredLogin::Password => {
+        DeclaredAuthentication::GeneratedPassword => {
             done.changes.push("generate a SCRAM-SHA-512 password".into());
             if !dry_run {
                 let password = user::make_password()?;
@@ -174,7 +174,7 @@ fn plain(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
     })
 }
 
-async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool, done: &mut Applied) -> Outcome {
+async fn rule(connection: &Connection, declared: &[DeclaredAcl], dry_run: bool, done: &mut Applied) -> Outcome {
     let mut wanted = BTreeSet::new();
     for rule in declared {
         wanted.extend(rules(rule, &done.user)?);
@@ -202,8 +202,8 @@ async fn rule(connection: &Connection, declared: &[DeclaredRule], dry_run: bool,
 }
 
 /// Expands a declared rule into one ACL per operation.
-fn rules(declared: &DeclaredRule, principal: &str) -> Result<Vec<Rule>, Failure> {
-    let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.place));
+fn rules(declared: &DeclaredAcl, principal: &str) -> Result<Vec<Rule>, Failure> {
+    let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.location));
     // The parser also accepts Strimzi's spelling, such as `transactionalId`.
     let resource =
         Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("unknown resource type {}", declared.kind)))?;

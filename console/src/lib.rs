@@ -70,7 +70,7 @@ mod tests {
     const MAX_BYTES: usize = 150_000;
 
     #[test]
-    fn the_page_finds_what_it_loads_and_asks_nobody_else() {
+    fn assets_are_all_used_small_and_self_contained() {
         for asset in ASSETS {
             let name = asset.path.rsplit('/').next().unwrap_or_default();
             let is_loaded = |other: &&Asset| other.path != asset.path && other.text.contains(name);

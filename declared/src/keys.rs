@@ -3,10 +3,10 @@
 use crate::yaml::{Node, Value};
 
 /// An error: the line number and a one-sentence message.
-pub(crate) type Mistake = (usize, String);
+pub(crate) type LineError = (usize, String);
 
 /// The section in which each key of a Strimzi resource belongs, used to explain wrongly indented keys.
-pub(crate) type Homes = &'static [(&'static str, &'static [&'static str])];
+pub(crate) type KeySections = &'static [(&'static str, &'static [&'static str])];
 
 /// The known name that `name` is probably a misspelling of, ignoring case.
 pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
@@ -19,11 +19,11 @@ pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
 }
 
 /// Builds the error message for a key that is not in `known`.
-pub(crate) fn unknown(key: &str, known: &[&str], homes: Homes) -> String {
-    let home = homes.iter().find(|(_, keys)| keys.contains(&key));
-    let hint = match (home, nearest(key, known)) {
-        (Some((home, _)), _) => format!("; it belongs {home}, check its indentation"),
-        (None, Some(meant)) => format!("; did you mean {meant}?"),
+pub(crate) fn unknown_key_message(key: &str, known: &[&str], sections: KeySections) -> String {
+    let section = sections.iter().find(|(_, keys)| keys.contains(&key));
+    let hint = match (section, nearest(key, known)) {
+        (Some((section, _)), _) => format!("; it belongs {section}, check its indentation"),
+        (None, Some(suggestion)) => format!("; did you mean {suggestion}?"),
         (None, None) if key.contains('.') && !key.contains('/') => "; topic settings belong under config".to_owned(),
         (None, None) => String::new(),
     };
@@ -31,7 +31,7 @@ pub(crate) fn unknown(key: &str, known: &[&str], homes: Homes) -> String {
 }
 
 /// Returns the entries of a map. Null counts as an empty map.
-pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], Mistake> {
+pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], LineError> {
     match &node.value {
         Value::Null => Ok(&[]),
         Value::Map(entries) => Ok(entries),
@@ -40,9 +40,9 @@ pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], Mistake> {
 }
 
 /// Checks that `node` is a map with no other keys than `known`.
-pub(crate) fn check(node: &Node, known: &[&str], homes: Homes) -> Result<(), Mistake> {
+pub(crate) fn check(node: &Node, known: &[&str], sections: KeySections) -> Result<(), LineError> {
     match entries(node)?.iter().find(|(key, _)| !known.contains(&key.as_str())) {
-        Some((key, value)) => Err((value.key_line, unknown(key, known, homes))),
+        Some((key, value)) => Err((value.key_line, unknown_key_message(key, known, sections))),
         None => Ok(()),
     }
 }
@@ -54,10 +54,10 @@ mod tests {
     #[test]
     fn only_close_names_are_suggested() {
         let known = ["name", "partitions", "config"];
-        for (written, meant) in
+        for (written, suggestion) in
             [("nmae", "name"), ("Partition", "partitions"), ("confg", "config"), ("CONFIG", "config")]
         {
-            assert_eq!(nearest(written, &known), Some(meant));
+            assert_eq!(nearest(written, &known), Some(suggestion));
         }
         for other in ["size", "owner", "", &"x".repeat(100_000)] {
             assert_eq!(nearest(other, &known), None);

@@ -1,6 +1,6 @@
 //! The parts that all Kubernetes objects share: kind, metadata, status and lists.
 
-use crate::keys::{self, Homes, Mistake, nearest};
+use crate::keys::{self, KeySections, LineError, nearest};
 use crate::yaml::{Node, Value, get, scalar};
 
 const STRIMZI_GROUP: &str = "kafka.strimzi.io";
@@ -33,7 +33,7 @@ const METADATA_KEYS: [&str; 17] = [
 pub(crate) struct Resource {
     pub(crate) kind: &'static str,
     pub(crate) versions: &'static [&'static str],
-    pub(crate) homes: Homes,
+    pub(crate) sections: KeySections,
 }
 
 impl Resource {
@@ -41,19 +41,19 @@ impl Resource {
     ///
     /// # Errors
     /// The object is of this kind, or is evidently meant to be, and is invalid outside its `spec`.
-    pub(crate) fn matches(&self, node: &Node) -> Result<bool, Mistake> {
+    pub(crate) fn matches(&self, node: &Node) -> Result<bool, LineError> {
         let (kind, api_version) = (scalar(node, "kind"), scalar(node, "apiVersion"));
         let (group, version) =
             api_version.and_then(|text| text.split_once('/')).unwrap_or((api_version.unwrap_or(""), ""));
         let is_like_strimzi = group.contains("strimzi") || nearest(group, &[STRIMZI_GROUP]).is_some();
-        let is_meant = match kind {
+        let is_intended = match kind {
             Some(kind) => nearest(kind, &[self.kind]).is_some() && (is_like_strimzi || version.is_empty()),
             None => is_like_strimzi || (get(node, "metadata").is_some() && get(node, "spec").is_some()),
         };
-        if !is_meant {
+        if !is_intended {
             return Ok(false);
         }
-        keys::check(node, &OBJECT_KEYS, self.homes)?;
+        keys::check(node, &OBJECT_KEYS, self.sections)?;
         let line_of = |key| get(node, key).map_or(node.line, |value| value.key_line);
         match kind {
             None => return Err((node.line, "the object has no kind".into())),
@@ -74,8 +74,8 @@ impl Resource {
         Ok(true)
     }
 
-    pub(crate) fn check_metadata(&self, metadata: &Node) -> Result<(), Mistake> {
-        keys::check(metadata, &METADATA_KEYS, self.homes)?;
+    pub(crate) fn check_metadata(&self, metadata: &Node) -> Result<(), LineError> {
+        keys::check(metadata, &METADATA_KEYS, self.sections)?;
         for (part, map) in ["labels", "annotations"].into_iter().filter_map(|part| Some((part, get(metadata, part)?))) {
             let is_nested = |(_, value): &&(String, Node)| matches!(value.value, Value::Map(_) | Value::List(_));
             if let Some((key, value)) = keys::entries(map)?.iter().find(is_nested) {
@@ -86,11 +86,11 @@ impl Resource {
     }
 
     /// Operators add fields to the status in each release, so only keys that belong elsewhere are errors.
-    fn check_status(&self, status: &Node) -> Result<(), Mistake> {
+    fn check_status(&self, status: &Node) -> Result<(), LineError> {
         for (key, value) in keys::entries(status)? {
-            let home = self.homes.iter().find(|(_, keys)| keys.contains(&key.as_str()));
-            if let Some((home, _)) = home.filter(|_| key != "topicName") {
-                return Err((value.key_line, format!("{key}: unknown key in status; it belongs {home}")));
+            let section = self.sections.iter().find(|(_, keys)| keys.contains(&key.as_str()));
+            if let Some((section, _)) = section.filter(|_| key != "topicName") {
+                return Err((value.key_line, format!("{key}: unknown key in status; it belongs {section}")));
             }
         }
         Ok(())
@@ -98,16 +98,16 @@ impl Resource {
 
     /// Returns the items if `node` is a list of objects, as `kubectl get` prints. `depth` is the number of enclosing
     /// lists.
-    pub(crate) fn items<'n>(&self, node: &'n Node, depth: usize) -> Result<Option<&'n [Node]>, Mistake> {
-        let Some(of) = scalar(node, "kind").and_then(|kind| kind.strip_suffix("List")) else { return Ok(None) };
-        let may_hold_ours = of.is_empty() || of == self.kind;
-        if may_hold_ours {
-            keys::check(node, &LIST_KEYS, self.homes)?;
+    pub(crate) fn items<'n>(&self, node: &'n Node, depth: usize) -> Result<Option<&'n [Node]>, LineError> {
+        let Some(item_kind) = scalar(node, "kind").and_then(|kind| kind.strip_suffix("List")) else { return Ok(None) };
+        let may_hold_this_kind = item_kind.is_empty() || item_kind == self.kind;
+        if may_hold_this_kind {
+            keys::check(node, &LIST_KEYS, self.sections)?;
         }
         match get(node, "items").map(|items| &items.value) {
             Some(Value::List(_)) if depth == LIST_DEPTH_MAX => Err((node.line, "lists are nested too deeply".into())),
             Some(Value::List(items)) => Ok(Some(items)),
-            _ if !may_hold_ours => Ok(None),
+            _ if !may_hold_this_kind => Ok(None),
             None | Some(Value::Null) => Ok(Some(&[])),
             Some(_) => Err((node.line, "items: expected a list".into())),
         }
@@ -115,6 +115,6 @@ impl Resource {
 }
 
 /// Returns `metadata.name`, or an empty string.
-pub(crate) fn name_of(node: &Node) -> &str {
+pub(crate) fn object_name(node: &Node) -> &str {
     get(node, "metadata").and_then(|metadata| scalar(metadata, "name")).unwrap_or_default()
 }

@@ -20,9 +20,9 @@ mod values;
 mod yaml;
 
 pub use keys::nearest;
-pub use plan::{Change, Existing, PARTITIONS, Plan, plan};
-pub use sources::{Source, SourceError, read_file, read_path, read_small, read_stream};
-pub use text::{decode, is_blank, is_utf16, lines, without_blank_end};
-pub use topics::{Declared, Found, Place, read};
-pub use users::{DeclaredLogin, DeclaredRule, DeclaredUser, FoundUser, SecretText, read_users};
+pub use plan::{Change, ExistingTopic, PARTITIONS, Plan, plan};
+pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
+pub use text::{decode, is_blank, is_utf16, lines, trim_trailing_blank_lines};
+pub use topics::{DeclaredTopic, ParsedTopic, SourceLocation, read};
+pub use users::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, ParsedUser, SecretText, read_users};
 pub use values::canonical;

@@ -5,12 +5,12 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::topics::Declared;
+use crate::topics::DeclaredTopic;
 use crate::values;
 
 /// The current state of a topic.
 #[derive(Debug)]
-pub struct Existing {
+pub struct ExistingTopic {
     /// At least 1.
     pub partitions: i32,
     /// The replica count of the first partition.
@@ -27,40 +27,41 @@ pub enum Plan {
     /// The changes in the order in which to apply them. Never empty.
     Change(Vec<Change>),
     /// The topic already matches.
-    Nothing,
+    Unchanged,
     /// The declaration cannot be applied, for the given reason.
-    Refuse(String),
+    Reject(String),
 }
 
 /// One difference between the topic and its declaration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Change {
     /// `partitions`, or the name of a setting.
-    pub what: String,
+    #[serde(rename = "what")]
+    pub name: String,
     /// `None` if the setting was not set.
     pub from: Option<String>,
     /// `None` resets the setting to the broker's default.
     pub to: Option<String>,
 }
 
-/// The value of `Change::what` for a change of the partition count.
+/// The value of `Change::name` for a change of the partition count.
 pub const PARTITIONS: &str = "partitions";
 
 /// Compares a declaration with the existing topic, if any.
-pub fn plan(declared: &Declared, existing: Option<&Existing>) -> Plan {
+pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan {
     let Some(existing) = existing else { return Plan::Create };
     let mut changes = Vec::new();
     if let Some(partitions) = declared.partitions {
         let from = existing.partitions;
         if partitions < from {
-            return Plan::Refuse(format!(
+            return Plan::Reject(format!(
                 "the topic has {from} partitions but the file declares {partitions}, and the partition count \
                  cannot be reduced; declare {from}, or create a new topic and copy the records to it"
             ));
         }
         if partitions > from {
             changes.push(Change {
-                what: PARTITIONS.into(),
+                name: PARTITIONS.into(),
                 from: Some(from.to_string()),
                 to: Some(partitions.to_string()),
             });
@@ -69,28 +70,28 @@ pub fn plan(declared: &Declared, existing: Option<&Existing>) -> Plan {
     if let Some(replicas) = declared.replicas
         && replicas != existing.replicas
     {
-        return Plan::Refuse(format!(
+        return Plan::Reject(format!(
             "the topic has {} replicas but the file declares {replicas}, and a topic file cannot change the \
              replication factor of an existing topic; declare {}, or omit replicas",
             existing.replicas, existing.replicas
         ));
     }
     changes.extend(settings(declared, existing));
-    if changes.is_empty() { Plan::Nothing } else { Plan::Change(changes) }
+    if changes.is_empty() { Plan::Unchanged } else { Plan::Change(changes) }
 }
 
-fn settings(declared: &Declared, existing: &Existing) -> Vec<Change> {
+fn settings(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<Change> {
     let mut changes = Vec::new();
     for (name, value) in &declared.config {
         let from = existing.config.get(name);
-        let is_there = matches!(from, Some(Some(there)) if values::are_same(name, there, value));
-        if !is_there {
-            changes.push(Change { what: name.clone(), from: from.cloned().flatten(), to: Some(value.clone()) });
+        let is_unchanged = matches!(from, Some(Some(current)) if values::are_equivalent(name, current, value));
+        if !is_unchanged {
+            changes.push(Change { name: name.clone(), from: from.cloned().flatten(), to: Some(value.clone()) });
         }
     }
     for (name, value) in &existing.config {
         if !declared.config.contains_key(name) {
-            changes.push(Change { what: name.clone(), from: value.clone(), to: None });
+            changes.push(Change { name: name.clone(), from: value.clone(), to: None });
         }
     }
     changes
@@ -99,10 +100,10 @@ fn settings(declared: &Declared, existing: &Existing) -> Vec<Change> {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.from, &self.to) {
-            (Some(from), Some(to)) => write!(f, "{} {from} -> {to}", self.what),
-            (None, Some(to)) => write!(f, "{} set to {to}", self.what),
-            (Some(from), None) => write!(f, "{} {from} -> default", self.what),
-            (None, None) => write!(f, "{} -> default", self.what),
+            (Some(from), Some(to)) => write!(f, "{} {from} -> {to}", self.name),
+            (None, Some(to)) => write!(f, "{} set to {to}", self.name),
+            (Some(from), None) => write!(f, "{} {from} -> default", self.name),
+            (None, None) => write!(f, "{} -> default", self.name),
         }
     }
 }
@@ -110,47 +111,47 @@ impl fmt::Display for Change {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topics::Place;
+    use crate::topics::SourceLocation;
 
-    fn declared(partitions: Option<i32>, replicas: Option<i16>, config: &[(&str, &str)]) -> Declared {
+    fn declared(partitions: Option<i32>, replicas: Option<i16>, config: &[(&str, &str)]) -> DeclaredTopic {
         let config = config.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        let place = Place { file: "f".into(), line: 1 };
-        Declared { name: "t".into(), place, partitions, replicas, config }
+        let location = SourceLocation { file: "f".into(), line: 1 };
+        DeclaredTopic { name: "t".into(), location, partitions, replicas, config }
     }
 
-    fn existing(config: &[(&str, &str)]) -> Existing {
+    fn existing(config: &[(&str, &str)]) -> ExistingTopic {
         let config = config.iter().map(|(name, value)| (name.to_string(), Some(value.to_string()))).collect();
-        Existing { partitions: 3, replicas: 1, config }
+        ExistingTopic { partitions: 3, replicas: 1, config }
     }
 
     #[test]
-    fn what_is_as_declared_stays() {
-        let there = existing(&[("a", "1")]);
-        assert_eq!(plan(&declared(Some(3), Some(1), &[("a", "1")]), Some(&there)), Plan::Nothing);
-        assert_eq!(plan(&declared(None, None, &[("a", "1")]), Some(&there)), Plan::Nothing);
+    fn topic_that_matches_its_declaration_is_unchanged() {
+        let current = existing(&[("a", "1")]);
+        assert_eq!(plan(&declared(Some(3), Some(1), &[("a", "1")]), Some(&current)), Plan::Unchanged);
+        assert_eq!(plan(&declared(None, None, &[("a", "1")]), Some(&current)), Plan::Unchanged);
         assert_eq!(plan(&declared(None, None, &[]), None), Plan::Create);
     }
 
     #[test]
     fn settings_are_set_changed_and_removed() {
-        let there = existing(&[("change", "1"), ("keep", "1"), ("remove", "1")]);
+        let current = existing(&[("change", "1"), ("keep", "1"), ("remove", "1")]);
         let wanted = declared(Some(5), None, &[("add", "2"), ("change", "2"), ("keep", "1")]);
-        let Plan::Change(changes) = plan(&wanted, Some(&there)) else { panic!("it differs") };
-        let said: Vec<String> = changes.iter().map(ToString::to_string).collect();
-        assert_eq!(said, ["partitions 3 -> 5", "add set to 2", "change 1 -> 2", "remove 1 -> default"]);
+        let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("it differs") };
+        let formatted: Vec<String> = changes.iter().map(ToString::to_string).collect();
+        assert_eq!(formatted, ["partitions 3 -> 5", "add set to 2", "change 1 -> 2", "remove 1 -> default"]);
     }
 
     #[test]
-    fn what_means_the_same_stays() {
-        let there = existing(&[("cleanup.policy", "delete,compact"), ("min.cleanable.dirty.ratio", "0.5")]);
+    fn equivalent_values_are_unchanged() {
+        let current = existing(&[("cleanup.policy", "delete,compact"), ("min.cleanable.dirty.ratio", "0.5")]);
         let wanted = &[("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.50")];
-        assert_eq!(plan(&declared(None, None, wanted), Some(&there)), Plan::Nothing);
+        assert_eq!(plan(&declared(None, None, wanted), Some(&current)), Plan::Unchanged);
     }
 
     #[test]
-    fn what_would_lose_records_or_move_replicas_is_refused() {
+    fn fewer_partitions_or_another_replication_factor_is_rejected() {
         for wanted in [declared(Some(2), None, &[("a", "1")]), declared(Some(9), Some(3), &[])] {
-            assert!(matches!(plan(&wanted, Some(&existing(&[]))), Plan::Refuse(_)));
+            assert!(matches!(plan(&wanted, Some(&existing(&[]))), Plan::Reject(_)));
         }
     }
 }

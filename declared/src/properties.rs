@@ -53,7 +53,7 @@ fn logical_lines(bytes: &[u8]) -> Vec<Line> {
     let mut lines = Vec::new();
     let mut open: Option<Line> = None;
     for (index, natural) in natural_lines(bytes).enumerate() {
-        let (natural, is_utf8) = text::decode_any(natural);
+        let (natural, is_utf8) = text::decode_lenient(natural);
         // Concatenated files can have byte-order marks in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
         if open.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn all_at_once_as_java_reads_it() {
+    fn combined_syntax_is_parsed_as_in_java() {
         let text = "a=1\\\r\n   2\r\n\u{c} b\t:\t x  \r\n!c\\\r\nd=1\rd=2\n  e\\ f = \\u0041\\\n\n g\\:h=i\\=j\\\\\nk\nl=\\\n# m\n\
                     n\0=o\0p \n=q\nr = = s\nt\\\n  \\\n u=v\nw=\\";
         let expected = [("a", "12"), ("b", "x  "), ("d", "1"), ("d", "2"), ("e f", "A"), ("g:h", "i=j\\"), ("k", "")];

@@ -19,7 +19,7 @@ const CLASSES: &str = "FileConfigProvider, DirectoryConfigProvider and EnvVarCon
 /// The class that Strimzi used before Kafka had a provider for environment variables.
 const STRIMZI_ENVIRONMENT: &str = "io.strimzi.kafka.EnvVarConfigProvider";
 /// Conventional provider names. An unresolvable reference to one is an error even if no provider is configured.
-const USUAL_NAMES: [&str; 4] = ["file", "dir", "directory", "env"];
+const CONVENTIONAL_NAMES: [&str; 4] = ["file", "dir", "directory", "env"];
 
 enum Provider {
     File(AllowedPaths),
@@ -58,10 +58,10 @@ impl<'a> Providers<'a> {
         let mut providers = Providers { by_name: BTreeMap::new(), environment, keys: [PROVIDERS.to_owned()].into() };
         for name in list(settings.get(PROVIDERS).unwrap_or(&"")) {
             let prefix = format!("{PROVIDERS}.{name}.");
-            let own: BTreeMap<&str, &str> =
+            let provider_settings: BTreeMap<&str, &str> =
                 settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value.trim()))).collect();
-            let provider = Provider::new(&own).map_err(|problem| format!("{prefix}{problem}"))?;
-            providers.keys.extend(own.keys().map(|key| format!("{prefix}{key}")));
+            let provider = Provider::new(&provider_settings).map_err(|problem| format!("{prefix}{problem}"))?;
+            providers.keys.extend(provider_settings.keys().map(|key| format!("{prefix}{key}")));
             providers.by_name.insert(name.to_owned(), provider);
         }
         Ok(providers)
@@ -110,7 +110,7 @@ impl<'a> Providers<'a> {
     fn is_reference(&self, name: &str) -> bool {
         let is_plain = name.len() > 1 && name.starts_with(|c: char| c.is_ascii_lowercase());
         let is_name = is_plain && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
-        self.by_name.contains_key(name) || USUAL_NAMES.contains(&name) || (is_name && !self.by_name.is_empty())
+        self.by_name.contains_key(name) || CONVENTIONAL_NAMES.contains(&name) || (is_name && !self.by_name.is_empty())
     }
 }
 
@@ -135,7 +135,8 @@ impl Provider {
             ));
         };
         let (paths, pattern) = ("param.allowed.paths", "param.allowlist.pattern");
-        let allowed = || AllowedPaths::new(settings.get(paths).unwrap_or(&"")).map_err(|why| format!("{paths}: {why}"));
+        let allowed =
+            || AllowedPaths::new(settings.get(paths).unwrap_or(&"")).map_err(|reason| format!("{paths}: {reason}"));
         let short_name =
             if class == STRIMZI_ENVIRONMENT { Some("EnvVarConfigProvider") } else { class.strip_prefix(PACKAGE) };
         let (provider, parameter) = match short_name {
@@ -143,8 +144,8 @@ impl Provider {
             Some("DirectoryConfigProvider") => (Provider::Directory(allowed()?), paths),
             Some("EnvVarConfigProvider") => {
                 // Compile the pattern by itself first, so that `a)|(b` cannot escape the anchors.
-                let whole = |text: &&str| Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
-                let allowlist = settings.get(pattern).map(whole).transpose();
+                let anchored = |text: &&str| Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
+                let allowlist = settings.get(pattern).map(anchored).transpose();
                 (Provider::Environment(allowlist.map_err(|error| format!("{pattern}: {error}"))?), pattern)
             }
             _ => {
@@ -177,7 +178,7 @@ impl Provider {
                     return Err("the key must name a file directly in the directory".into());
                 }
                 let content = text::decode(&read_file(&directory.join(key), FILE_MAX_BYTES)?)?;
-                Ok(text::without_blank_end(&content).to_owned())
+                Ok(text::trim_trailing_blank_lines(&content).to_owned())
             }
             Provider::Environment(_) if !path.is_empty() => Err("this provider takes no path and no default".into()),
             Provider::Environment(Some(allowlist)) if !allowlist.is_match(key) => {
@@ -235,11 +236,11 @@ mod tests {
              config.providers.dir.class={PACKAGE}DirectoryConfigProvider\n\
              config.providers.env.class={PACKAGE}EnvVarConfigProvider\n{more}"
         );
-        let placed = |text: &str| text.replace("DIR", root.to_str().unwrap());
-        let text = placed(&text);
+        let substitute_dir = |text: &str| text.replace("DIR", root.to_str().unwrap());
+        let text = substitute_dir(&text);
         let settings = text.lines().filter_map(|line| line.split_once('=')).collect();
         let environment = [("A", "hunter2"), ("AB", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let resolved = Providers::new(&settings, &environment)?.resolve(&placed(value))?;
+        let resolved = Providers::new(&settings, &environment)?.resolve(&substitute_dir(value))?;
         Ok(resolved.map_or_else(|| value.to_owned(), |resolved| resolved.value))
     }
 
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_names_its_cause_and_no_value() {
+    fn errors_name_the_cause_and_never_a_resolved_value() {
         let paths = "config.providers.file.param.allowed.paths=DIR/in\nconfig.providers.dir.param.allowed.paths=DIR/in";
         for (more, value, cause) in [
             ("", "${env:A}${file:DIR/in/p:nope}", "has no key nope"),

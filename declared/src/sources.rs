@@ -8,7 +8,7 @@ use std::{error, fmt};
 use crate::text;
 
 /// The file extensions read from a directory. Subdirectories are not searched.
-const ENDINGS: [&str; 3] = ["yaml", "yml", "json"];
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// The text of one input, and its name for messages.
 #[derive(Debug, PartialEq, Eq)]
@@ -59,8 +59,8 @@ pub fn read_stream(name: &str, from: impl Read, bytes_max: u64) -> Result<Source
 
 /// Also returns the number of bytes read.
 fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), SourceError> {
-    let problem = |what: &dyn fmt::Display| SourceError(format!("{name}: {what}"));
-    let Some(bytes) = read_small(from, bytes_max).map_err(|error| problem(&error))? else {
+    let problem = |cause: &dyn fmt::Display| SourceError(format!("{name}: {cause}"));
+    let Some(bytes) = read_limited(from, bytes_max).map_err(|error| problem(&error))? else {
         return Err(problem(&format_args!("the file exceeds the remaining size limit of {bytes_max} bytes")));
     };
     let text = text::decode(&bytes).map_err(|reason| problem(&reason))?;
@@ -69,7 +69,7 @@ fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), So
 
 /// Reads to the end, or returns `None` if there are more than `bytes_max` bytes. The limit is enforced while reading,
 /// because devices and pipes do not report a size.
-pub fn read_small(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
+pub fn read_limited(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::new();
     from.take(bytes_max.saturating_add(1)).read_to_end(&mut bytes)?;
     Ok((bytes.len() as u64 <= bytes_max).then_some(bytes))
@@ -80,7 +80,7 @@ pub fn read_small(from: impl Read, bytes_max: u64) -> io::Result<Option<Vec<u8>>
 /// # Errors
 /// The message gives the cause but not the path.
 pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
-    let bytes = File::open(path).and_then(|file| read_small(file, bytes_max)).map_err(|error| error.to_string())?;
+    let bytes = File::open(path).and_then(|file| read_limited(file, bytes_max)).map_err(|error| error.to_string())?;
     bytes.ok_or_else(|| format!("is larger than {bytes_max} bytes"))
 }
 
@@ -89,9 +89,10 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).map_err(problem)? {
         let path = entry.map_err(problem)?.path();
-        let is_ours = path.extension().and_then(|ending| ending.to_str()).is_some_and(|e| ENDINGS.contains(&e));
+        let has_known_extension =
+            path.extension().and_then(|extension| extension.to_str()).is_some_and(|e| EXTENSIONS.contains(&e));
         // A mounted ConfigMap consists of symlinks, which `is_file` follows.
-        if is_ours && path.is_file() {
+        if has_known_extension && path.is_file() {
             files.push(path);
         }
     }
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_named() {
+    fn missing_file_and_empty_directory_are_reported() {
         let directory = tempfile::tempdir().unwrap();
         assert!(
             read_path(directory.path(), 9).unwrap_err().to_string().contains("contains no .yaml, .yml or .json files")

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 /// The error for any other encoding.
-const NO_TEXT: &str = "neither UTF-8 nor UTF-16: save it as UTF-8";
+const UNSUPPORTED_ENCODING: &str = "neither UTF-8 nor UTF-16: save it as UTF-8";
 /// The Windows-1252 characters for bytes 0x80 to 0x9f, which are control characters in Latin-1.
 const WINDOWS_1252: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
@@ -11,7 +11,7 @@ const WINDOWS_1252: [char; 32] = [
 ];
 
 /// A byte order: converts two bytes to a UTF-16 code unit.
-type Order = fn([u8; 2]) -> u16;
+type ByteOrder = fn([u8; 2]) -> u16;
 
 /// Decodes UTF-8 or UTF-16 and removes the byte-order mark.
 ///
@@ -20,18 +20,18 @@ type Order = fn([u8; 2]) -> u16;
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     // Reject UTF-32 first, because its little-endian byte-order mark starts like that of UTF-16.
     if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
-        return Err(NO_TEXT.to_string());
+        return Err(UNSUPPORTED_ENCODING.to_string());
     }
     match utf16(bytes) {
         Some((order, rest)) if rest.len().is_multiple_of(2) => {
-            String::from_utf16(&units(order, rest)).map_err(|_| NO_TEXT.to_string())
+            String::from_utf16(&units(order, rest)).map_err(|_| UNSUPPORTED_ENCODING.to_string())
         }
-        Some(_) => Err(NO_TEXT.to_string()),
+        Some(_) => Err(UNSUPPORTED_ENCODING.to_string()),
         None => {
-            let bytes = without_mark(bytes);
+            let bytes = strip_bom(bytes);
             std::str::from_utf8(bytes).map(str::to_owned).map_err(|error| {
                 let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-                format!("line {line} is {NO_TEXT}")
+                format!("line {line} is {UNSUPPORTED_ENCODING}")
             })
         }
     }
@@ -54,7 +54,7 @@ pub fn is_blank(text: &str) -> bool {
 }
 
 /// Strips the final line ending and any blank lines after it, for files that hold a single value.
-pub fn without_blank_end(text: &str) -> &str {
+pub fn trim_trailing_blank_lines(text: &str) -> &str {
     let visible = text.trim_end().len();
     &text[..text[visible..].find(['\r', '\n']).map_or(text.len(), |end| visible + end)]
 }
@@ -63,12 +63,12 @@ pub fn without_blank_end(text: &str) -> &str {
 pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
     match utf16(bytes) {
         Some((order, rest)) => Cow::Owned(String::from_utf16_lossy(&units(order, rest)).into_bytes()),
-        None => Cow::Borrowed(without_mark(bytes)),
+        None => Cow::Borrowed(strip_bom(bytes)),
     }
 }
 
 /// Decodes UTF-8, falling back to Windows-1252 for each invalid byte. Also returns whether the input was valid UTF-8.
-pub(crate) fn decode_any(bytes: &[u8]) -> (String, bool) {
+pub(crate) fn decode_lenient(bytes: &[u8]) -> (String, bool) {
     let (mut text, mut is_utf8) = (String::with_capacity(bytes.len()), true);
     for chunk in bytes.utf8_chunks() {
         is_utf8 &= chunk.invalid().is_empty();
@@ -81,14 +81,14 @@ pub(crate) fn decode_any(bytes: &[u8]) -> (String, bool) {
     (text, is_utf8)
 }
 
-fn without_mark(bytes: &[u8]) -> &[u8] {
+fn strip_bom(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }
 
 /// Detects UTF-16 and returns the byte order and the bytes after the byte-order mark. Without a mark, UTF-16 is
 /// recognized by its zero bytes: each ASCII character, including line endings, has one in the same half. Stray zeros
 /// in other text do not follow that pattern.
-fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
+fn utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => return Some((u16::from_le_bytes, rest)),
         [0xfe, 0xff, rest @ ..] => return Some((u16::from_be_bytes, rest)),
@@ -110,7 +110,7 @@ fn utf16(bytes: &[u8]) -> Option<(Order, &[u8])> {
 }
 
 /// Drops an odd trailing byte, as appended by a tool that assumes another encoding.
-fn units(order: Order, bytes: &[u8]) -> Vec<u16> {
+fn units(order: ByteOrder, bytes: &[u8]) -> Vec<u16> {
     bytes.as_chunks().0.iter().copied().map(order).collect()
 }
 
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_windows_are_read() {
+    fn utf8_and_utf16_are_decoded_with_or_without_bom() {
         for text in ["- näme # 😀\r\n", "# Ж: кириллица и больше ничего до конца строки\n- a\n"]
         {
             let little = in_utf16(text, u16::to_le_bytes);
@@ -144,20 +144,20 @@ mod tests {
     }
 
     #[test]
-    fn another_encoding_is_named_with_its_line() {
-        assert_eq!(decode(b"- a\n- n\xe4me\n").unwrap_err(), format!("line 2 is {NO_TEXT}"));
+    fn unsupported_encoding_error_names_the_line() {
+        assert_eq!(decode(b"- a\n- n\xe4me\n").unwrap_err(), format!("line 2 is {UNSUPPORTED_ENCODING}"));
         assert!(decode(b"\xff\xfe\x00\xd8a\x00").is_err(), "half a character");
     }
 
     #[test]
-    fn a_stray_byte_changes_nothing_but_itself() {
-        assert_eq!(decode_any("ä = ö\n\u{1}ü".as_bytes()), ("ä = ö\n\u{1}ü".into(), true));
+    fn invalid_utf8_bytes_fall_back_to_windows_1252() {
+        assert_eq!(decode_lenient("ä = ö\n\u{1}ü".as_bytes()), ("ä = ö\n\u{1}ü".into(), true));
         let strays = b"\xc3\xa4 caf\xe9 \x93x\x94 \xc3\xa4\n\xe2\x82\xac \x80";
-        assert_eq!(decode_any(strays), ("ä café “x” ä\n€ €".into(), false));
+        assert_eq!(decode_lenient(strays), ("ä café “x” ä\n€ €".into(), false));
     }
 
     #[test]
-    fn zeros_are_no_utf16_by_themselves() {
+    fn stray_zero_bytes_are_not_detected_as_utf16() {
         for text in ["a=b\n\0\0\0\0\0\0\0\0\0\0\0\0", "\0a=b\nc=d\n", "a\0=b\nc=d", "\0\0\0\0"] {
             assert_eq!(to_utf8(text.as_bytes()), text.as_bytes(), "{text:?}");
         }
@@ -168,7 +168,7 @@ mod tests {
         for end in ["\n", "\r\n", "\r", "\r\r\n"] {
             assert_eq!(lines(&format!("a {end}\u{feff}b")).collect::<Vec<_>>(), ["a ", "b"], "{end:?}");
             for tail in [String::new(), end.to_owned(), format!("{end} \t{end}{end}")] {
-                assert_eq!(without_blank_end(&format!("a\nb {tail}")), "a\nb ", "{tail:?}");
+                assert_eq!(trim_trailing_blank_lines(&format!("a\nb {tail}")), "a\nb ", "{tail:?}");
             }
         }
         assert!(is_blank(" \0\u{a0}\u{feff}\r\n") && !is_blank(" x"));

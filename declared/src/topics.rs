@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::keys::{self, Mistake, nearest};
-use crate::kubernetes::{Resource, name_of};
+use crate::keys::{self, LineError, nearest};
+use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
 use crate::values;
 use crate::yaml::{self, Node, Value, get, scalar, text_of};
@@ -15,14 +15,14 @@ use crate::yaml::{self, Node, Value, get, scalar, text_of};
 const KAFKA_TOPIC: Resource = Resource {
     kind: "KafkaTopic",
     versions: &["v1", "v1beta2"],
-    homes: &[
+    sections: &[
         ("at the top level of the object", &["spec", "metadata"]),
         ("under metadata", &["name", "namespace", "labels", "annotations"]),
         ("under spec", &["topicName", "partitions", "replicas", "config"]),
     ],
 };
 /// The keys of a topic in Ottla's list format.
-const OWN_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
+const NATIVE_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
 /// The keys that apply to a whole list, in the spellings that are worth suggesting.
 const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
 /// Keys beside `topics` that describe the file and cannot be settings.
@@ -32,14 +32,14 @@ const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.i
 
 /// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct SourceLocation {
     /// The name of the source.
     pub file: String,
     /// 1-based.
     pub line: usize,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
     }
@@ -47,11 +47,11 @@ impl fmt::Display for Place {
 
 /// The desired state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Declared {
+pub struct DeclaredTopic {
     /// Never empty. The broker checks whether the name is legal.
     pub name: String,
     /// The location of the topic's settings.
-    pub place: Place,
+    pub location: SourceLocation,
     /// `None` uses the broker's default, or keeps the existing count.
     pub partitions: Option<i32>,
     /// `None` uses the broker's default, or keeps the existing replication factor.
@@ -62,59 +62,59 @@ pub struct Declared {
 
 /// The result of parsing one declaration.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum ParsedTopic {
     /// The first declaration of a topic.
-    Topic(Declared),
+    Topic(DeclaredTopic),
     /// An object that is ignored.
     Skipped {
         /// Kind, name and reason.
-        what: String,
+        description: String,
         /// The location of the object.
-        place: Place,
+        location: SourceLocation,
     },
     /// An invalid topic declaration.
-    Bad {
+    Invalid {
         /// The kind and name, as far as they are known.
-        what: String,
+        description: String,
         /// The location of the error.
-        place: Place,
+        location: SourceLocation,
         /// A one-sentence message.
         reason: String,
     },
 }
 
-/// Returns the declarations of all sources in order. A repeated topic name yields `Found::Bad`.
-pub fn read(sources: &[Source]) -> Vec<Found> {
+/// Returns the declarations of all sources in order. A repeated topic name yields `ParsedTopic::Invalid`.
+pub fn read(sources: &[Source]) -> Vec<ParsedTopic> {
     let mut first = BTreeMap::new();
-    let mut found: Vec<Found> = sources.iter().flat_map(|source| read_file(&source.name, &source.text)).collect();
+    let mut found: Vec<ParsedTopic> = sources.iter().flat_map(|source| read_file(&source.name, &source.text)).collect();
     for found in &mut found {
-        let Found::Topic(Declared { name, place, .. }) = found else { continue };
+        let ParsedTopic::Topic(DeclaredTopic { name, location, .. }) = found else { continue };
         match first.get(name) {
             None => {
-                first.insert(name.clone(), place.clone());
+                first.insert(name.clone(), location.clone());
             }
             Some(first) => {
                 let reason = format!("already declared at {first}; the first declaration is used");
-                *found = Found::Bad { what: name.clone(), place: place.clone(), reason };
+                *found = ParsedTopic::Invalid { description: name.clone(), location: location.clone(), reason };
             }
         }
     }
     found
 }
 
-/// Returns the declarations of one file. Invalid YAML yields a single `Found::Bad`.
-fn read_file(file: &str, text: &str) -> Vec<Found> {
+/// Returns the declarations of one file. Invalid YAML yields a single `ParsedTopic::Invalid`.
+fn read_file(file: &str, text: &str) -> Vec<ParsedTopic> {
     let reader = Reader { file };
     match yaml::documents(text) {
         Ok(documents) => documents.iter().flat_map(|document| reader.document(document, 0)).collect(),
         Err(error) => {
-            let place = Place { file: file.into(), line: error.line };
+            let location = SourceLocation { file: file.into(), line: error.line };
             let hint = if text.contains("{{") {
                 "; if this is a Helm template, pass the output of `helm template` instead"
             } else {
                 ""
             };
-            vec![Found::Bad { what: "the file".into(), place, reason: error.reason + hint }]
+            vec![ParsedTopic::Invalid { description: "the file".into(), location, reason: error.reason + hint }]
         }
     }
 }
@@ -124,25 +124,25 @@ struct Reader<'f> {
 }
 
 impl Reader<'_> {
-    fn document(&self, node: &Node, depth: usize) -> Vec<Found> {
+    fn document(&self, node: &Node, depth: usize) -> Vec<ParsedTopic> {
         match &node.value {
             // An empty document, as after a last `---`.
             Value::Null => Vec::new(),
-            Value::List(items) => self.own_list(items),
+            Value::List(items) => self.native_list(items),
             Value::Map(_) if get(node, "kind").is_some() => self.object(node, depth),
             Value::Map(entries) if get(node, "topics").is_some() => {
-                let others = entries.iter().filter(|(key, _)| key != "topics" && shared(key).is_none());
+                let others = entries.iter().filter(|(key, _)| key != "topics" && list_default(key).is_none());
                 let is_harmless = |(key, node): &&(String, Node)| {
                     let is_extension = key.starts_with("x-") || key.starts_with(['.', '_']);
                     node.is_anchored || is_extension || DESCRIPTIVE_KEYS.contains(&key.as_str())
                 };
                 // The key may belong to any topic of the list, so none of them is applied.
                 if let Some((key, node)) = others.clone().find(|entry| !is_harmless(entry)) {
-                    return vec![self.mistake("the list", beside_topics(key, node))];
+                    return vec![self.error("the list", unknown_list_key(key, node))];
                 }
-                let others = others.map(|(key, node)| Found::Skipped {
-                    what: format!("{key}, which is not a list of topics"),
-                    place: self.at(node),
+                let others = others.map(|(key, node)| ParsedTopic::Skipped {
+                    description: format!("{key}, which is not a list of topics"),
+                    location: self.location_of(node),
                 });
                 others.chain(self.list(node)).collect()
             }
@@ -151,127 +151,148 @@ impl Reader<'_> {
                 let charts = std::iter::once(node).chain(entries.iter().map(|(_, chart)| chart));
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
-                    Some(off) if scalar(off, "enabled").and_then(values::flag) == Some(false) => vec![Found::Skipped {
-                        what: "provisioning.topics, because provisioning.enabled is false".into(),
-                        place: self.at(off),
-                    }],
+                    Some(off) if scalar(off, "enabled").and_then(values::parse_bool) == Some(false) => {
+                        vec![ParsedTopic::Skipped {
+                            description: "provisioning.topics, because provisioning.enabled is false".into(),
+                            location: self.location_of(off),
+                        }]
+                    }
                     Some(provisioning) => self.provisioning(provisioning),
                     None => {
-                        let meant = |(key, _): &(String, Node)| nearest(key, &["kind", "topics"]);
-                        let hint = entries.iter().find_map(meant).map(|meant| format!("; did you mean {meant}?"));
+                        let suggestion = |(key, _): &(String, Node)| nearest(key, &["kind", "topics"]);
+                        let hint = entries
+                            .iter()
+                            .find_map(suggestion)
+                            .map(|suggestion| format!("; did you mean {suggestion}?"));
                         let reason = "expected an object with a kind, or a list under topics";
-                        vec![self.bad(node, "the document", &format!("{reason}{}", hint.unwrap_or_default()))]
+                        vec![self.invalid(node, "the document", &format!("{reason}{}", hint.unwrap_or_default()))]
                     }
                 }
             }
             Value::Text(_) => {
-                vec![self.bad(node, "the document", "expected an object with a kind, or a list of topics")]
+                vec![self.invalid(node, "the document", "expected an object with a kind, or a list of topics")]
             }
         }
     }
 
     /// Parses a Kubernetes object.
-    fn object(&self, node: &Node, depth: usize) -> Vec<Found> {
-        let name = name_of(node);
-        let what = format!("{} {name}", scalar(node, "kind").unwrap_or_default()).trim_end().to_string();
+    fn object(&self, node: &Node, depth: usize) -> Vec<ParsedTopic> {
+        let name = object_name(node);
+        let description = format!("{} {name}", scalar(node, "kind").unwrap_or_default()).trim_end().to_string();
         match KAFKA_TOPIC.items(node, depth) {
             Ok(Some(items)) => return items.iter().flat_map(|item| self.document(item, depth + 1)).collect(),
             Ok(None) => {}
-            Err(mistake) => return vec![self.mistake(&what, mistake)],
+            Err(error) => return vec![self.error(&description, error)],
         }
         match KAFKA_TOPIC.matches(node) {
             Ok(true) => {}
             Ok(false) => {
-                let what = format!("{what}, which is not a Strimzi KafkaTopic");
-                return vec![Found::Skipped { what, place: self.at(node) }];
+                let description = format!("{description}, which is not a Strimzi KafkaTopic");
+                return vec![ParsedTopic::Skipped { description, location: self.location_of(node) }];
             }
-            Err(mistake) => return vec![self.mistake(&what, mistake)],
+            Err(error) => return vec![self.error(&description, error)],
         }
         let annotations = get(node, "metadata").and_then(|metadata| get(metadata, "annotations"));
-        let says = |name| annotations.and_then(|annotations| scalar(annotations, name)).and_then(values::flag);
-        if let Some((name, value)) = UNMANAGED.into_iter().find(|(name, value)| says(name) == Some(*value)) {
-            return vec![Found::Skipped { what: format!("{what}, because {name} is {value}"), place: self.at(node) }];
+        let annotation_flag =
+            |name| annotations.and_then(|annotations| scalar(annotations, name)).and_then(values::parse_bool);
+        if let Some((name, value)) = UNMANAGED.into_iter().find(|(name, value)| annotation_flag(name) == Some(*value)) {
+            return vec![ParsedTopic::Skipped {
+                description: format!("{description}, because {name} is {value}"),
+                location: self.location_of(node),
+            }];
         }
         for (key, value) in annotations.and_then(|annotations| keys::entries(annotations).ok()).unwrap_or_default() {
-            if let Some(meant) = nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|meant| meant != key) {
+            if let Some(suggestion) =
+                nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|suggestion| suggestion != key)
+            {
                 return vec![
-                    self.mistake(&what, (value.key_line, format!("{key}: unknown key; did you mean {meant}?"))),
+                    self.error(
+                        &description,
+                        (value.key_line, format!("{key}: unknown key; did you mean {suggestion}?")),
+                    ),
                 ];
             }
         }
         let empty = Node::new(node.line, Value::Map(Vec::new()));
         let spec = get(node, "spec").unwrap_or(&empty);
-        vec![self.topic(spec, name, "topicName").map_or_else(|mistake| self.mistake(&what, mistake), Found::Topic)]
+        vec![
+            self.topic(spec, name, "topicName")
+                .map_or_else(|error| self.error(&description, error), ParsedTopic::Topic),
+        ]
     }
 
-    /// Parses the `provisioning` section of Helm values. Other keys are ignored unless they resemble topic keys.
-    fn provisioning(&self, node: &Node) -> Vec<Found> {
+    /// Parses Helm's `provisioning.topics`. Ignores sibling keys, but rejects `config` and typos of [`LIST_KEYS`].
+    fn provisioning(&self, node: &Node) -> Vec<ParsedTopic> {
         let is_stray = |(key, _): &&(String, Node)| {
-            key != "topics" && shared(key).is_none() && (as_ours(key) == "config" || nearest(key, &LIST_KEYS).is_some())
+            key != "topics"
+                && list_default(key).is_none()
+                && (normalize_key(key) == "config" || nearest(key, &LIST_KEYS).is_some())
         };
         match keys::entries(node).unwrap_or_default().iter().find(is_stray) {
-            Some((key, node)) => vec![self.mistake("the list", beside_topics(key, node))],
+            Some((key, node)) => vec![self.error("the list", unknown_list_key(key, node))],
             None => self.list(node),
         }
     }
 
     /// Parses `topics`, which is a list or a map by name. Partition and replica counts beside it are defaults for its
     /// topics.
-    fn list(&self, holder: &Node) -> Vec<Found> {
-        let mut found: Vec<Found> = match get(holder, "topics").map(|topics| &topics.value) {
+    fn list(&self, holder: &Node) -> Vec<ParsedTopic> {
+        let mut found: Vec<ParsedTopic> = match get(holder, "topics").map(|topics| &topics.value) {
             None | Some(Value::Null) => Vec::new(),
-            Some(Value::List(items)) => self.own_list(items),
-            Some(Value::Map(topics)) => self.own_map(topics),
-            Some(Value::Text(_)) => return vec![self.bad(holder, "topics", "expected a list or a map of topics")],
+            Some(Value::List(items)) => self.native_list(items),
+            Some(Value::Map(topics)) => self.native_map(topics),
+            Some(Value::Text(_)) => return vec![self.invalid(holder, "topics", "expected a list or a map of topics")],
         };
         let Value::Map(entries) = &holder.value else { return found };
         for (key, node) in entries {
-            let Some(meant) = shared(key).filter(|_| node.value != Value::Null) else { continue };
+            let Some(canonical_key) = list_default(key).filter(|_| node.value != Value::Null) else { continue };
             let number: i16 = match text_of(node).map_or(Err("expected a number".into()), count) {
                 Ok(number) => number,
-                Err(reason) => return vec![self.bad(node, key, &reason)],
+                Err(reason) => return vec![self.invalid(node, key, &reason)],
             };
             for found in &mut found {
-                let Found::Topic(topic) = found else { continue };
-                match meant {
-                    Shared::Partitions => topic.partitions = topic.partitions.or(Some(number.into())),
-                    Shared::Replicas => topic.replicas = topic.replicas.or(Some(number)),
+                let ParsedTopic::Topic(topic) = found else { continue };
+                match canonical_key {
+                    ListDefault::Partitions => topic.partitions = topic.partitions.or(Some(number.into())),
+                    ListDefault::Replicas => topic.replicas = topic.replicas.or(Some(number)),
                 }
             }
         }
         found
     }
 
-    fn own_list(&self, items: &[Node]) -> Vec<Found> {
-        let mut found: Vec<Found> = Vec::with_capacity(items.len());
+    fn native_list(&self, items: &[Node]) -> Vec<ParsedTopic> {
+        let mut found: Vec<ParsedTopic> = Vec::with_capacity(items.len());
         for item in items {
-            let has = |meant| keys::entries(item).unwrap_or_default().iter().any(|(key, _)| as_ours(key) == meant);
+            let has = |canonical_key| {
+                keys::entries(item).unwrap_or_default().iter().any(|(key, _)| normalize_key(key) == canonical_key)
+            };
             let is_stray_config = has("config") && keys::entries(item).is_ok_and(|entries| entries.len() == 1);
             // An extra dash separates the config from its topic, whose settings would then be reset to the defaults.
             match found.last_mut() {
-                Some(last @ Found::Topic(_)) if is_stray_config => {
-                    *last = self.bad(
+                Some(last @ ParsedTopic::Topic(_)) if is_stray_config => {
+                    *last = self.invalid(
                         item,
                         "the previous topic",
                         "config: this list item has no name; remove the dash before it",
                     );
                 }
-                _ => found.push(self.own(item, "")),
+                _ => found.push(self.native_topic(item, "")),
             }
         }
         found
     }
 
     /// Parses a map of topics by name. Rejects a key that lost its indentation and so looks like another topic.
-    fn own_map(&self, topics: &[(String, Node)]) -> Vec<Found> {
+    fn native_map(&self, topics: &[(String, Node)]) -> Vec<ParsedTopic> {
         let mut found = Vec::with_capacity(topics.len());
         for (name, node) in topics {
-            let topic = self.own(node, name);
-            let is_number = text_of(node).and_then(values::whole).is_some();
-            if is_number || (as_ours(name) == "config" && matches!(topic, Found::Bad { .. })) {
+            let topic = self.native_topic(node, name);
+            let is_number = text_of(node).and_then(values::parse_integer).is_some();
+            if is_number || (normalize_key(name) == "config" && matches!(topic, ParsedTopic::Invalid { .. })) {
                 let reason =
                     format!("{name}: expected a topic with partitions, replicas and config; check its indentation");
-                return vec![self.mistake("the list", (node.key_line, reason))];
+                return vec![self.error("the list", (node.key_line, reason))];
             }
             found.push(topic);
         }
@@ -279,11 +300,11 @@ impl Reader<'_> {
     }
 
     /// Parses an item of Ottla's list format: a bare name or a map. `name` is used if the map has no name.
-    fn own(&self, node: &Node, name: &str) -> Found {
+    fn native_topic(&self, node: &Node, name: &str) -> ParsedTopic {
         let name = match &node.value {
             Value::Text(name) => name.as_str(),
             Value::Map(entries) => {
-                let named = entries.iter().find(|(key, _)| as_ours(key) == "name");
+                let named = entries.iter().find(|(key, _)| normalize_key(key) == "name");
                 named.and_then(|(_, name)| text_of(name)).unwrap_or(name)
             }
             Value::Null | Value::List(_) => name,
@@ -291,16 +312,16 @@ impl Reader<'_> {
         let empty = Node::new(node.line, Value::Map(Vec::new()));
         let spec = if matches!(node.value, Value::Text(_) | Value::Null) { &empty } else { node };
         match self.topic(spec, name, "name") {
-            Ok(topic) => Found::Topic(topic),
-            Err(mistake) => self.mistake(format!("topic {name}").trim_end(), mistake),
+            Ok(topic) => ParsedTopic::Topic(topic),
+            Err(error) => self.error(format!("topic {name}").trim_end(), error),
         }
     }
 
-    fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<Declared, Mistake> {
+    fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<DeclaredTopic, LineError> {
         let Value::Map(entries) = &spec.value else { return Err((spec.line, "expected a map of settings".into())) };
-        let mut topic = Declared {
+        let mut topic = DeclaredTopic {
             name: name.into(),
-            place: self.at(spec),
+            location: self.location_of(spec),
             partitions: None,
             replicas: None,
             config: BTreeMap::new(),
@@ -309,20 +330,20 @@ impl Reader<'_> {
         let mut seen = BTreeSet::new();
         for (key, node) in entries {
             let problem = |reason: String| (node.key_line, format!("{key}: {reason}"));
-            let meant = if name_key == "name" { as_ours(key) } else { key };
-            if !known.contains(&meant) {
-                let homes = if name_key == "name" { &[] } else { KAFKA_TOPIC.homes };
-                let reason = match as_ours(key) {
+            let canonical_key = if name_key == "name" { normalize_key(key) } else { key };
+            if !known.contains(&canonical_key) {
+                let sections = if name_key == "name" { &[] } else { KAFKA_TOPIC.sections };
+                let reason = match normalize_key(key) {
                     "name" if key != "name" => format!("{key}: unknown key; did you mean {name_key}?"),
-                    ours if ours != key => format!("{key}: unknown key; did you mean {ours}?"),
-                    _ => keys::unknown(key, &known, homes),
+                    canonical if canonical != key => format!("{key}: unknown key; did you mean {canonical}?"),
+                    _ => keys::unknown_key_message(key, &known, sections),
                 };
                 return Err((node.key_line, reason));
             }
-            if node.value != Value::Null && !seen.insert(meant) {
-                return Err(problem(format!("{meant} is already set under another spelling")));
+            if node.value != Value::Null && !seen.insert(canonical_key) {
+                return Err(problem(format!("{canonical_key} is already set under another spelling")));
             }
-            match (meant, &node.value) {
+            match (canonical_key, &node.value) {
                 (_, Value::Null) => {}
                 ("partitions", Value::Text(text)) => topic.partitions = Some(count(text).map_err(problem)?),
                 ("replicas", Value::Text(text)) => topic.replicas = Some(count(text).map_err(problem)?),
@@ -345,26 +366,34 @@ impl Reader<'_> {
         Ok(topic)
     }
 
-    fn mistake(&self, what: &str, (line, reason): Mistake) -> Found {
-        Found::Bad { what: what.into(), place: Place { file: self.file.into(), line }, reason }
+    fn error(&self, description: &str, (line, reason): LineError) -> ParsedTopic {
+        ParsedTopic::Invalid {
+            description: description.into(),
+            location: SourceLocation { file: self.file.into(), line },
+            reason,
+        }
     }
 
-    fn bad(&self, node: &Node, what: &str, reason: &str) -> Found {
-        Found::Bad { what: what.into(), place: self.at(node), reason: reason.into() }
+    fn invalid(&self, node: &Node, description: &str, reason: &str) -> ParsedTopic {
+        ParsedTopic::Invalid {
+            description: description.into(),
+            location: self.location_of(node),
+            reason: reason.into(),
+        }
     }
 
-    fn at(&self, node: &Node) -> Place {
-        Place { file: self.file.into(), line: node.line }
+    fn location_of(&self, node: &Node) -> SourceLocation {
+        SourceLocation { file: self.file.into(), line: node.line }
     }
 }
 
 /// Parses topic settings. A list, as in `cleanup.policy: [compact, delete]`, is joined with commas. Null values are
 /// skipped.
-fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mistake> {
+fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineError> {
     let mut config = BTreeMap::new();
     for (key, node) in settings {
         let problem = |reason: &str| (node.key_line, format!("{key}: {reason}"));
-        if OWN_KEYS.contains(&as_ours(key)) {
+        if NATIVE_KEYS.contains(&normalize_key(key)) {
             return Err(problem("not a topic setting; it belongs at the same level as config, check its indentation"));
         }
         let text = match &node.value {
@@ -383,13 +412,16 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, Mista
 }
 
 /// Builds the error for a key that is not allowed beside `topics`.
-fn beside_topics(key: &str, node: &Node) -> Mistake {
-    (node.key_line, keys::unknown(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]))
+fn unknown_list_key(key: &str, node: &Node) -> LineError {
+    (
+        node.key_line,
+        keys::unknown_key_message(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]),
+    )
 }
 
 /// Maps the key spellings used by Bitnami's chart, Terraform, client libraries and scripts to those of Ottla's list
 /// format.
-fn as_ours(key: &str) -> &str {
+fn normalize_key(key: &str) -> &str {
     let plain: String = key.chars().filter(char::is_ascii_alphabetic).map(|c| c.to_ascii_lowercase()).collect();
     match plain.as_str() {
         "name" | "topic" | "topicname" => "name",
@@ -402,15 +434,15 @@ fn as_ours(key: &str) -> &str {
 
 /// A default that applies to all topics of a list.
 #[derive(Clone, Copy)]
-enum Shared {
+enum ListDefault {
     Partitions,
     Replicas,
 }
 
-fn shared(key: &str) -> Option<Shared> {
-    match as_ours(key) {
-        "partitions" => Some(Shared::Partitions),
-        "replicas" => Some(Shared::Replicas),
+fn list_default(key: &str) -> Option<ListDefault> {
+    match normalize_key(key) {
+        "partitions" => Some(ListDefault::Partitions),
+        "replicas" => Some(ListDefault::Replicas),
         _ => None,
     }
 }
@@ -421,13 +453,14 @@ fn pair(node: &Node) -> Option<(String, Node)> {
         return Some((name.trim().into(), Node::new(node.line, Value::Text(value.into()))));
     }
     let Value::Map(entries) = &node.value else { return None };
-    let of = |names: [&str; 2]| entries.iter().find(|(key, _)| names.iter().any(|name| key.eq_ignore_ascii_case(name)));
-    let ((_, name), (_, value)) = (of(["name", "ConfigName"])?, of(["value", "ConfigValue"])?);
+    let find_entry =
+        |names: [&str; 2]| entries.iter().find(|(key, _)| names.iter().any(|name| key.eq_ignore_ascii_case(name)));
+    let ((_, name), (_, value)) = (find_entry(["name", "ConfigName"])?, find_entry(["value", "ConfigValue"])?);
     text_of(name).filter(|_| entries.len() == 2).map(|name| (name.into(), value.clone()))
 }
 
 fn count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
-    let number = values::whole(text).filter(|number| *number >= 1);
+    let number = values::parse_integer(text).filter(|number| *number >= 1);
     number
         .and_then(|number| number.try_into().ok())
         .ok_or_else(|| format!("{text} is not a positive integer in the allowed range"))
@@ -467,9 +500,11 @@ metadata: {name: web}
 ";
 
     #[test]
-    fn strimzis_topics_of_both_versions_are_read_and_other_kinds_named() {
+    fn strimzi_v1_and_v1beta2_topics_are_parsed_and_other_kinds_skipped() {
         let found = read_file("f", STRIMZI_FILE);
-        let [Found::Topic(created), Found::Topic(plain), Found::Skipped { what, place }] = found.as_slice() else {
+        let [ParsedTopic::Topic(created), ParsedTopic::Topic(plain), ParsedTopic::Skipped { description, location }] =
+            found.as_slice()
+        else {
             panic!("{found:?}")
         };
         assert_eq!(
@@ -488,16 +523,21 @@ metadata: {name: web}
             ]
         );
         assert_eq!((plain.name.as_str(), plain.partitions, plain.replicas), ("plain", None, None));
-        assert!(what.starts_with("Deployment web") && place.to_string() == "f:23", "{what} {place}");
+        assert!(
+            description.starts_with("Deployment web") && location.to_string() == "f:23",
+            "{description} {location}"
+        );
     }
 
     #[test]
-    fn our_own_list_has_names_or_maps() {
+    fn native_list_accepts_names_and_maps() {
         let text = "topics:\n  - orders\n  - name: clicks\n    partitions: 6\n    config: {retention.ms: 1000}\n";
         let bare = text.replacen("topics:\n", "", 1);
         for text in [text, &bare] {
             let found = read_file("f", text);
-            let [Found::Topic(orders), Found::Topic(clicks)] = found.as_slice() else { panic!("{found:?}") };
+            let [ParsedTopic::Topic(orders), ParsedTopic::Topic(clicks)] = found.as_slice() else {
+                panic!("{found:?}")
+            };
             assert_eq!((orders.name.as_str(), orders.partitions), ("orders", None));
             assert_eq!((clicks.name.as_str(), clicks.partitions), ("clicks", Some(6)));
             assert_eq!(clicks.config["retention.ms"], "1000");
@@ -505,7 +545,7 @@ metadata: {name: web}
         let others = "provisioning:\n  enabled: true\n  topics:\n  - {topic: orders}\n  - topic_name: clicks\n    num-partitions: 6\n    \
                       replicationFactor: 3\n    configs: {retention.ms: 1000}\n";
         let found = read_file("f", others);
-        let [Found::Topic(orders), Found::Topic(clicks)] = found.as_slice() else { panic!("{found:?}") };
+        let [ParsedTopic::Topic(orders), ParsedTopic::Topic(clicks)] = found.as_slice() else { panic!("{found:?}") };
         assert_eq!((orders.name.as_str(), clicks.name.as_str()), ("orders", "clicks"));
         assert_eq!(
             (clicks.partitions, clicks.replicas, clicks.config["retention.ms"].as_str()),
@@ -514,23 +554,25 @@ metadata: {name: web}
         let kafkajs =
             "[{\"topic\": \"t\", \"configEntries\": [{\"name\": \"retention.ms\", \"value\": \"1\"}, \"flush.ms=2\"]}]";
         let found = read_file("f", kafkajs);
-        let [Found::Topic(topic)] = found.as_slice() else { panic!("{found:?}") };
+        let [ParsedTopic::Topic(topic)] = found.as_slice() else { panic!("{found:?}") };
         assert_eq!((topic.config["retention.ms"].as_str(), topic.config["flush.ms"].as_str()), ("1", "2"));
-        let kubectls = "{\"kind\":\"List\",\"apiVersion\":\"v1\",\"items\":[{\"apiVersion\":\"kafka.strimzi.io/v1\",\
+        let kubectl_list = "{\"kind\":\"List\",\"apiVersion\":\"v1\",\"items\":[{\"apiVersion\":\"kafka.strimzi.io/v1\",\
                         \"kind\":\"KafkaTopic\",\"metadata\":{\"name\":\"t\"},\"spec\":{\"partitions\":2}}]}";
-        assert!(matches!(read_file("f", kubectls).as_slice(), [Found::Topic(topic)] if topic.partitions == Some(2)));
+        assert!(
+            matches!(read_file("f", kubectl_list).as_slice(), [ParsedTopic::Topic(topic)] if topic.partitions == Some(2))
+        );
     }
 
     #[test]
-    fn numbers_beside_a_list_are_for_topics_without_their_own() {
+    fn list_level_counts_are_defaults_for_its_topics() {
         let values = "provisioning:\n  numPartitions: 4\n  replicationFactor: 2\n  topics:\n  - name: a\n  - {name: b, partitions: 1}\n";
-        let of_another_chart =
+        let in_parent_chart =
             format!("kafka:\n{}", values.lines().map(|line| format!("  {line}\n")).collect::<String>());
         let by_name = "common: &c {replicas: 2}\npartitions: 4\ntopics:\n  a: *c\n  b: {<<: *c, partitions: 1}\n";
-        for text in [values, &of_another_chart, by_name] {
+        for text in [values, &in_parent_chart, by_name] {
             let found = read_file("f", text);
             let topics = found.iter().filter_map(|found| match found {
-                Found::Topic(topic) => Some((topic.name.as_str(), topic.partitions, topic.replicas)),
+                ParsedTopic::Topic(topic) => Some((topic.name.as_str(), topic.partitions, topic.replicas)),
                 _ => None,
             });
             assert_eq!(
@@ -540,15 +582,18 @@ metadata: {name: web}
             );
         }
         let off = read_file("f", &values.replace("provisioning:\n", "provisioning:\n  enabled: false\n"));
-        assert!(matches!(off.as_slice(), [Found::Skipped { .. }]), "{off:?}");
-        let bad = read_file("f", &values.replace(": 4", ": some"));
-        assert!(matches!(bad.as_slice(), [Found::Bad { place, .. }] if place.line == 2), "{bad:?}");
+        assert!(matches!(off.as_slice(), [ParsedTopic::Skipped { .. }]), "{off:?}");
+        let invalid = read_file("f", &values.replace(": 4", ": some"));
+        assert!(
+            matches!(invalid.as_slice(), [ParsedTopic::Invalid { location, .. }] if location.line == 2),
+            "{invalid:?}"
+        );
         assert_eq!(read_file("f", "topics:\n"), []);
     }
 
     #[test]
-    fn mistakes_are_named_with_their_line_and_spoil_nothing_else() {
-        for (text, line, words) in [
+    fn errors_name_their_line_and_do_not_affect_other_topics() {
+        for (text, line, expected) in [
             ("- {name: a, partition: 3}\n- b\n", 1, "partition: unknown key"),
             ("- name: a\n  partitions: 0\n- b\n", 2, "0 is not a positive integer in the allowed range"),
             ("- name: a\n  replicas: 40000\n- b\n", 2, "40000 is not a positive integer in the allowed range"),
@@ -557,13 +602,13 @@ metadata: {name: web}
             ("- name: a\n  config: 3\n- b\n", 2, "config: the value has the wrong type"),
         ] {
             let found = read_file("f", text);
-            let [Found::Bad { place, reason, .. }, Found::Topic(b)] = found.as_slice() else {
+            let [ParsedTopic::Invalid { location, reason, .. }, ParsedTopic::Topic(b)] = found.as_slice() else {
                 panic!("{text}{found:?}")
             };
-            assert!(place.line == line && reason.contains(words) && b.name == "b", "{text}{found:?}");
+            assert!(location.line == line && reason.contains(expected) && b.name == "b", "{text}{found:?}");
         }
         let old = "apiVersion: kafka.strimzi.io/v1alpha1\nkind: KafkaTopic\n";
-        for (text, words) in [
+        for (text, expected) in [
             (old, "v1alpha1 is not supported"),
             ("a: 1\n", "expected an object"),
             ("text\n", "expected an object"),
@@ -571,7 +616,7 @@ metadata: {name: web}
         ] {
             let found = read_file("f", text);
             assert!(
-                matches!(found.as_slice(), [Found::Bad { reason, .. }] if reason.contains(words)),
+                matches!(found.as_slice(), [ParsedTopic::Invalid { reason, .. }] if reason.contains(expected)),
                 "{text}{found:?}"
             );
         }
@@ -580,10 +625,10 @@ metadata: {name: web}
             read_file("f", &format!("apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\n{metadata}\n"))
         };
         for annotation in ["strimzi.io/managed: \"false\"", "strimzi.io/pause-reconciliation: \"True\""] {
-            assert!(matches!(annotated(annotation).as_slice(), [Found::Skipped { .. }]), "{annotation}");
+            assert!(matches!(annotated(annotation).as_slice(), [ParsedTopic::Skipped { .. }]), "{annotation}");
         }
         for annotation in ["strimzi.io/managed: \"true\"", "strimzi.io/pause-reconciliation: \"false\""] {
-            assert!(matches!(annotated(annotation).as_slice(), [Found::Topic(_)]), "{annotation}");
+            assert!(matches!(annotated(annotation).as_slice(), [ParsedTopic::Topic(_)]), "{annotation}");
         }
     }
 
@@ -592,7 +637,7 @@ metadata: {name: web}
     #[test]
     fn a_misspelt_or_misplaced_key_is_an_error_at_every_level() {
         let object = |rest: &str| format!("{HEAD}{rest}");
-        for (text, line, words) in [
+        for (text, line, expected) in [
             (object("spec:\n  partitions: 1\nconfig:\n  retention.ms: -1\n"), 7, "it belongs under spec"),
             (object("sepc:\n  partitions: 1\n"), 5, "did you mean spec?"),
             (object("  spec:\n    partitions: 1\n"), 5, "it belongs at the top level"),
@@ -620,13 +665,13 @@ metadata: {name: web}
             ("- name: a\n  config: [retention.ms=-1, retention.ms=1]\n".into(), 2, "set more than once"),
         ] {
             let found = read_file("f", &text);
-            let [Found::Bad { place, reason, .. }] = found.as_slice() else { panic!("{text}{found:?}") };
-            assert!(place.line == line && reason.contains(words), "{text}{found:?}");
+            let [ParsedTopic::Invalid { location, reason, .. }] = found.as_slice() else { panic!("{text}{found:?}") };
+            assert!(location.line == line && reason.contains(expected), "{text}{found:?}");
         }
     }
 
     #[test]
-    fn an_export_of_kubectl_loads_with_any_line_ending() {
+    fn kubectl_export_loads_with_any_line_ending() {
         let export = "\
 apiVersion: v1
 items:
@@ -661,11 +706,12 @@ metadata: {resourceVersion: ''}
 ";
         for end in ["\n", "\r\n", "\r"] {
             let found = read_file("f", &export.replace('\n', end));
-            let [Found::Topic(a), Found::Skipped { .. }, Found::Skipped { .. }] = found.as_slice() else {
+            let [ParsedTopic::Topic(a), ParsedTopic::Skipped { .. }, ParsedTopic::Skipped { .. }] = found.as_slice()
+            else {
                 panic!("{end:?}: {found:?}")
             };
             assert_eq!(a.config["retention.ms"], "-1");
         }
-        assert!(matches!(read_file("f", &format!("---\n\u{feff}{HEAD}")).as_slice(), [Found::Topic(_)]));
+        assert!(matches!(read_file("f", &format!("---\n\u{feff}{HEAD}")).as_slice(), [ParsedTopic::Topic(_)]));
     }
 }

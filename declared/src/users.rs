@@ -5,16 +5,16 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::keys::{self, Mistake};
-use crate::kubernetes::{Resource, name_of};
+use crate::keys::{self, LineError};
+use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
-use crate::topics::Place;
+use crate::topics::SourceLocation;
 use crate::yaml::{self, Node, Value, get, scalar, text_of};
 
 const KAFKA_USER: Resource = Resource {
     kind: "KafkaUser",
     versions: &["v1", "v1beta2", "v1beta1"],
-    homes: &[
+    sections: &[
         ("at the top level of the object", &["spec"]),
         ("under spec", &SPEC_KEYS),
         ("under authentication", &["password"]),
@@ -35,25 +35,25 @@ const LIST_DEPTH_MAX: usize = 4;
 /// The desired state of a user.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeclaredUser {
-    /// The object's name. The principal name also depends on `login`.
+    /// The object's name. The principal name also depends on `authentication`.
     pub name: String,
     /// The location of the object.
-    pub place: Place,
+    pub location: SourceLocation,
     /// The authentication method.
-    pub login: DeclaredLogin,
+    pub authentication: DeclaredAuthentication,
     /// The user's ACLs. `None` if the file has no `authorization` section.
-    pub rules: Option<Vec<DeclaredRule>>,
+    pub rules: Option<Vec<DeclaredAcl>>,
     /// Quotas by their Kafka names. `None` if the file has no `quotas` section.
     pub quotas: Option<BTreeMap<&'static str, f64>>,
 }
 
 /// How a user authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DeclaredLogin {
+pub enum DeclaredAuthentication {
     /// SCRAM-SHA-512 with a generated password.
-    Password,
+    GeneratedPassword,
     /// SCRAM-SHA-512 with a password from a Kubernetes Secret.
-    PasswordOfSecret {
+    PasswordFromSecret {
         /// The Secret's name.
         secret: String,
         /// The password, if the Secret is among the sources.
@@ -62,7 +62,7 @@ pub enum DeclaredLogin {
     /// A client certificate with the subject `CN=<name>`.
     Certificate,
     /// The file specifies no authentication.
-    Elsewhere,
+    Unspecified,
 }
 
 /// A value of a Secret.
@@ -82,9 +82,9 @@ impl fmt::Debug for SecretText {
 
 /// An ACL rule, in Strimzi's vocabulary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeclaredRule {
+pub struct DeclaredAcl {
     /// The location of the rule.
-    pub place: Place,
+    pub location: SourceLocation,
     /// The resource type: topic, group, cluster or transactionalId.
     pub kind: String,
     /// The resource name. Empty for the cluster.
@@ -100,10 +100,10 @@ pub struct DeclaredRule {
 }
 
 /// A parsed user, or the location and message of an error.
-pub type FoundUser = Result<DeclaredUser, (Place, String)>;
+pub type ParsedUser = Result<DeclaredUser, (SourceLocation, String)>;
 
 /// Returns the users of all sources in order. Other Kubernetes objects are skipped.
-pub fn read_users(sources: &[Source]) -> Vec<FoundUser> {
+pub fn read_users(sources: &[Source]) -> Vec<ParsedUser> {
     let read: Vec<_> = sources.iter().map(|source| (&source.name, yaml::documents(&source.text))).collect();
     let documents = read.iter().filter_map(|(_, documents)| documents.as_ref().ok()).flatten();
     let mut secrets = Vec::new();
@@ -114,18 +114,19 @@ pub fn read_users(sources: &[Source]) -> Vec<FoundUser> {
         match documents {
             Ok(documents) => documents.iter().for_each(|document| reader.document(document, 0, &mut found)),
             Err(error) => {
-                found.push(Err((Place { file: name.to_string(), line: error.line }, error.reason.clone())));
+                found.push(Err((SourceLocation { file: name.to_string(), line: error.line }, error.reason.clone())));
             }
         }
     }
     // A second declaration would silently remove the rules of the first.
     let mut first = BTreeMap::new();
     for found in &mut found {
-        let Ok(DeclaredUser { name, place, login, .. }) = found else { continue };
-        let principal = if *login == DeclaredLogin::Certificate { format!("CN={name}") } else { name.clone() };
+        let Ok(DeclaredUser { name, location, authentication, .. }) = found else { continue };
+        let principal =
+            if *authentication == DeclaredAuthentication::Certificate { format!("CN={name}") } else { name.clone() };
         match first.get(&principal) {
-            Some(first) => *found = Err((place.clone(), format!("{name} is already declared at {first}"))),
-            None => drop(first.insert(principal, place.clone())),
+            Some(first) => *found = Err((location.clone(), format!("{name} is already declared at {first}"))),
+            None => drop(first.insert(principal, location.clone())),
         }
     }
     found
@@ -149,48 +150,48 @@ struct Reader<'f> {
 }
 
 impl Reader<'_> {
-    fn document(&self, node: &Node, depth: usize, found: &mut Vec<FoundUser>) {
+    fn document(&self, node: &Node, depth: usize, found: &mut Vec<ParsedUser>) {
         let user = match KAFKA_USER.items(node, depth) {
             Ok(Some(items)) => return items.iter().for_each(|item| self.document(item, depth + 1, found)),
             Ok(None) => KAFKA_USER.matches(node).and_then(|is_user| is_user.then(|| self.user(node)).transpose()),
-            Err(mistake) => Err(mistake),
+            Err(error) => Err(error),
         };
-        found.extend(user.map_err(|(line, reason)| (self.at(line), reason)).transpose());
+        found.extend(user.map_err(|(line, reason)| (self.location_of(line), reason)).transpose());
     }
 
-    fn user(&self, node: &Node) -> Result<DeclaredUser, Mistake> {
-        let name = name_of(node).trim();
+    fn user(&self, node: &Node) -> Result<DeclaredUser, LineError> {
+        let name = object_name(node).trim();
         if name.is_empty() {
             return Err(problem(node, "the name is missing"));
         }
         let mut user = DeclaredUser {
             name: name.into(),
-            place: self.at(node.line),
-            login: DeclaredLogin::Elsewhere,
+            location: self.location_of(node.line),
+            authentication: DeclaredAuthentication::Unspecified,
             rules: None,
             quotas: None,
         };
         let Some(spec) = get(node, "spec") else { return Ok(user) };
         check(spec, &SPEC_KEYS)?;
         if let Some(node) = get(spec, "authentication") {
-            user.login = self.login(node)?;
+            user.authentication = self.authentication(node)?;
         }
         user.rules = get(spec, "authorization").map(|node| self.rules(node)).transpose()?;
         user.quotas = get(spec, "quotas").map(quotas).transpose()?;
         // The template shapes the Secret that Strimzi would create; it is checked for keys that were indented into it.
-        if let Some(secret) = only(get(spec, "template"), "secret")? {
-            only(Some(secret), "metadata")?.map_or(Ok(()), |metadata| KAFKA_USER.check_metadata(metadata))?;
+        if let Some(secret) = sole_value(get(spec, "template"), "secret")? {
+            sole_value(Some(secret), "metadata")?.map_or(Ok(()), |metadata| KAFKA_USER.check_metadata(metadata))?;
         }
         Ok(user)
     }
 
-    fn login(&self, node: &Node) -> Result<DeclaredLogin, Mistake> {
+    fn authentication(&self, node: &Node) -> Result<DeclaredAuthentication, LineError> {
         check(node, &["type", "password", "validityDays", "renewalDays"])?;
         let password = get(node, "password").filter(|password| password.value != Value::Null);
         match (scalar(node, "type"), password) {
-            (Some("scram-sha-512"), None) => Ok(DeclaredLogin::Password),
+            (Some("scram-sha-512"), None) => Ok(DeclaredAuthentication::GeneratedPassword),
             (Some("scram-sha-512"), Some(password)) => self.password(password),
-            (Some("tls" | "tls-external"), None) => Ok(DeclaredLogin::Certificate),
+            (Some("tls" | "tls-external"), None) => Ok(DeclaredAuthentication::Certificate),
             (Some("tls" | "tls-external"), Some(password)) => {
                 Err(problem(password, "password: allowed only with type scram-sha-512"))
             }
@@ -198,18 +199,18 @@ impl Reader<'_> {
         }
     }
 
-    fn password(&self, node: &Node) -> Result<DeclaredLogin, Mistake> {
+    fn password(&self, node: &Node) -> Result<DeclaredAuthentication, LineError> {
         let incomplete =
             || problem(node, "password: expected valueFrom.secretKeyRef with the name and key of a Secret");
         if text_of(node).is_some() {
             return Err(incomplete());
         }
-        let reference = only(only(Some(node), "valueFrom")?, "secretKeyRef")?.ok_or_else(incomplete)?;
+        let reference = sole_value(sole_value(Some(node), "valueFrom")?, "secretKeyRef")?.ok_or_else(incomplete)?;
         check(reference, &["name", "key", "optional"])?;
         let (name, key) = text(reference, "name")?.zip(text(reference, "key")?).ok_or_else(incomplete)?;
         // Kubernetes keeps the last Secret of a name, and prefers `stringData` to `data`.
-        let Some(secret) = self.secrets.iter().rev().find(|secret| name_of(secret) == name) else {
-            return Ok(DeclaredLogin::PasswordOfSecret { secret: name.into(), password: None });
+        let Some(secret) = self.secrets.iter().rev().find(|secret| object_name(secret) == name) else {
+            return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
         // The key itself is not quoted: a line that lost its indentation may hold a password.
         keys::check(secret, &SECRET_KEYS, &[]).map_err(|(line, _)| {
@@ -218,12 +219,13 @@ impl Reader<'_> {
                 &format!("the Secret {name} has an unknown key on line {line} (expected {})", SECRET_KEYS.join(", ")),
             )
         })?;
-        let of = |part| get(secret, part).and_then(|values| scalar(values, key)).map(str::to_owned);
-        let password = of("stringData").map(SecretText::Plain).or_else(|| of("data").map(SecretText::Base64));
-        Ok(DeclaredLogin::PasswordOfSecret { secret: name.into(), password })
+        let secret_value = |part| get(secret, part).and_then(|values| scalar(values, key)).map(str::to_owned);
+        let password =
+            secret_value("stringData").map(SecretText::Plain).or_else(|| secret_value("data").map(SecretText::Base64));
+        Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password })
     }
 
-    fn rules(&self, node: &Node) -> Result<Vec<DeclaredRule>, Mistake> {
+    fn rules(&self, node: &Node) -> Result<Vec<DeclaredAcl>, LineError> {
         check(node, &["type", "acls"])?;
         if scalar(node, "type") != Some("simple") {
             return Err(problem(node, "authorization: type must be simple"));
@@ -235,7 +237,7 @@ impl Reader<'_> {
         }
     }
 
-    fn rule(&self, node: &Node) -> Result<DeclaredRule, Mistake> {
+    fn rule(&self, node: &Node) -> Result<DeclaredAcl, LineError> {
         check(node, &["resource", "operation", "operations", "host", "type"])?;
         let resource = get(node, "resource").ok_or_else(|| problem(node, "an ACL rule requires a resource"))?;
         check(resource, &["type", "name", "patternType"])?;
@@ -269,16 +271,16 @@ impl Reader<'_> {
         if operations.is_empty() {
             return Err(problem(node, "an ACL rule requires operations"));
         }
-        let (place, host) = (self.at(node.line), text(node, "host")?.unwrap_or("*").into());
-        Ok(DeclaredRule { place, kind: kind.into(), name: name.into(), is_prefix, operations, host, denies })
+        let (location, host) = (self.location_of(node.line), text(node, "host")?.unwrap_or("*").into());
+        Ok(DeclaredAcl { location, kind: kind.into(), name: name.into(), is_prefix, operations, host, denies })
     }
 
-    fn at(&self, line: usize) -> Place {
-        Place { file: self.file.into(), line }
+    fn location_of(&self, line: usize) -> SourceLocation {
+        SourceLocation { file: self.file.into(), line }
     }
 }
 
-fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, Mistake> {
+fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, LineError> {
     check(node, &QUOTA_KEYS)?;
     let mut quotas = BTreeMap::new();
     for (key, name) in QUOTA_KEYS.into_iter().zip(QUOTAS) {
@@ -290,17 +292,17 @@ fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, Mistake> {
     Ok(quotas)
 }
 
-fn check(node: &Node, known: &[&str]) -> Result<(), Mistake> {
-    keys::check(node, known, KAFKA_USER.homes)
+fn check(node: &Node, known: &[&str]) -> Result<(), LineError> {
+    keys::check(node, known, KAFKA_USER.sections)
 }
 
 /// The value of `key` in a map that may have no other key.
-fn only<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>, Mistake> {
+fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>, LineError> {
     node.map_or(Ok(None), |node| check(node, &[key]).map(|()| get(node, key)))
 }
 
 /// An optional scalar. A list or a map must not count as absent: the default, such as any host, may grant more.
-fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, Mistake> {
+fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     match get(node, key) {
         Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
             Err((value.key_line, format!("{key}: expected a single value")))
@@ -309,7 +311,7 @@ fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, Mistake> {
     }
 }
 
-fn problem(node: &Node, reason: &str) -> Mistake {
+fn problem(node: &Node, reason: &str) -> LineError {
     (node.line, reason.into())
 }
 
@@ -317,14 +319,14 @@ fn problem(node: &Node, reason: &str) -> Mistake {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Vec<FoundUser> {
+    fn read(text: &str) -> Vec<ParsedUser> {
         read_users(&[Source { name: "f".into(), text: text.into() }])
     }
 
     const HEAD: &str = "apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaUser\nmetadata:\n  name: my-user\n";
 
     #[test]
-    fn a_user_of_strimzi_is_understood_whole() {
+    fn strimzi_user_is_parsed_with_acls_and_quotas() {
         let spec = "\
 spec:
   authentication:
@@ -344,7 +346,7 @@ spec:
 ";
         let found = read(&format!("{HEAD}{spec}---\nkind: Secret\napiVersion: v1\n"));
         let [Ok(user)] = &found[..] else { panic!("{found:?}") };
-        assert_eq!((user.name.as_str(), &user.login), ("my-user", &DeclaredLogin::Certificate));
+        assert_eq!((user.name.as_str(), &user.authentication), ("my-user", &DeclaredAuthentication::Certificate));
         let rules = user.rules.as_ref().unwrap();
         assert_eq!(
             (rules[0].is_prefix, rules[0].operations.join(","), rules[0].denies),
@@ -356,16 +358,16 @@ spec:
     }
 
     #[test]
-    fn a_password_is_made_or_lies_elsewhere() {
-        let login = |more: &str| {
+    fn password_is_generated_or_read_from_a_secret() {
+        let authentication = |more: &str| {
             let found = read(&format!("{HEAD}spec:\n  authentication:\n    type: scram-sha-512\n{more}"));
-            found[0].clone().unwrap().login
+            found[0].clone().unwrap().authentication
         };
-        assert_eq!(login(""), DeclaredLogin::Password);
+        assert_eq!(authentication(""), DeclaredAuthentication::GeneratedPassword);
         let secret = "    password:\n      valueFrom:\n        secretKeyRef: {name: s, key: k}\n";
-        let of = |password| DeclaredLogin::PasswordOfSecret { secret: "s".into(), password };
-        assert_eq!(login(secret), of(None));
-        assert_eq!(read(HEAD)[0].clone().unwrap().login, DeclaredLogin::Elsewhere);
+        let from_secret = |password| DeclaredAuthentication::PasswordFromSecret { secret: "s".into(), password };
+        assert_eq!(authentication(secret), from_secret(None));
+        assert_eq!(read(HEAD)[0].clone().unwrap().authentication, DeclaredAuthentication::Unspecified);
         let (plain, encoded) = (SecretText::Plain("one".into()), SecretText::Base64("b25l".into()));
         assert_eq!(format!("{plain:?} {encoded:?}"), "SecretText SecretText");
         for (values, password) in [
@@ -373,10 +375,10 @@ spec:
             ("stringData: {k: one}\ndata: {k: dHdv}", Some(&plain)),
             ("data: {other: b25l}", None),
         ] {
-            let beside = format!("{secret}---\napiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\n{values}\n");
-            assert_eq!(login(&beside), of(password.cloned()), "{values}");
+            let with_secret = format!("{secret}---\napiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\n{values}\n");
+            assert_eq!(authentication(&with_secret), from_secret(password.cloned()), "{values}");
         }
-        let (user, kept) = (
+        let (user, secret_list) = (
             format!("{HEAD}spec:\n  authentication:\n    type: scram-sha-512\n{secret}"),
             "\
 kind: List
@@ -384,13 +386,17 @@ items:
   - {kind: Secret, metadata: {name: s}, stringData: {k: one}}
 ",
         );
-        let sources =
-            [("a", user.as_str()), ("b", kept)].map(|(name, text)| Source { name: name.into(), text: text.into() });
-        assert_eq!(read_users(&sources)[0].clone().unwrap().login, of(Some(plain)), "in another file, and a list");
+        let sources = [("a", user.as_str()), ("b", secret_list)]
+            .map(|(name, text)| Source { name: name.into(), text: text.into() });
+        assert_eq!(
+            read_users(&sources)[0].clone().unwrap().authentication,
+            from_secret(Some(plain)),
+            "in another file, and a list"
+        );
     }
 
     #[test]
-    fn mistakes_are_told_with_their_line() {
+    fn errors_name_their_line() {
         for (spec, line, reason) in [
             ("spec:\n  authentification: {type: tls}\n", 6, "unknown key"),
             ("spec:\n  authentication: {type: plain}\n", 6, "type must be"),
@@ -407,28 +413,32 @@ items:
             ),
         ] {
             let found = read(&format!("{HEAD}{spec}"));
-            let [Err((place, told))] = &found[..] else { panic!("{spec}: {found:?}") };
-            assert!(place.line == line && told.contains(reason), "{spec}: {place} {told}");
+            let [Err((location, message))] = &found[..] else { panic!("{spec}: {found:?}") };
+            assert!(location.line == line && message.contains(reason), "{spec}: {location} {message}");
         }
     }
 
     #[test]
     fn a_misspelt_or_misplaced_key_is_an_error_at_every_level() {
-        let login = |rest: &str| format!("spec:\n  authentication:\n    type: scram-sha-512\n    {rest}\n");
+        let authentication = |rest: &str| format!("spec:\n  authentication:\n    type: scram-sha-512\n    {rest}\n");
         let rule = |rule: &str| format!("spec:\n  authorization:\n    type: simple\n    acls: [{{{rule}}}]\n");
         let reference = "password: {valueFrom: {secretKeyRef: {name: s, key: k}}}";
-        for (rest, line, words) in [
+        for (rest, line, expected) in [
             ("spec: {}\nauthorization:\n  type: simple\n".into(), 6, "it belongs under spec"),
             ("  quotas: {}\n".into(), 5, "it belongs under spec"),
             ("spec:\n  acls: []\n".into(), 6, "it belongs under authorization"),
             ("spec:\n  authorization: {type: simple, acl: []}\n".into(), 6, "did you mean acls?"),
             ("spec:\n  quotas: {producerBytesRate: 1}\n".into(), 6, "did you mean producerByteRate?"),
             ("spec:\n  template:\n    quotas: {}\n".into(), 7, "it belongs under spec"),
-            (login("pasword: {}"), 8, "did you mean password?"),
-            (login("password: hunter2"), 8, "secretKeyRef"),
-            (login(&reference.replace("valueFrom", "valuefrom")), 8, "did you mean valueFrom?"),
-            (login(&reference.replace("key:", "kye:")), 8, "did you mean key?"),
-            (login(&format!("{reference}\n---\nkind: Secret\nmetadata: {{name: s}}\nhunter2: k")), 8, "line 12"),
+            (authentication("pasword: {}"), 8, "did you mean password?"),
+            (authentication("password: hunter2"), 8, "secretKeyRef"),
+            (authentication(&reference.replace("valueFrom", "valuefrom")), 8, "did you mean valueFrom?"),
+            (authentication(&reference.replace("key:", "kye:")), 8, "did you mean key?"),
+            (
+                authentication(&format!("{reference}\n---\nkind: Secret\nmetadata: {{name: s}}\nhunter2: k")),
+                8,
+                "line 12",
+            ),
             (rule("resource: {type: topic, name: t, patterntype: prefix}, operation: Read"), 8, "mean patternType?"),
             (rule("resource: {type: cluster, host: a}, operation: Alter"), 8, "it belongs in an entry of acls"),
             (rule("resource: {type: cluster}, operation: Alter, host: [a]"), 8, "host: expected a single value"),
@@ -439,8 +449,11 @@ items:
             (format!("---\n{}", HEAD.replace("kind", "Kind")), 7, "did you mean kind?"),
         ] {
             let found = read(&format!("{HEAD}{rest}"));
-            let Some(Err((place, reason))) = found.last() else { panic!("{rest}: {found:?}") };
-            assert!(place.line == line && reason.contains(words) && !reason.contains("hunter2"), "{rest}: {found:?}");
+            let Some(Err((location, reason))) = found.last() else { panic!("{rest}: {found:?}") };
+            assert!(
+                location.line == line && reason.contains(expected) && !reason.contains("hunter2"),
+                "{rest}: {found:?}"
+            );
         }
         let exported =
             "  uid: 0a\nspec:\n  template: {secret: {metadata: {labels: {a: b}}}}\nstatus: {username: u, secret: u}\n";

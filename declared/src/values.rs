@@ -10,36 +10,36 @@ const DIGITS_MAX: usize = 36;
 
 /// The type of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ValueType {
     Flag,
-    Whole,
+    Integer,
     /// An integer with an optional size unit.
     Bytes,
     /// An integer with an optional time unit.
     Time,
     Ratio,
     /// An unordered, comma-separated list.
-    Words,
+    List,
     Text,
 }
 
-impl Kind {
+impl ValueType {
     /// Infers the type from the name's suffix, with a few exceptions, so that settings of later Kafka releases work
     /// too.
-    fn of(name: &str) -> Kind {
+    fn of_setting(name: &str) -> ValueType {
         match name {
             "cleanup.policy" | "follower.replication.throttled.replicas" | "leader.replication.throttled.replicas" => {
-                Kind::Words
+                ValueType::List
             }
-            "min.insync.replicas" => Kind::Whole,
-            "preallocate" => Kind::Flag,
+            "min.insync.replicas" => ValueType::Integer,
+            "preallocate" => ValueType::Flag,
             _ => match name.rsplit('.').next() {
-                Some("enable" | "disable" | "validation") => Kind::Flag,
-                Some("ms") => Kind::Time,
-                Some("bytes") => Kind::Bytes,
-                Some("messages" | "level") => Kind::Whole,
-                Some("ratio") => Kind::Ratio,
-                _ => Kind::Text,
+                Some("enable" | "disable" | "validation") => ValueType::Flag,
+                Some("ms") => ValueType::Time,
+                Some("bytes") => ValueType::Bytes,
+                Some("messages" | "level") => ValueType::Integer,
+                Some("ratio") => ValueType::Ratio,
+                _ => ValueType::Text,
             },
         }
     }
@@ -53,32 +53,32 @@ impl Kind {
 pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     let text = text.trim();
     let number = |number: Option<i64>| number.map(|number| number.to_string());
-    let value = match Kind::of(name) {
-        Kind::Flag => flag(text).map(|flag| flag.to_string()),
-        Kind::Whole => number(whole(text)),
-        Kind::Bytes => number(whole(text).or(bytes(text)?)),
-        Kind::Time => number(whole(text).or_else(|| time_ms(text))),
-        Kind::Ratio => ratio(text).map(|ratio| ratio.to_string()),
-        Kind::Words => Some(words(text).collect::<Vec<_>>().join(",")),
-        Kind::Text => None,
+    let value = match ValueType::of_setting(name) {
+        ValueType::Flag => parse_bool(text).map(|value| value.to_string()),
+        ValueType::Integer => number(parse_integer(text)),
+        ValueType::Bytes => number(parse_integer(text).or(bytes(text)?)),
+        ValueType::Time => number(parse_integer(text).or_else(|| time_ms(text))),
+        ValueType::Ratio => ratio(text).map(|ratio| ratio.to_string()),
+        ValueType::List => Some(list_items(text).collect::<Vec<_>>().join(",")),
+        ValueType::Text => None,
     };
     Ok(value.unwrap_or_else(|| text.into()))
 }
 
 /// Whether two values of a setting are equivalent.
-pub(crate) fn are_same(name: &str, one: &str, other: &str) -> bool {
-    if Kind::of(name) == Kind::Words {
-        return words(one).collect::<BTreeSet<_>>() == words(other).collect();
+pub(crate) fn are_equivalent(name: &str, one: &str, other: &str) -> bool {
+    if ValueType::of_setting(name) == ValueType::List {
+        return list_items(one).collect::<BTreeSet<_>>() == list_items(other).collect();
     }
     one == other || canonical(name, one).is_ok_and(|one| canonical(name, other) == Ok(one))
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|word| !word.is_empty())
+fn list_items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// Parses a boolean as YAML 1.1, and therefore much of Kubernetes, does.
-pub(crate) fn flag(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" => Some(true),
         "false" | "no" | "off" => Some(false),
@@ -88,8 +88,8 @@ pub(crate) fn flag(text: &str) -> Option<bool> {
 
 /// Parses an integer. Accepts exponents, underscores, leading zeros, zeros after the decimal point, hexadecimal and
 /// octal (`0o17`). `017` is 17, as in YAML 1.2 and Kafka.
-pub(crate) fn whole(text: &str) -> Option<i64> {
-    let text = plain(text)?;
+pub(crate) fn parse_integer(text: &str) -> Option<i64> {
+    let text = strip_underscores(text)?;
     let (is_negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
         None => (false, text.strip_prefix('+').unwrap_or(&text)),
@@ -100,12 +100,12 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
         }
     }
     let (mantissa, exponent) = digits.split_once(['e', 'E']).unwrap_or((digits, "0"));
-    let (before, behind) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let mut digits = format!("{before}{behind}");
+    let (before, after) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let mut digits = format!("{before}{after}");
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
-    let shift = exponent.parse::<i64>().ok()?.checked_sub(behind.len() as i64)?;
+    let shift = exponent.parse::<i64>().ok()?.checked_sub(after.len() as i64)?;
     let zeros = usize::try_from(shift.unsigned_abs()).ok().filter(|zeros| digits.len() + zeros <= DIGITS_MAX)?;
     if shift >= 0 {
         digits.extend(std::iter::repeat_n('0', zeros));
@@ -123,13 +123,13 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
 }
 
 /// Removes underscores. Returns `None` if the text does not start like a number.
-fn plain(text: &str) -> Option<String> {
+fn strip_underscores(text: &str) -> Option<String> {
     let text = text.trim();
     text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)).then(|| text.replace('_', ""))
 }
 
 fn ratio(text: &str) -> Option<f64> {
-    plain(text)?.parse().ok().filter(|ratio: &f64| ratio.is_finite())
+    strip_underscores(text)?.parse().ok().filter(|ratio: &f64| ratio.is_finite())
 }
 
 /// Parses a size such as `64Mi`, `64MiB` or `1.5 GiB`.
@@ -141,7 +141,7 @@ fn bytes(text: &str) -> Result<Option<i64>, String> {
         return Ok(None);
     };
     match &lower[1..] {
-        "i" | "ib" => Ok(times(number, 1 << shift)),
+        "i" | "ib" => Ok(multiply(number, 1 << shift)),
         "" | "b" => {
             let binary = letter.to_ascii_uppercase();
             Err(format!(
@@ -158,8 +158,8 @@ fn time_ms(text: &str) -> Option<i64> {
     let (mut rest, mut sum) = (text.trim(), 0_i64);
     loop {
         let unit_at = rest.find(|c: char| c.is_ascii_alphabetic())?;
-        let (number, behind) = rest.split_at(unit_at);
-        let unit = behind.split(|c: char| !c.is_ascii_alphabetic()).next()?;
+        let (number, after) = rest.split_at(unit_at);
+        let unit = after.split(|c: char| !c.is_ascii_alphabetic()).next()?;
         let unit_ms = match unit {
             "ms" | "millis" | "milliseconds" => 1,
             "s" | "sec" | "second" | "seconds" => 1000,
@@ -169,8 +169,8 @@ fn time_ms(text: &str) -> Option<i64> {
             "w" | "week" | "weeks" => 604_800_000,
             _ => return None,
         };
-        sum = sum.checked_add(times(number.trim(), unit_ms).filter(|time| *time >= 0)?)?;
-        rest = behind[unit.len()..].trim_start();
+        sum = sum.checked_add(multiply(number.trim(), unit_ms).filter(|time| *time >= 0)?)?;
+        rest = after[unit.len()..].trim_start();
         if rest.is_empty() {
             return Some(sum);
         }
@@ -183,8 +183,8 @@ fn split_unit(text: &str) -> (&str, &str) {
 }
 
 /// Returns `number * unit` if the product is an integer.
-fn times(number: &str, unit: i64) -> Option<i64> {
-    if let Some(number) = whole(number) {
+fn multiply(number: &str, unit: i64) -> Option<i64> {
+    if let Some(number) = parse_integer(number) {
         return number.checked_mul(unit);
     }
     let product = ratio(number)? * unit as f64;
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_whole_number_is_one_however_it_is_written() {
+    fn integers_are_parsed_in_every_notation() {
         for text in [
             "604800000",
             " 604_800_000 ",
@@ -209,15 +209,15 @@ mod tests {
             "0x240c8400",
             "0o4403102000",
         ] {
-            assert_eq!(whole(text), Some(604_800_000), "{text}");
+            assert_eq!(parse_integer(text), Some(604_800_000), "{text}");
         }
         let extremes = [("-1", -1), ("-1e0", -1), ("0", 0), ("0e5", 0), ("1e+06", 1_000_000), ("017", 17), ("1e-0", 1)];
         for (text, number) in extremes {
-            assert_eq!(whole(text), Some(number), "{text}");
+            assert_eq!(parse_integer(text), Some(number), "{text}");
         }
         // Helm's renderings of 9223372036854775807.
-        assert_eq!(whole("9.223372036854775807e+18"), Some(i64::MAX));
-        assert_eq!(whole("9.223372036854776e+18"), Some(i64::MAX));
+        assert_eq!(parse_integer("9.223372036854775807e+18"), Some(i64::MAX));
+        assert_eq!(parse_integer("9.223372036854776e+18"), Some(i64::MAX));
         for text in [
             "",
             "soon",
@@ -232,12 +232,12 @@ mod tests {
             "1,5",
             ".",
         ] {
-            assert_eq!(whole(text), None, "{text}");
+            assert_eq!(parse_integer(text), None, "{text}");
         }
     }
 
     #[test]
-    fn values_are_written_as_brokers_take_them() {
+    fn values_are_converted_to_broker_notation() {
         for (name, text, value) in [
             ("retention.ms", "6.048e+08", "604800000"),
             ("retention.ms", "7d", "604800000"),
@@ -266,16 +266,18 @@ mod tests {
             assert_eq!(canonical(name, text).as_deref(), Ok(value), "{name}={text}");
         }
         for text in ["1GB", "64m", "10 K"] {
-            let refused = canonical("retention.bytes", text).unwrap_err();
-            assert!(refused.contains("ambiguous unit"), "{refused}");
+            let error = canonical("retention.bytes", text).unwrap_err();
+            assert!(error.contains("ambiguous unit"), "{error}");
         }
     }
 
     #[test]
-    fn values_are_compared_by_what_they_mean() {
-        assert!(are_same("cleanup.policy", "compact,delete", "delete, compact"));
-        assert!(are_same("min.cleanable.dirty.ratio", "0.50", "0.5") && are_same("preallocate", "TRUE", "true"));
-        assert!(are_same("retention.ms", "60000", "1m") && !are_same("retention.ms", "60000", "6000"));
-        assert!(!are_same("compression.type", "3.0", "3"));
+    fn equivalent_values_compare_equal() {
+        assert!(are_equivalent("cleanup.policy", "compact,delete", "delete, compact"));
+        assert!(
+            are_equivalent("min.cleanable.dirty.ratio", "0.50", "0.5") && are_equivalent("preallocate", "TRUE", "true")
+        );
+        assert!(are_equivalent("retention.ms", "60000", "1m") && !are_equivalent("retention.ms", "60000", "6000"));
+        assert!(!are_equivalent("compression.type", "3.0", "3"));
     }
 }

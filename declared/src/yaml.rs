@@ -46,7 +46,7 @@ pub(crate) enum Value {
 
 /// A parse error.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Unreadable {
+pub(crate) struct YamlError {
     /// 1-based.
     pub(crate) line: usize,
     pub(crate) reason: String,
@@ -56,16 +56,16 @@ pub(crate) struct Unreadable {
 ///
 /// # Errors
 /// The text is not valid YAML, a map has a duplicate key, or the depth or node limit is exceeded.
-pub(crate) fn documents(text: &str) -> Result<Vec<Node>, Unreadable> {
+pub(crate) fn documents(text: &str) -> Result<Vec<Node>, YamlError> {
     // Concatenated files have byte-order marks in the middle.
     let text = &text.replace("\n\u{feff}", "\n");
     // JSON escapes may be UTF-16 surrogate pairs, which YAML does not allow. Retry with the pairs joined.
-    read(text).or_else(|error| joined_pairs(text).map_or(Err(error), |text| read(&text)))
+    read(text).or_else(|error| join_surrogate_pairs(text).map_or(Err(error), |text| read(&text)))
 }
 
 pub(crate) fn get<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
     let Value::Map(entries) = &node.value else { return None };
-    entries.iter().find(|(there, _)| there == key).map(|(_, node)| node)
+    entries.iter().find(|(entry_key, _)| entry_key == key).map(|(_, node)| node)
 }
 
 pub(crate) fn scalar<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
@@ -79,59 +79,59 @@ pub(crate) fn text_of(node: &Node) -> Option<&str> {
     }
 }
 
-fn read(text: &str) -> Result<Vec<Node>, Unreadable> {
+fn read(text: &str) -> Result<Vec<Node>, YamlError> {
     let mut builder = Builder::default();
     for event in Parser::new_from_str(text) {
         match event {
-            Ok((event, span)) => builder.take(event, span)?,
-            Err(error) => return Err(unreadable(error.marker().line(), error.info())),
+            Ok((event, span)) => builder.handle_event(event, span)?,
+            Err(error) => return Err(yaml_error(error.marker().line(), error.info())),
         }
     }
     Ok(builder.documents)
 }
 
 /// Rewrites surrogate pairs such as `\ud83d\ude00` as `\U0001f600`. Returns `None` if there are none.
-fn joined_pairs(text: &str) -> Option<String> {
+fn join_surrogate_pairs(text: &str) -> Option<String> {
     const UNIT: usize = r"\u0000".len();
-    let unit = |place: usize| {
-        let digits = text.get(place..place + UNIT)?.strip_prefix(r"\u")?;
+    let unit = |index: usize| {
+        let digits = text.get(index..index + UNIT)?.strip_prefix(r"\u")?;
         u16::from_str_radix(digits, 16).ok()
     };
     let mut joined = String::with_capacity(text.len());
     let mut done = 0;
-    let mut place = 0;
-    while let Some(next) = text[place..].find('\\') {
-        place += next;
-        let pair = unit(place).zip(unit(place + UNIT)).map(|(high, low)| String::from_utf16(&[high, low]));
+    let mut index = 0;
+    while let Some(next) = text[index..].find('\\') {
+        index += next;
+        let pair = unit(index).zip(unit(index + UNIT)).map(|(high, low)| String::from_utf16(&[high, low]));
         match pair.and_then(Result::ok).map(|pair| pair.chars().collect::<Vec<_>>()).as_deref() {
             Some([character]) => {
-                joined.push_str(&text[done..place]);
+                joined.push_str(&text[done..index]);
                 joined.push_str(&format!("\\U{:08x}", u32::from(*character)));
-                place += 2 * UNIT;
-                done = place;
+                index += 2 * UNIT;
+                done = index;
             }
             // Skip the escaped character, which cannot start another escape.
-            _ => place += 1 + text[place + 1..].chars().next().map_or(0, char::len_utf8),
+            _ => index += 1 + text[index + 1..].chars().next().map_or(0, char::len_utf8),
         }
     }
     joined.push_str(&text[done..]);
     (done > 0).then_some(joined)
 }
 
-fn unreadable(line: usize, reason: impl Into<String>) -> Unreadable {
-    Unreadable { line, reason: reason.into() }
+fn yaml_error(line: usize, reason: impl Into<String>) -> YamlError {
+    YamlError { line, reason: reason.into() }
 }
 
 #[derive(Default)]
 struct Builder {
     documents: Vec<Node>,
-    open: Vec<Open>,
+    open: Vec<OpenNode>,
     anchors: HashMap<usize, Node>,
     nodes: usize,
 }
 
 /// A list or map that is still being parsed.
-struct Open {
+struct OpenNode {
     anchor: usize,
     node: Node,
     /// The key whose value comes next.
@@ -141,16 +141,16 @@ struct Open {
     keys: HashSet<String>,
 }
 
-impl Open {
+impl OpenNode {
     /// Finishes the node and applies its merge key. If several merged maps have the same key, the first wins.
-    fn whole(mut self) -> Result<Node, Unreadable> {
+    fn finish(mut self) -> Result<Node, YamlError> {
         let Value::Map(entries) = &mut self.node.value else { return Ok(self.node) };
-        let Some(place) = entries.iter().position(|(key, _)| key == MERGE) else { return Ok(self.node) };
-        let (_, merged) = entries.remove(place);
+        let Some(index) = entries.iter().position(|(key, _)| key == MERGE) else { return Ok(self.node) };
+        let (_, merged) = entries.remove(index);
         let maps = if let Value::List(maps) = merged.value { maps } else { vec![merged] };
         for map in maps {
             let Value::Map(more) = map.value else {
-                return Err(unreadable(map.line, "<<: expected a map or a list of maps"));
+                return Err(yaml_error(map.line, "<<: expected a map or a list of maps"));
             };
             entries.extend(more.into_iter().filter(|(key, _)| self.keys.insert(key.clone())));
         }
@@ -159,34 +159,34 @@ impl Open {
 }
 
 impl Builder {
-    fn take(&mut self, event: Event<'_>, span: Span) -> Result<(), Unreadable> {
+    fn handle_event(&mut self, event: Event<'_>, span: Span) -> Result<(), YamlError> {
         let line = span.start.line();
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                self.weigh(1, line)?;
+                self.count_nodes(1, line)?;
                 let is_plain = style == ScalarStyle::Plain && tag.is_none();
                 let is_null = is_plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 let value = if is_null { Value::Null } else { Value::Text(text.into_owned()) };
                 self.add(Node::new(line, value), anchor)
             }
-            Event::SequenceStart(anchor, _) => self.begin(Node::new(line, Value::List(Vec::new())), anchor),
-            Event::MappingStart(anchor, _) => self.begin(Node::new(line, Value::Map(Vec::new())), anchor),
+            Event::SequenceStart(anchor, _) => self.open_node(Node::new(line, Value::List(Vec::new())), anchor),
+            Event::MappingStart(anchor, _) => self.open_node(Node::new(line, Value::Map(Vec::new())), anchor),
             Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
-                    self.add(open.whole()?, anchor)
+                    self.add(open.finish()?, anchor)
                 }
-                None => Err(unreadable(line, "unexpected end of a list or map")),
+                None => Err(yaml_error(line, "unexpected end of a list or map")),
             },
             Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
                 Some(node) if self.open.len() + depth(&node) > DEPTH_MAX => {
-                    Err(unreadable(line, format!("an alias nests lists and maps more than {DEPTH_MAX} levels deep")))
+                    Err(yaml_error(line, format!("an alias nests lists and maps more than {DEPTH_MAX} levels deep")))
                 }
                 Some(node) => {
-                    self.weigh(count(&node), line)?;
+                    self.count_nodes(count(&node), line)?;
                     self.add(Node::new(line, node.value), 0)
                 }
-                None => Err(unreadable(line, "an alias refers to an anchor that contains it")),
+                None => Err(yaml_error(line, "an alias refers to an anchor that contains it")),
             },
             Event::DocumentStart(_) => {
                 self.anchors.clear();
@@ -196,27 +196,27 @@ impl Builder {
         }
     }
 
-    fn begin(&mut self, node: Node, anchor: usize) -> Result<(), Unreadable> {
-        self.weigh(1, node.line)?;
+    fn open_node(&mut self, node: Node, anchor: usize) -> Result<(), YamlError> {
+        self.count_nodes(1, node.line)?;
         if self.open.len() == DEPTH_MAX {
-            return Err(unreadable(node.line, format!("lists and maps are nested more than {DEPTH_MAX} levels deep")));
+            return Err(yaml_error(node.line, format!("lists and maps are nested more than {DEPTH_MAX} levels deep")));
         }
-        self.open.push(Open { anchor, node, key: None, key_line: 0, keys: HashSet::new() });
+        self.open.push(OpenNode { anchor, node, key: None, key_line: 0, keys: HashSet::new() });
         Ok(())
     }
 
-    fn weigh(&mut self, nodes: usize, line: usize) -> Result<(), Unreadable> {
+    fn count_nodes(&mut self, nodes: usize, line: usize) -> Result<(), YamlError> {
         self.nodes += nodes;
         let is_too_much = self.nodes > NODES_MAX;
         if is_too_much {
-            Err(unreadable(line, format!("the file contains more than {NODES_MAX} values")))
+            Err(yaml_error(line, format!("the file contains more than {NODES_MAX} values")))
         } else {
             Ok(())
         }
     }
 
     /// Adds a complete node to its parent, or as a new document.
-    fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), Unreadable> {
+    fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), YamlError> {
         if anchor != 0 {
             node.is_anchored = true;
             self.anchors.insert(anchor, node.clone());
@@ -228,14 +228,14 @@ impl Builder {
         match (&mut open.node.value, open.key.take()) {
             (Value::Map(entries), Some(key)) => entries.push((key, Node { key_line: open.key_line, ..node })),
             (Value::Map(_), None) => {
-                let Value::Text(key) = node.value else { return Err(unreadable(node.line, "a key must be a string")) };
+                let Value::Text(key) = node.value else { return Err(yaml_error(node.line, "a key must be a string")) };
                 if !open.keys.insert(key.clone()) {
-                    return Err(unreadable(node.line, format!("duplicate key {key}")));
+                    return Err(yaml_error(node.line, format!("duplicate key {key}")));
                 }
                 (open.key, open.key_line) = (Some(key), node.line);
             }
             (Value::List(items), _) => items.push(node),
-            (Value::Null | Value::Text(_), _) => return Err(unreadable(node.line, "unexpected value inside a scalar")),
+            (Value::Null | Value::Text(_), _) => return Err(yaml_error(node.line, "unexpected value inside a scalar")),
         }
         Ok(())
     }
@@ -273,15 +273,15 @@ mod tests {
 
     fn entry<'n>(node: &'n Node, key: &str) -> &'n Node {
         let Value::Map(entries) = &node.value else { panic!("{node:?}") };
-        &entries.iter().find(|(there, _)| there == key).expect(key).1
+        &entries.iter().find(|(entry_key, _)| entry_key == key).expect(key).1
     }
 
-    fn text_of<'n>(node: &'n Node, key: &str, of: &str) -> &'n str {
-        text(entry(entry(node, key), of))
+    fn text_of<'n>(node: &'n Node, key: &str, inner_key: &str) -> &'n str {
+        text(entry(entry(node, key), inner_key))
     }
 
     #[test]
-    fn scalars_stay_as_written_and_know_their_lines() {
+    fn scalars_keep_their_text_and_line_number() {
         let documents = documents("a: 604800000\nb: 0.50\nc: true\nd: ~\ne: \"null\"\n---\n- x\n- [1, 2]\n").unwrap();
         assert_eq!(documents.len(), 2);
         let (first, second) = (&documents[0], &documents[1]);
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_json_escapes_in_two_parts_is_one_character() {
+    fn json_surrogate_pair_is_one_character() {
         let read = documents("{\"a\": \"\\ud83d\\ude00 \\u00e4\",\n\"b\": \"\\\\ud83d\\\\ude00\"}").unwrap();
         assert_eq!((text(entry(&read[0], "a")), text(entry(&read[0], "b"))), ("😀 ä", "\\ud83d\\ude00"));
         assert_eq!(documents("a: 1\nb: \"\\ud83d\"\n").unwrap_err().line, 2, "half a character");
@@ -300,16 +300,16 @@ mod tests {
     }
 
     #[test]
-    fn anchors_work_and_cannot_explode() {
-        let documents_of = documents("a: &x {k: v}\nb: *x\n").unwrap();
-        assert_eq!(text(entry(entry(&documents_of[0], "b"), "k")), "v");
+    fn aliases_are_expanded_within_the_node_limit() {
+        let parsed = documents("a: &x {k: v}\nb: *x\n").unwrap();
+        assert_eq!(text(entry(entry(&parsed[0], "b"), "k")), "v");
         let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
         for level in 1..12 {
             let below = vec![format!("*a{}", level - 1); 10].join(", ");
             bomb.push_str(&format!("a{level}: &a{level} [{below}]\n"));
         }
-        let refused = documents(&bomb).unwrap_err();
-        assert!(refused.reason.contains("200000 values"), "{refused:?}");
+        let error = documents(&bomb).unwrap_err();
+        assert!(error.reason.contains("200000 values"), "{error:?}");
         assert!(documents("a: &a [*a]\n").is_err(), "a list inside itself");
     }
 
@@ -324,17 +324,18 @@ mod tests {
     }
 
     #[test]
-    fn maps_take_over_what_others_have() {
+    fn merge_key_supplies_missing_keys() {
         let text = "a: &a {x: 1, y: 1}\nb: &b {y: 2, z: 2}\nc: {<<: *a, x: 3}\nd:\n  y: 4\n  <<: [*a, *b]\n";
-        let documents_of = documents(text).unwrap();
-        let said = |key, keys: &[&str]| keys.iter().map(|of| text_of(&documents_of[0], key, of)).collect::<String>();
-        assert_eq!((said("c", &["x", "y"]), said("d", &["x", "y", "z"])), ("31".into(), "142".into()));
+        let parsed = documents(text).unwrap();
+        let values =
+            |key, keys: &[&str]| keys.iter().map(|inner_key| text_of(&parsed[0], key, inner_key)).collect::<String>();
+        assert_eq!((values("c", &["x", "y"]), values("d", &["x", "y", "z"])), ("31".into(), "142".into()));
         assert_eq!(documents("a: 1\nb:\n  <<: 1\n").unwrap_err().line, 3);
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_its_line() {
-        assert_eq!(documents("a: 1\na: 2\n").unwrap_err(), unreadable(2, "duplicate key a"));
+    fn invalid_yaml_is_rejected_with_its_line() {
+        assert_eq!(documents("a: 1\na: 2\n").unwrap_err(), yaml_error(2, "duplicate key a"));
         assert_eq!(documents("a: [1\nb: 2\n").unwrap_err().line, 2);
         assert!(documents(&"[".repeat(65)).unwrap_err().reason.contains("more than 64 levels deep"));
         assert!(documents(&"[".repeat(100_000)).is_err());
@@ -342,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_cannot_be_repeated_without_end() {
+    fn aliases_to_long_text_count_toward_the_node_limit() {
         let long = "x".repeat(100_000);
         let times = |times: usize| documents(&format!("- &a {long}\n{}", "- *a\n".repeat(times)));
         times(100).unwrap();

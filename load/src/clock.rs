@@ -12,7 +12,7 @@ use tokio::io::unix::AsyncFd;
 
 use crate::workload::LoadError;
 
-pub(crate) const NANOS: u64 = 1_000_000_000;
+pub(crate) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// The time base of a run and the end of its warm-up. Times are in nanoseconds since the clock was created.
 pub(crate) struct Clock {
@@ -35,7 +35,7 @@ impl Clock {
     }
 
     /// Returns whether a record scheduled at `at` is past the warm-up.
-    pub(crate) fn counts(&self, at: u64) -> bool {
+    pub(crate) fn is_measured(&self, at: u64) -> bool {
         at >= self.measure_from.load(Ordering::Acquire)
     }
 }
@@ -54,15 +54,15 @@ pub(crate) struct Timer {
 impl Timer {
     #[allow(deprecated, reason = "what replaces it is unsafe, for types that may close what they own; OwnedFd cannot")]
     pub(crate) fn new() -> Result<Timer, LoadError> {
-        let machine = |source| LoadError::Machine { what: "failed to create a timer", source };
+        let os_error = |source| LoadError::System { operation: "failed to create a timer", source };
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let descriptor =
-            timerfd_create(TimerfdClockId::Monotonic, flags).map_err(|error| machine(io::Error::from(error)))?;
-        Ok(Timer { descriptor: AsyncFd::new(descriptor).map_err(machine)?, armed_for: u64::MAX })
+            timerfd_create(TimerfdClockId::Monotonic, flags).map_err(|error| os_error(io::Error::from(error)))?;
+        Ok(Timer { descriptor: AsyncFd::new(descriptor).map_err(os_error)?, armed_for: u64::MAX })
     }
 
     /// Waits until the clock reaches `at`, or forever for `u64::MAX`. Cancel safe.
-    pub(crate) async fn until(&mut self, clock: &Clock, at: u64) {
+    pub(crate) async fn sleep_until(&mut self, clock: &Clock, at: u64) {
         if at == u64::MAX {
             return std::future::pending().await;
         }
@@ -90,7 +90,8 @@ impl Timer {
     }
 
     fn arm(&self, delay_ns: u64) -> io::Result<()> {
-        let value = Timespec { tv_sec: (delay_ns / NANOS) as i64, tv_nsec: (delay_ns % NANOS) as _ };
+        let value =
+            Timespec { tv_sec: (delay_ns / NANOS_PER_SECOND) as i64, tv_nsec: (delay_ns % NANOS_PER_SECOND) as _ };
         let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: value };
         timerfd_settime(&self.descriptor, TimerfdTimerFlags::empty(), &once)?;
         Ok(())
@@ -102,15 +103,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_timer_is_never_early_and_can_be_set_again() {
+    async fn timer_never_fires_early_and_can_be_rearmed() {
         let clock = Clock::new();
         let mut timer = Timer::new().unwrap();
         for step_ns in [300_000, 2_000_000, 50_000] {
             let at = clock.now() + step_ns;
-            timer.until(&clock, at).await;
+            timer.sleep_until(&clock, at).await;
             assert!(clock.now() >= at);
         }
         let past = clock.now().saturating_sub(1000);
-        timer.until(&clock, past).await;
+        timer.sleep_until(&clock, past).await;
     }
 }

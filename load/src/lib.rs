@@ -11,37 +11,40 @@
 //!
 //! Start at `workload.rs` (the workload description) and `run.rs` (its execution). `schedule.rs` computes due times
 //! without reading a clock. `sender.rs` and `reader.rs` implement the producer and consumer connections, and
-//! `tally.rs` collects the statistics.
+//! `stats.rs` collects the statistics.
 
 mod clock;
-mod crew;
-mod frames;
-mod link;
-mod member;
+mod connection;
+mod fetch_session;
 #[cfg(test)]
-mod moves;
+mod leader_change_tests;
+mod member;
 mod openmessaging;
 mod payload;
+mod produce_encoder;
+mod rate_search;
 mod reader;
 mod rebalance;
 mod routes;
 mod run;
 mod schedule;
-mod search;
 mod sender;
-mod session;
+mod setup;
+mod stats;
 mod summary;
-mod tally;
 mod topics;
 mod transactions;
 mod workload;
 
-pub use openmessaging::OpenMessaging;
-pub use rebalance::{Rebalance, Rebalanced, rebalance};
+pub use openmessaging::OpenMessagingWorkload;
+pub use rebalance::{RebalanceBenchmark, RebalanceResults, rebalance};
 pub use run::{Phase, Progress, delete_topics, run};
-pub use summary::{Latency, Pace, Side, Summary};
-pub use transactions::{Transact, Transacted, TransactionSize, transact};
-pub use workload::{Consume, Fetching, Length, LoadError, NewTopic, Produce, Start, Topics, Values, Workload};
+pub use summary::{ClientSummary, IntervalStats, Latency, Summary};
+pub use transactions::{TransactionBenchmark, TransactionResults, TransactionSize, run_transactions};
+pub use workload::{
+    ConsumerSettings, FetchSettings, LoadError, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values,
+    Workload,
+};
 
 /// The client ID sent to brokers.
 const CLIENT_ID: &str = "ottla-perf";

@@ -9,22 +9,23 @@ use std::time::Duration;
 use saphyr_parser::{Event, Parser};
 
 use crate::workload::{
-    Consume, Fetching, Length, LoadError, NewTopic, Produce, RATE_MAX, Start, Topics, Values, Workload,
+    ConsumerSettings, FetchSettings, LoadError, NewTopic, ProducerSettings, RATE_MAX, RunLength, StartPosition, Topics,
+    Values, Workload,
 };
 
 /// The number of distinct keys, as in the OpenMessaging Benchmark.
 const KEYS: u32 = 10_000;
-const MINUTE: f64 = 60.0;
+const SECONDS_PER_MINUTE: f64 = 60.0;
 /// The OpenMessaging Benchmark's "GB" is a GiB.
 const GIB: f64 = (1_u64 << 30) as f64;
 /// The initial rate of the search in records per second, as in the OpenMessaging Benchmark.
-const FIRST_RATE: f64 = 10_000.0;
+const INITIAL_RATE: f64 = 10_000.0;
 /// The maximum number of topics in a workload file.
 const TOPICS_MAX: usize = 10_000;
 
 /// A workload file.
 #[derive(Clone, Debug, PartialEq)]
-pub struct OpenMessaging {
+pub struct OpenMessagingWorkload {
     /// `name`.
     pub name: String,
     /// `topics`.
@@ -59,9 +60,9 @@ pub struct OpenMessaging {
     pub warmup_duration: Duration,
 }
 
-impl Default for OpenMessaging {
-    fn default() -> OpenMessaging {
-        OpenMessaging {
+impl Default for OpenMessagingWorkload {
+    fn default() -> OpenMessagingWorkload {
+        OpenMessagingWorkload {
             name: String::new(),
             topics: 1,
             partitions_per_topic: 1,
@@ -82,13 +83,13 @@ impl Default for OpenMessaging {
     }
 }
 
-impl OpenMessaging {
+impl OpenMessagingWorkload {
     /// Parses a workload file.
     ///
     /// # Errors
     /// [`LoadError::Workload`] with the line number if the file is invalid or has an unknown or unsupported key.
-    pub fn parse(text: &str) -> Result<OpenMessaging, LoadError> {
-        let mut file = OpenMessaging::default();
+    pub fn parse(text: &str) -> Result<OpenMessagingWorkload, LoadError> {
+        let mut file = OpenMessagingWorkload::default();
         let entries = flat_map(text)?;
         if entries.is_empty() {
             return Err(LoadError::Workload(
@@ -96,38 +97,43 @@ impl OpenMessaging {
             ));
         }
         for (line, key, value) in entries {
-            file.set(&key, &value).map_err(|reason| refusal(line, &reason))?;
+            file.set(&key, &value).map_err(|reason| error_at_line(line, &reason))?;
         }
         Ok(file)
     }
 
-    /// Builds the workload, taking the client settings from `like`. Topic names consist of the workload's name,
+    /// Builds the workload, taking the client settings from `producer_defaults`. Topic names consist of the workload's name,
     /// `suffix` and a number. `directory` is the workload file's directory.
     ///
     /// # Errors
     /// Fails if the payload file is unreadable or its size differs from `messageSize`.
-    pub fn workload(&self, like: &Produce, directory: &Path, suffix: &str) -> Result<Workload, LoadError> {
+    pub fn workload(
+        &self,
+        producer_defaults: &ProducerSettings,
+        directory: &Path,
+        suffix: &str,
+    ) -> Result<Workload, LoadError> {
         let name: String =
             self.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(100).collect();
         // Consumers cannot keep up while a backlog is being built, so a backlog run produces at full speed instead of
         // searching.
         let searches_rate = self.producer_rate == 0.0 && self.consumer_backlog_size_gb == 0.0;
-        let rate = if searches_rate { Some(FIRST_RATE) } else { Some(self.producer_rate).filter(|rate| *rate > 0.0) };
-        let produce = Produce {
+        let rate = if searches_rate { Some(INITIAL_RATE) } else { Some(self.producer_rate).filter(|rate| *rate > 0.0) };
+        let produce = ProducerSettings {
             connections: self.producers_per_topic,
             values: self.values(directory)?,
             keys: if self.has_keys { KEYS } else { 0 },
             rate,
             searches_rate,
-            ..like.clone()
+            ..producer_defaults.clone()
         };
-        let consume = Consume {
+        let consume = ConsumerSettings {
             groups: self.subscriptions_per_topic,
             consumers: self.consumer_per_subscription,
-            start: Start::Latest,
-            joined: false,
-            fetching: Fetching::default(),
-            after_bytes: (self.consumer_backlog_size_gb * GIB) as u64,
+            start: StartPosition::Latest,
+            joins_group: false,
+            fetching: FetchSettings::default(),
+            backlog_bytes: (self.consumer_backlog_size_gb * GIB) as u64,
             repeats: false,
         };
         let create = NewTopic { partitions: self.partitions_per_topic, replication_factor: -1, settings: Vec::new() };
@@ -140,7 +146,7 @@ impl OpenMessaging {
             produce: (self.producers_per_topic > 0).then_some(produce),
             consume: (self.subscriptions_per_topic * self.consumer_per_subscription > 0).then_some(consume),
             warmup: self.warmup_duration,
-            length: Length::Time(self.test_duration),
+            length: RunLength::Time(self.test_duration),
         })
     }
 
@@ -152,8 +158,8 @@ impl OpenMessaging {
                 Some(pool) => Values::Random { bytes: self.message_size, random_share: self.random_bytes_ratio, pool },
             });
         };
-        let near = directory.join(file);
-        let path = if near.exists() { near } else { file.clone() };
+        let relative = directory.join(file);
+        let path = if relative.exists() { relative } else { file.clone() };
         let bytes = std::fs::read(&path).map_err(|error| {
             LoadError::Workload(format!(
                 "payloadFile {}: {error}; fix the path, or set useRandomizedPayloads: true",
@@ -209,7 +215,7 @@ impl OpenMessaging {
     }
 }
 
-fn refusal(line: usize, reason: &str) -> LoadError {
+fn error_at_line(line: usize, reason: &str) -> LoadError {
     LoadError::Workload(format!("line {line}: {reason}"))
 }
 
@@ -221,7 +227,7 @@ fn number(key: &str, value: &str, range: std::ops::RangeInclusive<f64>) -> Resul
 }
 
 fn minutes(key: &str, value: &str) -> Result<Duration, String> {
-    Ok(Duration::from_secs_f64(number(key, value, 0.0..=1e6)? * MINUTE))
+    Ok(Duration::from_secs_f64(number(key, value, 0.0..=1e6)? * SECONDS_PER_MINUTE))
 }
 
 fn flag(key: &str, value: &str) -> Result<bool, String> {
@@ -233,13 +239,13 @@ fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
     let mut entries: Vec<(usize, String, String)> = Vec::new();
     let (mut key, mut depth) = (None, 0);
     for event in Parser::new_from_str(text) {
-        let (event, span) = event.map_err(|error| refusal(error.marker().line(), error.info()))?;
+        let (event, span) = event.map_err(|error| error_at_line(error.marker().line(), error.info()))?;
         let line = span.start.line();
         match event {
             Event::Scalar(value, ..) if depth == 1 => match key.take() {
                 None => key = Some(value.into_owned()),
-                Some(key) if entries.iter().any(|(_, there, _)| *there == key) => {
-                    return Err(refusal(line, &format!("duplicate key {key}")));
+                Some(key) if entries.iter().any(|(_, existing, _)| *existing == key) => {
+                    return Err(error_at_line(line, &format!("duplicate key {key}")));
                 }
                 Some(_) if matches!(&*value, "" | "null" | "~") => {}
                 Some(key) => entries.push((line, key, value.into_owned())),
@@ -248,7 +254,7 @@ fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
             Event::MappingEnd => depth = 0,
             Event::Nothing | Event::StreamStart | Event::StreamEnd | Event::DocumentStart(_) | Event::DocumentEnd => {}
             _ => {
-                return Err(refusal(
+                return Err(error_at_line(
                     line,
                     "a workload file must contain one `key: value` pair per line, with scalar values",
                 ));
@@ -270,8 +276,8 @@ mod tests {
         consumerPerSubscription: 2\nproducersPerTopic: 4\nproducerRate: 50_000\n\
         consumerBacklogSizeGB: 0\ntestDurationMinutes: 15\nwarmupDurationMinutes: 0.5\n";
 
-    fn like() -> Produce {
-        Produce {
+    fn producer_defaults() -> ProducerSettings {
+        ProducerSettings {
             connections: 1,
             values: Values::random(1, 1.0),
             keys: 0,
@@ -288,42 +294,44 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_a_workload_of_clients_that_behave_as_told() {
+    fn workload_combines_the_file_with_client_settings() {
         let directory = std::env::temp_dir().join(format!("workload-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
-        let file = OpenMessaging::parse(FILE).unwrap();
-        let missing = file.workload(&like(), &directory, "x").unwrap_err().to_string();
+        let file = OpenMessagingWorkload::parse(FILE).unwrap();
+        let missing = file.workload(&producer_defaults(), &directory, "x").unwrap_err().to_string();
         assert!(missing.contains("useRandomizedPayloads"), "{missing}");
         std::fs::write(directory.join("p.data"), [7; 99]).unwrap();
-        let short = file.workload(&like(), &directory, "x").unwrap_err().to_string();
+        let short = file.workload(&producer_defaults(), &directory, "x").unwrap_err().to_string();
         assert!(short.contains("99 bytes") && short.contains("100"), "{short}");
         std::fs::write(directory.join("p.data"), [7; 100]).unwrap();
-        let workload = file.workload(&like(), &directory, "x").unwrap();
+        let workload = file.workload(&producer_defaults(), &directory, "x").unwrap();
         std::fs::remove_dir_all(&directory).unwrap();
 
         assert_eq!(workload.topics.names, ["1-topic---16-partitions-x-0", "1-topic---16-partitions-x-1"]);
         let (produce, consume) = (workload.produce.as_ref().unwrap(), workload.consume.unwrap());
         assert_eq!((produce.connections, produce.rate, produce.keys), (4, Some(50_000.0), 10_000));
         assert_eq!((produce.batch_bytes, produce.idempotent, produce.values.bytes()), (1 << 20, true, 100));
-        assert_eq!((consume.groups, consume.consumers, consume.after_bytes), (3, 2, 0));
-        assert_eq!((workload.warmup.as_secs(), workload.length), (30, Length::Time(Duration::from_secs(900))));
+        assert_eq!((consume.groups, consume.consumers, consume.backlog_bytes), (3, 2, 0));
+        assert_eq!((workload.warmup.as_secs(), workload.length), (30, RunLength::Time(Duration::from_secs(900))));
         workload.check().unwrap();
     }
 
     #[test]
-    fn without_a_rate_the_highest_is_looked_for_unless_a_backlog_is_built() {
-        let read = |text| OpenMessaging::parse(text).unwrap().workload(&like(), Path::new("."), "x").unwrap();
+    fn zero_rate_searches_for_maximum_unless_building_a_backlog() {
+        let read = |text| {
+            OpenMessagingWorkload::parse(text).unwrap().workload(&producer_defaults(), Path::new("."), "x").unwrap()
+        };
         let produce = read("producerRate: 0\n").produce.unwrap();
-        assert_eq!((produce.rate, produce.searches_rate), (Some(FIRST_RATE), true));
+        assert_eq!((produce.rate, produce.searches_rate), (Some(INITIAL_RATE), true));
         let workload = read("producerRate: 0\nconsumerBacklogSizeGB: 2\n");
         let produce = workload.produce.unwrap();
         assert_eq!((produce.rate, produce.searches_rate), (None, false));
-        assert_eq!(workload.consume.unwrap().after_bytes, 2 << 30);
+        assert_eq!(workload.consume.unwrap().backlog_bytes, 2 << 30);
     }
 
     #[test]
-    fn what_cannot_be_followed_is_refused_with_its_line() {
-        for (text, words) in [
+    fn invalid_file_is_rejected_with_line_number() {
+        for (text, expected) in [
             ("topics: 1\nproducerRates: 5\n", "line 2: unknown workload key producerRates"),
             ("", "the workload file is empty"),
             ("# name: x\n\n", "the workload file is empty"),
@@ -334,8 +342,8 @@ mod tests {
             ("name: x\nbacklogDrainRatio: 2\n", "line 2: backlogDrainRatio is not supported"),
             ("messageSize: 0\n", "messageSize must be a number from 1"),
         ] {
-            let refused = OpenMessaging::parse(text).unwrap_err().to_string();
-            assert!(refused.contains(words), "{text}: {refused}");
+            let error = OpenMessagingWorkload::parse(text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 }

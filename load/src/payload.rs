@@ -2,65 +2,65 @@
 
 use client::partition_for_key;
 
-use crate::workload::{LoadError, Produce, STAMP_BYTES, Values};
+use crate::workload::{LoadError, ProducerSettings, STAMP_BYTES, Values};
 
 /// The byte that fills the non-random part of a value.
-const FILLING: u8 = b'.';
+const FILL_BYTE: u8 = b'.';
 
 /// A pool of values that are used round-robin.
-pub(crate) struct Payloads {
+pub(crate) struct ValuePool {
     pool: Vec<Vec<u8>>,
     next: usize,
     /// The run's identifying prefix, if values carry their due time.
-    mark: Option<[u8; 8]>,
+    run_marker: Option<[u8; 8]>,
 }
 
-impl Payloads {
-    /// `seed` determines the random bytes. With a `mark`, each value starts with the mark and its record's due time.
-    pub(crate) fn new(values: &Values, seed: u64, mark: Option<[u8; 8]>) -> Payloads {
-        let mut random = Random::new(seed);
+impl ValuePool {
+    /// `seed` determines the random bytes. With a `run_marker`, each value starts with the mark and its record's due time.
+    pub(crate) fn new(values: &Values, seed: u64, run_marker: Option<[u8; 8]>) -> ValuePool {
+        let mut random = XorShift::new(seed);
         let pool = match values {
             Values::Fixed(bytes) => vec![bytes.to_vec()],
             Values::Random { bytes, random_share, pool } => {
                 let random_bytes = (*bytes as f64 * random_share.clamp(0.0, 1.0)) as usize;
                 let value = |_| {
-                    let mut value = vec![FILLING; *bytes];
+                    let mut value = vec![FILL_BYTE; *bytes];
                     value[..random_bytes].iter_mut().for_each(|byte| *byte = (random.next() >> 32) as u8);
                     value
                 };
                 (0..(*pool).max(1)).map(value).collect()
             }
         };
-        Payloads { pool, next: 0, mark }
+        ValuePool { pool, next: 0, run_marker }
     }
 
-    pub(crate) fn mark(&self) -> Option<[u8; 8]> {
-        self.mark
+    pub(crate) fn run_marker(&self) -> Option<[u8; 8]> {
+        self.run_marker
     }
 
     /// Returns the next value, for a record that is due at `due_ns`.
     pub(crate) fn next(&mut self, due_ns: u64) -> &[u8] {
         self.next = (self.next + 1) % self.pool.len();
         let value = &mut self.pool[self.next];
-        if let (Some(mark), Some(stamp)) = (self.mark, value.first_chunk_mut::<STAMP_BYTES>()) {
-            stamp[..8].copy_from_slice(&mark);
+        if let (Some(run_marker), Some(stamp)) = (self.run_marker, value.first_chunk_mut::<STAMP_BYTES>()) {
+            stamp[..8].copy_from_slice(&run_marker);
             stamp[8..].copy_from_slice(&due_ns.to_be_bytes());
         }
         value
     }
 }
 
-/// Returns the due time in a value, or `None` if the value does not start with `mark`.
-pub(crate) fn due_of(value: &[u8], mark: [u8; 8]) -> Option<u64> {
+/// Returns the due time in a value, or `None` if the value does not start with `run_marker`.
+pub(crate) fn parse_due_time(value: &[u8], run_marker: [u8; 8]) -> Option<u64> {
     let stamp = value.first_chunk::<STAMP_BYTES>()?;
     let (head, tail) = stamp.split_first_chunk::<8>()?;
-    (*head == mark).then(|| u64::from_be_bytes(*tail.first_chunk().unwrap_or(&[0; 8])))
+    (*head == run_marker).then(|| u64::from_be_bytes(*tail.first_chunk().unwrap_or(&[0; 8])))
 }
 
 /// The keys for each partition of one connection.
 pub(crate) struct Keys {
     /// In the same order as the connection's partitions.
-    of: Vec<Vec<Vec<u8>>>,
+    by_partition: Vec<Vec<Vec<u8>>>,
     next: usize,
 }
 
@@ -70,48 +70,52 @@ impl Keys {
     ///
     /// # Errors
     /// Fails if no partition remains.
-    pub(crate) fn deal(produce: &Produce, partitions: &mut Vec<i32>, count: i32) -> Result<Option<Keys>, LoadError> {
+    pub(crate) fn distribute(
+        produce: &ProducerSettings,
+        partitions: &mut Vec<i32>,
+        count: i32,
+    ) -> Result<Option<Keys>, LoadError> {
         if produce.keys == 0 {
             return Ok(None);
         }
-        let mut of = vec![Vec::new(); partitions.len()];
+        let mut by_partition = vec![Vec::new(); partitions.len()];
         for number in 0..produce.keys {
             let key = format!("key-{number:08}").into_bytes();
             let partition = partition_for_key(&key, count);
-            if let Some(place) = partitions.iter().position(|there| *there == partition) {
-                of[place].push(key);
+            if let Some(index) = partitions.iter().position(|candidate| *candidate == partition) {
+                by_partition[index].push(key);
             }
         }
-        let mut has_keys = of.iter().map(|keys| !keys.is_empty());
+        let mut has_keys = by_partition.iter().map(|keys| !keys.is_empty());
         partitions.retain(|_| has_keys.next().unwrap_or(false));
-        of.retain(|keys| !keys.is_empty());
-        if of.is_empty() {
+        by_partition.retain(|keys| !keys.is_empty());
+        if by_partition.is_empty() {
             let text = format!("none of the {} keys maps to a partition on this broker; increase --keys", produce.keys);
             return Err(LoadError::Workload(text));
         }
-        Ok(Some(Keys { of, next: 0 }))
+        Ok(Some(Keys { by_partition, next: 0 }))
     }
 
-    /// Rotates the partition order so that index `place` comes first.
-    pub(crate) fn beginning_with(mut self, place: usize) -> Keys {
-        self.of.rotate_left(place);
+    /// Rotates the partition order so that index `index` comes first.
+    pub(crate) fn rotated_to(mut self, index: usize) -> Keys {
+        self.by_partition.rotate_left(index);
         self
     }
 
-    /// Returns the next key for the partition at index `place`.
-    pub(crate) fn next(&mut self, place: usize) -> Option<&[u8]> {
-        let keys = self.of.get(place)?;
+    /// Returns the next key for the partition at index `index`.
+    pub(crate) fn next(&mut self, index: usize) -> Option<&[u8]> {
+        let keys = self.by_partition.get(index)?;
         self.next = self.next.wrapping_add(1);
         keys.get(self.next % keys.len()).map(Vec::as_slice)
     }
 }
 
 /// An xorshift generator, which is cheap and produces incompressible bytes.
-struct Random(u64);
+struct XorShift(u64);
 
-impl Random {
-    fn new(seed: u64) -> Random {
-        Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
+impl XorShift {
+    fn new(seed: u64) -> XorShift {
+        XorShift(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
     }
 
     fn next(&mut self) -> u64 {
@@ -129,18 +133,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_tells_when_it_was_due_and_strangers_do_not() {
+    fn due_time_is_read_only_from_values_of_this_run() {
         let values = Values::random(40, 1.0);
-        let mut payloads = Payloads::new(&values, 7, Some(*b"markmark"));
-        assert_eq!(due_of(payloads.next(123), *b"markmark"), Some(123));
-        assert_eq!(due_of(payloads.next(124), *b"otherone"), None);
-        assert_eq!(due_of(b"short", *b"markmark"), None);
+        let mut payloads = ValuePool::new(&values, 7, Some(*b"markmark"));
+        assert_eq!(parse_due_time(payloads.next(123), *b"markmark"), Some(123));
+        assert_eq!(parse_due_time(payloads.next(124), *b"otherone"), None);
+        assert_eq!(parse_due_time(b"short", *b"markmark"), None);
     }
 
     #[test]
-    fn values_differ_and_compress_by_their_share() {
+    fn values_compress_according_to_random_share() {
         let size = |random_share| {
-            let mut payloads = Payloads::new(&Values::random(1000, random_share), 7, None);
+            let mut payloads = ValuePool::new(&Values::random(1000, random_share), 7, None);
             let all: Vec<u8> = (0..50).flat_map(|_| payloads.next(0).to_vec()).collect();
             compress(Codec::Zstd, None, &all).len()
         };

@@ -22,18 +22,18 @@ use tokio::task::JoinSet;
 
 use crate::CLIENT_ID;
 use crate::clock::Clock;
-use crate::link::{CLOSED, Link, Lost, decode};
-use crate::payload::due_of;
-use crate::routes::has_moved;
-use crate::run::joined;
-use crate::session::{Session, Told};
-use crate::tally::{Fetched, Meter};
-use crate::workload::{Fetching, LoadError};
+use crate::connection::{CLOSED, ConnectionError, RawConnection, decode};
+use crate::fetch_session::{FetchSession, SessionRequest};
+use crate::payload::parse_due_time;
+use crate::routes::is_leader_change;
+use crate::run::flatten_join_result;
+use crate::stats::{FetchSample, Meter};
+use crate::workload::{FetchSettings, LoadError};
 
 /// The response timeout, in addition to the fetch's maximum wait.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry backoff, and the number of consecutive errors after which the reader fails.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const ERRORS_MAX: u32 = 300;
 /// The error count key for undecodable records.
 const UNREADABLE: &str = "records cannot be read";
@@ -42,12 +42,12 @@ const BATCH_MAX_BYTES: usize = 256 << 20;
 
 /// The read position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Place {
+pub(crate) struct FetchPosition {
     pub(crate) partition: i32,
     /// The next offset to fetch.
     pub(crate) offset: i64,
     /// The offset at which to stop, if any.
-    pub(crate) until: Option<i64>,
+    pub(crate) end_offset: Option<i64>,
 }
 
 /// The settings and state of a consumer connection.
@@ -55,38 +55,38 @@ pub(crate) struct Reader {
     /// Used to look up the current partition leaders.
     pub(crate) cluster: Option<Cluster>,
     pub(crate) address: String,
-    pub(crate) link: Link,
+    pub(crate) connection: RawConnection,
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) version: i16,
-    pub(crate) places: Vec<Place>,
+    pub(crate) positions: Vec<FetchPosition>,
     /// The positions at which finished partitions restart; empty unless the workload repeats.
-    pub(crate) begins: Vec<Place>,
-    pub(crate) session: Session,
-    pub(crate) fetching: Fetching,
+    pub(crate) restart_positions: Vec<FetchPosition>,
+    pub(crate) session: FetchSession,
+    pub(crate) fetching: FetchSettings,
     /// The run's identifying prefix, if values carry their due time.
-    pub(crate) mark: Option<[u8; 8]>,
+    pub(crate) run_marker: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) meter: Meter,
 }
 
 /// The totals of one fetch response.
 #[derive(Default)]
-struct Brought {
+struct FetchTotals {
     records: u64,
     bytes: u64,
     /// The due times of the fetched records.
-    times: Vec<u64>,
+    due_times: Vec<u64>,
     has_failed: bool,
     has_moved: bool,
 }
 
 /// The outcome of a fetch.
-enum Answered {
-    Well,
+enum FetchOutcome {
+    Success,
     /// The response had a top-level or partition error.
-    Refused,
+    Failed,
     /// A partition's leader has changed, and there was no other error.
-    Moved,
+    LeaderChanged,
 }
 
 impl Reader {
@@ -97,82 +97,82 @@ impl Reader {
     pub(crate) async fn run(mut self) -> Result<(), LoadError> {
         let (mut errors, mut correlation_id) = (0, 0);
         // The readers of partitions whose leader has changed.
-        let mut others = JoinSet::new();
+        let mut spawned = JoinSet::new();
         self.drop_finished();
-        while !self.places.is_empty() {
-            while let Some(ended) = others.try_join_next() {
-                joined(ended)?;
+        while !self.positions.is_empty() {
+            while let Some(ended) = spawned.try_join_next() {
+                flatten_join_result(ended)?;
             }
             let sent = self.clock.now();
             let result = self.fetch(correlation_id, sent).await;
             correlation_id = i32::wrapping_add(correlation_id, 1);
             let failure = match result {
-                Ok(Answered::Well) => {
+                Ok(FetchOutcome::Success) => {
                     errors = 0;
                     continue;
                 }
-                Ok(Answered::Refused) => "every fetch request failed",
-                Ok(Answered::Moved) => "the partition has no leader",
-                Err(lost) => {
-                    self.meter.fetch_failed(lost.0, self.clock.now());
-                    self.session.lose();
-                    lost.0
+                Ok(FetchOutcome::Failed) => "every fetch request failed",
+                Ok(FetchOutcome::LeaderChanged) => "the partition has no leader",
+                Err(error) => {
+                    self.meter.record_fetch_error(error.0, self.clock.now());
+                    self.session.reset();
+                    error.0
                 }
             };
             errors += 1;
             if errors == ERRORS_MAX {
                 return Err(LoadError::Workload(format!("{} at {}: {failure}", self.topic.name, self.address)));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
             match result {
-                Ok(Answered::Moved) => self.follow(&mut others).await,
-                Err(_) => match self.link.another(&self.address).await {
-                    Ok(link) => self.link = link,
-                    Err(_) => self.follow(&mut others).await,
+                Ok(FetchOutcome::LeaderChanged) => self.follow_leader_changes(&mut spawned).await,
+                Err(_) => match self.connection.connect_to(&self.address).await {
+                    Ok(connection) => self.connection = connection,
+                    Err(_) => self.follow_leader_changes(&mut spawned).await,
                 },
                 Ok(_) => {}
             }
         }
-        while let Some(ended) = others.join_next().await {
-            joined(ended)?;
+        while let Some(ended) = spawned.join_next().await {
+            flatten_join_result(ended)?;
         }
         Ok(())
     }
 
     /// Spawns readers for the partitions whose leader has changed. A partition without a reachable leader stays with
     /// this reader and is retried.
-    async fn follow(&mut self, others: &mut JoinSet<Result<(), LoadError>>) {
+    async fn follow_leader_changes(&mut self, spawned: &mut JoinSet<Result<(), LoadError>>) {
         let Some(cluster) = self.cluster.clone() else { return };
         let Ok(topic) = cluster.topic(&self.topic.name).await else { return };
-        let leader = |place: &Place| {
-            let known = topic.partitions.iter().find(|known| known.index == place.partition);
+        let leader = |position: &FetchPosition| {
+            let known = topic.partitions.iter().find(|known| known.index == position.partition);
             known.and_then(|known| cluster.address(known.leader?)).unwrap_or_else(|| self.address.clone())
         };
-        let mut by_leader: BTreeMap<String, Vec<Place>> = BTreeMap::new();
-        for place in &self.places {
-            by_leader.entry(leader(place)).or_default().push(*place);
+        let mut by_leader: BTreeMap<String, Vec<FetchPosition>> = BTreeMap::new();
+        for position in &self.positions {
+            by_leader.entry(leader(position)).or_default().push(*position);
         }
-        let mut stay = by_leader.remove(&self.address).unwrap_or_default();
-        for (address, places) in by_leader {
-            let Ok(link) = self.link.another(&address).await else {
-                stay.extend(places);
+        let mut remaining = by_leader.remove(&self.address).unwrap_or_default();
+        for (address, positions) in by_leader {
+            let Ok(connection) = self.connection.connect_to(&address).await else {
+                remaining.extend(positions);
                 continue;
             };
-            others.spawn(self.branch(address, link, places).boxed());
+            spawned.spawn(self.reader_for(address, connection, positions).boxed());
         }
-        self.places = stay;
+        self.positions = remaining;
     }
 
     /// Creates a reader with the same settings for the given partitions.
-    fn branch(&self, address: String, link: Link, places: Vec<Place>) -> Reader {
+    fn reader_for(&self, address: String, connection: RawConnection, positions: Vec<FetchPosition>) -> Reader {
         Reader {
             cluster: self.cluster.clone(),
             address,
-            link,
+            connection,
             topic: Arc::clone(&self.topic),
-            places,
-            begins: self.begins.clone(),
-            session: Session::default(),
+            positions,
+            restart_positions: self.restart_positions.clone(),
+            session: FetchSession::default(),
             clock: Arc::clone(&self.clock),
             meter: self.meter.clone(),
             ..*self
@@ -184,57 +184,58 @@ impl Reader {
     }
 
     /// Sends one Fetch request and processes the response.
-    async fn fetch(&mut self, correlation_id: i32, sent: u64) -> Result<Answered, Lost> {
-        if self.link.is_stale() {
-            self.link = self.link.another(&self.address).await.map_err(|_| CLOSED)?;
+    async fn fetch(&mut self, correlation_id: i32, sent: u64) -> Result<FetchOutcome, ConnectionError> {
+        if self.connection.is_session_expiring() {
+            self.connection = self.connection.connect_to(&self.address).await.map_err(|_| CLOSED)?;
         }
         let request = encode_request(&self.request(), self.version, correlation_id, Some(CLIENT_ID));
-        let frame = self.link.exchange(&request, self.fetching.max_wait + ANSWER_PATIENCE).await?;
-        let (_, answer) = decode::<FetchResponse>(FetchRequest::KEY, self.version, frame)?;
+        let frame = self.connection.exchange(&request, self.fetching.max_wait + RESPONSE_TIMEOUT).await?;
+        let (_, response) = decode::<FetchResponse>(FetchRequest::KEY, self.version, frame)?;
         let now = self.clock.now();
-        let mut brought = Brought::default();
-        if is_about_sessions(answer.error_code) && self.session.lose() {
+        let mut totals = FetchTotals::default();
+        if is_session_error(response.error_code) && self.session.reset() {
             // The broker has evicted the session. The next request creates a new one.
-            return Ok(Answered::Well);
-        } else if answer.error_code.is_error() {
-            self.fail(&mut brought, &answer.error_code.to_string());
-            self.session.lose();
+            return Ok(FetchOutcome::Success);
+        } else if response.error_code.is_error() {
+            self.fail(&mut totals, &response.error_code.to_string());
+            self.session.reset();
         } else {
-            self.session.answered(answer.session_id);
+            self.session.on_response(response.session_id);
         }
-        for data in answer.responses.into_iter().flat_map(|topic| topic.partitions) {
-            self.take(data, &mut brought);
+        for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
+            self.process_partition(data, &mut totals);
         }
-        if !brought.has_failed || brought.records > 0 {
-            let Brought { records, bytes, times, .. } = &brought;
-            self.meter.fetched(&Fetched { sent: Some(sent), records: *records, bytes: *bytes, times }, now);
+        if !totals.has_failed || totals.records > 0 {
+            let FetchTotals { records, bytes, due_times, .. } = &totals;
+            self.meter
+                .record_fetch(&FetchSample { sent: Some(sent), records: *records, bytes: *bytes, due_times }, now);
         }
         self.drop_finished();
         // The broker fills a response in request order. Without a session, the client must rotate the partitions for
         // fairness.
-        if self.places.len() > 1 {
-            self.places.rotate_left(1);
+        if self.positions.len() > 1 {
+            self.positions.rotate_left(1);
         }
-        Ok(match brought {
-            Brought { has_failed: true, .. } => Answered::Refused,
-            Brought { has_moved: true, .. } => Answered::Moved,
-            _ => Answered::Well,
+        Ok(match totals {
+            FetchTotals { has_failed: true, .. } => FetchOutcome::Failed,
+            FetchTotals { has_moved: true, .. } => FetchOutcome::LeaderChanged,
+            _ => FetchOutcome::Success,
         })
     }
 
     fn request(&mut self) -> FetchRequest {
-        let told = self.session.tell(&self.places);
-        let Told { session_id, session_epoch, places, forgotten } = told;
-        let partition = |place: &Place| FetchPartition {
-            partition: place.partition,
-            fetch_offset: place.offset,
+        let session_request = self.session.next_request(&self.positions);
+        let SessionRequest { session_id, session_epoch, positions, forgotten } = session_request;
+        let partition = |position: &FetchPosition| FetchPartition {
+            partition: position.partition,
+            fetch_offset: position.offset,
             partition_max_bytes: self.fetching.partition_max_bytes,
             ..Default::default()
         };
         let (name, id) = (self.topic.name.clone(), self.topic.id);
         let topic =
-            FetchTopic { topic: name.clone(), topic_id: id, partitions: places.iter().map(partition).collect() };
-        let gone = ForgottenTopic { topic: name, topic_id: id, partitions: forgotten };
+            FetchTopic { topic: name.clone(), topic_id: id, partitions: positions.iter().map(partition).collect() };
+        let forgotten_topic = ForgottenTopic { topic: name, topic_id: id, partitions: forgotten };
         FetchRequest {
             max_wait_ms: i32::try_from(self.fetching.max_wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: self.fetching.min_bytes,
@@ -242,69 +243,75 @@ impl Reader {
             session_id,
             session_epoch,
             topics: if topic.partitions.is_empty() { Vec::new() } else { vec![topic] },
-            forgotten_topics_data: if gone.partitions.is_empty() { Vec::new() } else { vec![gone] },
+            forgotten_topics_data: if forgotten_topic.partitions.is_empty() {
+                Vec::new()
+            } else {
+                vec![forgotten_topic]
+            },
             ..Default::default()
         }
     }
 
-    fn take(&mut self, data: PartitionData, brought: &mut Brought) {
-        if has_moved(data.error_code) && self.cluster.is_some() {
-            brought.has_moved = true;
+    fn process_partition(&mut self, data: PartitionData, totals: &mut FetchTotals) {
+        if is_leader_change(data.error_code) && self.cluster.is_some() {
+            totals.has_moved = true;
         } else if data.error_code.is_error() {
-            self.fail(brought, &data.error_code.to_string());
+            self.fail(totals, &data.error_code.to_string());
         }
-        let found = self.places.iter_mut().find(|place| place.partition == data.partition_index);
-        let Some(place) = found else { return };
+        let found = self.positions.iter_mut().find(|position| position.partition == data.partition_index);
+        let Some(position) = found else { return };
         if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
             // Skip the records that retention has deleted.
-            place.offset = place.offset.max(data.log_start_offset);
+            position.offset = position.offset.max(data.log_start_offset);
         }
-        let (from, mut is_unreadable) = (place.offset, false);
+        let (from, mut is_unreadable) = (position.offset, false);
         let records: Bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
         for batch in batches(&records) {
             let Ok(batch) = batch else {
                 // A truncated last batch is normal and is fetched again. An unreadable first batch would be fetched
                 // forever, so it is an error.
-                is_unreadable = place.offset == from;
+                is_unreadable = position.offset == from;
                 break;
             };
             // The broker returns whole batches, even if the fetch offset is in the middle of one.
-            let before = (place.offset - batch.base_offset()).max(0) as u64;
+            let before = (position.offset - batch.base_offset()).max(0) as u64;
             let count = u64::from(batch.record_count().max(0) as u32);
             if !batch.is_control() {
-                brought.records += count.saturating_sub(before);
-                brought.bytes += batch.size_bytes() as u64;
+                totals.records += count.saturating_sub(before);
+                totals.bytes += batch.size_bytes() as u64;
             }
-            if let (Some(mark), false) = (self.mark, batch.is_control())
+            if let (Some(run_marker), false) = (self.run_marker, batch.is_control())
                 && let Ok(set) = batch.records(BATCH_MAX_BYTES)
             {
-                let values = set.iter().map_while(Result::ok).filter(|record| record.offset >= place.offset);
-                brought.times.extend(values.filter_map(|record| due_of(record.value?, mark)));
+                let values = set.iter().map_while(Result::ok).filter(|record| record.offset >= position.offset);
+                totals.due_times.extend(values.filter_map(|record| parse_due_time(record.value?, run_marker)));
             }
-            place.offset = place.offset.max(batch.next_offset());
+            position.offset = position.offset.max(batch.next_offset());
         }
         if is_unreadable {
-            self.fail(brought, UNREADABLE);
+            self.fail(totals, UNREADABLE);
         }
     }
 
-    fn fail(&self, brought: &mut Brought, reason: &str) {
-        brought.has_failed = true;
-        self.meter.fetch_failed(reason, self.clock.now());
+    fn fail(&self, totals: &mut FetchTotals, reason: &str) {
+        totals.has_failed = true;
+        self.meter.record_fetch_error(reason, self.clock.now());
     }
 
     fn drop_finished(&mut self) {
-        let is_finished = |place: &Place| place.until.is_some_and(|until| place.offset >= until);
-        for place in self.places.iter_mut().filter(|place| is_finished(place)) {
-            if let Some(begin) = self.begins.iter().find(|begin| begin.partition == place.partition) {
-                *place = *begin;
+        let is_finished =
+            |position: &FetchPosition| position.end_offset.is_some_and(|end_offset| position.offset >= end_offset);
+        for position in self.positions.iter_mut().filter(|position| is_finished(position)) {
+            if let Some(restart) = self.restart_positions.iter().find(|restart| restart.partition == position.partition)
+            {
+                *position = *restart;
             }
         }
-        self.places.retain(|place| !is_finished(place));
+        self.positions.retain(|position| !is_finished(position));
     }
 }
 
-fn is_about_sessions(code: ErrorCode) -> bool {
+fn is_session_error(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND | ErrorCode::INVALID_FETCH_SESSION_EPOCH)
 }
 
@@ -317,7 +324,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::tally::Tally;
+    use crate::stats::StatsCollector;
 
     fn batch(base: i64) -> Vec<u8> {
         let mut builder = BatchBuilder::new(base);
@@ -325,14 +332,17 @@ mod tests {
         builder.build().to_vec()
     }
 
-    async fn reader(places: Vec<Place>, begins: Vec<Place>) -> (Reader, Arc<Tally>) {
+    async fn reader(
+        positions: Vec<FetchPosition>,
+        restart_positions: Vec<FetchPosition>,
+    ) -> (Reader, Arc<StatsCollector>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let clock = Arc::new(Clock::new());
-        let tally = Tally::new(&clock);
+        let tally = StatsCollector::new(&clock);
         let reader = Reader {
             cluster: None,
-            link: Link::connect(&address, &ClientSecurity::plaintext()).await.unwrap(),
+            connection: RawConnection::connect(&address, &ClientSecurity::plaintext()).await.unwrap(),
             address,
             topic: Arc::new(TopicMetadata {
                 name: "t".into(),
@@ -341,11 +351,11 @@ mod tests {
                 partitions: Vec::new(),
             }),
             version: 12,
-            places,
-            begins,
-            session: Session::default(),
-            fetching: Fetching::default(),
-            mark: None,
+            positions,
+            restart_positions,
+            session: FetchSession::default(),
+            fetching: FetchSettings::default(),
+            run_marker: None,
             meter: tally.meter(0),
             clock,
         };
@@ -353,32 +363,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_repeats_goes_back_from_the_end_to_where_it_began() {
-        let place = |partition, offset| Place { partition, offset, until: Some(10) };
-        let read = || vec![place(0, 10), place(1, 4), place(2, 12)];
+    async fn repeating_reader_restarts_finished_partitions() {
+        let position = |partition, offset| FetchPosition { partition, offset, end_offset: Some(10) };
+        let read = || vec![position(0, 10), position(1, 4), position(2, 12)];
         let (mut once, _) = reader(read(), Vec::new()).await;
         once.drop_finished();
-        assert_eq!(once.places, [place(1, 4)]);
+        assert_eq!(once.positions, [position(1, 4)]);
         // The last partition is empty.
-        let (mut again, _) = reader(read(), vec![place(0, 3), place(1, 0), place(2, 10)]).await;
+        let (mut again, _) = reader(read(), vec![position(0, 3), position(1, 0), position(2, 10)]).await;
         again.drop_finished();
-        assert_eq!(again.places, [place(0, 3), place(1, 4)]);
+        assert_eq!(again.positions, [position(0, 3), position(1, 4)]);
     }
 
     #[tokio::test]
-    async fn a_batch_that_cannot_be_read_is_an_error_unless_it_is_the_end_of_an_answer() {
-        let (mut reader, tally) = reader(vec![Place { partition: 0, offset: 0, until: None }], Vec::new()).await;
-        let mut cut = batch(1);
-        cut.pop();
+    async fn unreadable_batch_is_an_error_unless_it_is_a_truncated_tail() {
+        let (mut reader, tally) =
+            reader(vec![FetchPosition { partition: 0, offset: 0, end_offset: None }], Vec::new()).await;
+        let mut truncated = batch(1);
+        truncated.pop();
         let mut take = |bytes: Vec<u8>| {
-            let mut brought = Brought::default();
+            let mut totals = FetchTotals::default();
             let records = Some(Records::from(Bytes::from(bytes)));
-            reader.take(PartitionData { records, ..Default::default() }, &mut brought);
-            (brought.records, brought.has_failed, reader.places[0].offset, tally.drain().0.errors)
+            reader.process_partition(PartitionData { records, ..Default::default() }, &mut totals);
+            (totals.records, totals.has_failed, reader.positions[0].offset, tally.drain().0.errors)
         };
-        let (records, has_failed, offset, errors) = take([batch(0), cut.clone()].concat());
+        let (records, has_failed, offset, errors) = take([batch(0), truncated.clone()].concat());
         assert_eq!((records, has_failed, offset, errors.len()), (1, false, 1, 0));
-        let (records, has_failed, offset, errors) = take(cut);
+        let (records, has_failed, offset, errors) = take(truncated);
         assert_eq!((records, has_failed, offset, errors[UNREADABLE]), (0, true, 1, 1));
     }
 }

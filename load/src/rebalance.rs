@@ -10,18 +10,18 @@ use tokio::task::JoinHandle;
 use tokio::time::{interval, timeout};
 
 use crate::CLIENT_ID;
-use crate::crew::random_u64;
-use crate::topics::{cleaned, prepare};
+use crate::setup::random_u64;
+use crate::topics::{clean_up, prepare};
 use crate::workload::{CONNECTIONS_MAX, LoadError, Topics};
 
 /// The interval at which members publish their state and the observer checks it.
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The timeout for a rebalance.
-const PATIENCE: Duration = Duration::from_secs(120);
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The parameters of a rebalance benchmark.
 #[derive(Clone, Debug)]
-pub struct Rebalance {
+pub struct RebalanceBenchmark {
     /// The single topic that the group subscribes to.
     pub topics: Topics,
     /// The initial number of members.
@@ -36,7 +36,7 @@ pub struct Rebalance {
 /// The results of a rebalance benchmark. Each time is in milliseconds, from the membership change until all members
 /// are in the same generation and every partition is assigned.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Rebalanced {
+pub struct RebalanceResults {
     /// The initial number of members.
     pub members: usize,
     /// The number of partitions in the topic.
@@ -57,11 +57,11 @@ pub struct Rebalanced {
 /// [`LoadError`], including when a group is not stable within two minutes.
 pub async fn rebalance(
     target: impl Into<Target>,
-    wanted: &Rebalance,
-    report: &mut (dyn FnMut(&Rebalanced) + Send),
+    benchmark: &RebalanceBenchmark,
+    report: &mut (dyn FnMut(&RebalanceResults) + Send),
     stop: impl Future<Output = ()>,
-) -> Result<Rebalanced, LoadError> {
-    if !(1..CONNECTIONS_MAX).contains(&wanted.members) {
+) -> Result<RebalanceResults, LoadError> {
+    if !(1..CONNECTIONS_MAX).contains(&benchmark.members) {
         return Err(LoadError::Workload(format!(
             "the number of group members must be from 1 to {}",
             CONNECTIONS_MAX - 1
@@ -69,27 +69,28 @@ pub async fn rebalance(
     }
     let target: Target = target.into();
     let mut stop = pin!(stop);
-    let stopped = || Ok(Rebalanced { members: wanted.members, interrupted: true, ..Rebalanced::default() });
+    let stopped =
+        || Ok(RebalanceResults { members: benchmark.members, interrupted: true, ..RebalanceResults::default() });
     let cluster = tokio::select! {
         cluster = target.connect(CLIENT_ID) => cluster?,
         () = &mut stop => return stopped(),
     };
-    let Some(prepared) = prepare(&cluster, &wanted.topics, &mut stop).await? else { return stopped() };
+    let Some(prepared) = prepare(&cluster, &benchmark.topics, &mut stop).await? else { return stopped() };
     let topic = prepared.topics.first().map(|topic| topic.name.to_string()).unwrap_or_default();
     let partitions = prepared.topics.first().map_or(0, |topic| topic.partitions.len());
-    let mut rebalanced = Rebalanced { members: wanted.members, partitions, ..Rebalanced::default() };
+    let mut results = RebalanceResults { members: benchmark.members, partitions, ..RebalanceResults::default() };
     let rounds = async {
-        for _ in 0..wanted.rounds {
+        for _ in 0..benchmark.rounds {
             let mut round = Round {
                 target: &target,
                 topic: &topic,
-                wanted,
+                benchmark,
                 partitions,
                 group_id: group_id(&topic)?,
                 members: Vec::new(),
             };
-            round.play(&mut rebalanced).await?;
-            report(&rebalanced);
+            round.run(&mut results).await?;
+            report(&results);
         }
         Ok::<(), LoadError>(())
     };
@@ -97,9 +98,9 @@ pub async fn rebalance(
         result = rounds => result.map(|()| false),
         () = &mut stop => Ok(true),
     };
-    rebalanced.interrupted =
-        if wanted.topics.keep { result? } else { cleaned(&cluster, &prepared.made, result).await? };
-    Ok(rebalanced)
+    results.interrupted =
+        if benchmark.topics.keep { result? } else { clean_up(&cluster, &prepared.created, result).await? };
+    Ok(results)
 }
 
 fn group_id(topic: &str) -> Result<String, LoadError> {
@@ -110,7 +111,7 @@ fn group_id(topic: &str) -> Result<String, LoadError> {
 struct Round<'a> {
     target: &'a Target,
     topic: &'a str,
-    wanted: &'a Rebalance,
+    benchmark: &'a RebalanceBenchmark,
     partitions: usize,
     group_id: String,
     members: Vec<Member>,
@@ -120,7 +121,7 @@ struct Round<'a> {
 struct Member {
     task: JoinHandle<Result<(), LoadError>>,
     leave: watch::Sender<bool>,
-    state: watch::Receiver<State>,
+    state: watch::Receiver<MemberState>,
 }
 
 impl Drop for Member {
@@ -130,37 +131,37 @@ impl Drop for Member {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct State {
+struct MemberState {
     generation_id: i32,
     partitions: usize,
 }
 
 impl Round<'_> {
-    async fn play(&mut self, rebalanced: &mut Rebalanced) -> Result<(), LoadError> {
-        let begun = Instant::now();
-        for _ in 0..self.wanted.members {
+    async fn run(&mut self, results: &mut RebalanceResults) -> Result<(), LoadError> {
+        let started = Instant::now();
+        for _ in 0..self.benchmark.members {
             self.join().await?;
         }
-        let generation = self.settled_after(-1).await?;
-        rebalanced.all_join.push(ms(begun));
+        let generation = self.wait_for_stable_generation(-1).await?;
+        results.all_join.push(elapsed_ms(started));
 
-        let begun = Instant::now();
+        let started = Instant::now();
         self.join().await?;
-        let generation = self.settled_after(generation).await?;
-        rebalanced.one_joins.push(ms(begun));
+        let generation = self.wait_for_stable_generation(generation).await?;
+        results.one_joins.push(elapsed_ms(started));
 
-        let begun = Instant::now();
+        let started = Instant::now();
         // The first member is probably the group leader, whose departure is the harder case for the others.
         let leaver = self.members.remove(0);
         let _ = leaver.leave.send(true);
-        self.settled_after(generation).await?;
-        rebalanced.one_leaves.push(ms(begun));
+        self.wait_for_stable_generation(generation).await?;
+        results.one_leaves.push(elapsed_ms(started));
         for member in &self.members {
             let _ = member.leave.send(true);
         }
         for member in &mut self.members {
             // A member that cannot leave is removed when its session times out.
-            let _ = timeout(self.wanted.heartbeat + Duration::from_secs(5), &mut member.task).await;
+            let _ = timeout(self.benchmark.heartbeat + Duration::from_secs(5), &mut member.task).await;
         }
         Ok(())
     }
@@ -169,64 +170,64 @@ impl Round<'_> {
         // Each member has its own connections, as a real application does.
         let cluster = self.target.connect(CLIENT_ID).await?;
         let config = GroupConfig {
-            heartbeat_interval: self.wanted.heartbeat,
+            heartbeat_interval: self.benchmark.heartbeat,
             ..GroupConfig::new(&self.group_id, &[self.topic])
         };
         let (leave, left) = watch::channel(false);
-        let (said, state) = watch::channel(State { generation_id: -1, partitions: 0 });
-        let task = tokio::spawn(live(GroupConsumer::new(&cluster, config), said, left));
+        let (state_sender, state) = watch::channel(MemberState { generation_id: -1, partitions: 0 });
+        let task = tokio::spawn(run_member(GroupConsumer::new(&cluster, config), state_sender, left));
         self.members.push(Member { task, leave, state });
         Ok(())
     }
 
     /// Waits until all members are in the same generation, later than `before`, and every partition is assigned.
     /// Returns that generation.
-    async fn settled_after(&self, before: i32) -> Result<i32, LoadError> {
-        let mut look = interval(LOOK_INTERVAL);
-        let settled = async {
+    async fn wait_for_stable_generation(&self, before: i32) -> Result<i32, LoadError> {
+        let mut poll = interval(POLL_INTERVAL);
+        let stable = async {
             loop {
-                look.tick().await;
-                let states: Vec<State> = self.members.iter().map(|member| *member.state.borrow()).collect();
+                poll.tick().await;
+                let states: Vec<MemberState> = self.members.iter().map(|member| *member.state.borrow()).collect();
                 let generation = states.first().map_or(-1, |state| state.generation_id);
-                let is_one = states.iter().all(|state| state.generation_id == generation);
-                let dealt: usize = states.iter().map(|state| state.partitions).sum();
-                if is_one && generation > before && dealt == self.partitions {
+                let is_same_generation = states.iter().all(|state| state.generation_id == generation);
+                let assigned: usize = states.iter().map(|state| state.partitions).sum();
+                if is_same_generation && generation > before && assigned == self.partitions {
                     return Ok::<i32, LoadError>(generation);
                 }
                 if let Some(ended) = self.members.iter().find(|member| member.task.is_finished()) {
-                    let State { generation_id, partitions } = *ended.state.borrow();
+                    let MemberState { generation_id, partitions } = *ended.state.borrow();
                     return Err(LoadError::Workload(format!(
                         "a group member stopped unexpectedly in generation {generation_id}, with {partitions} assigned partitions"
                     )));
                 }
             }
         };
-        let late = || {
-            let text = format!("group {} is not stable after {} s", self.group_id, PATIENCE.as_secs());
+        let timed_out = || {
+            let text = format!("group {} is not stable after {} s", self.group_id, REBALANCE_TIMEOUT.as_secs());
             Err(LoadError::Workload(text))
         };
-        timeout(PATIENCE, settled).await.unwrap_or_else(|_| late())
+        timeout(REBALANCE_TIMEOUT, stable).await.unwrap_or_else(|_| timed_out())
     }
 }
 
-async fn live(
+async fn run_member(
     mut consumer: GroupConsumer,
-    said: watch::Sender<State>,
+    state_sender: watch::Sender<MemberState>,
     mut leave: watch::Receiver<bool>,
 ) -> Result<(), LoadError> {
     while !*leave.borrow() {
         tokio::select! {
             biased;
             _ = leave.changed() => break,
-            record = consumer.next(LOOK_INTERVAL) => drop(record?),
+            record = consumer.next(POLL_INTERVAL) => drop(record?),
         }
-        let state = State { generation_id: consumer.generation_id(), partitions: consumer.assignment().count() };
-        said.send_if_modified(|known| std::mem::replace(known, state) != state);
+        let state = MemberState { generation_id: consumer.generation_id(), partitions: consumer.assignment().count() };
+        state_sender.send_if_modified(|known| std::mem::replace(known, state) != state);
     }
     consumer.leave().await?;
     Ok(())
 }
 
-fn ms(begun: Instant) -> f64 {
-    begun.elapsed().as_secs_f64() * 1000.0
+fn elapsed_ms(started: Instant) -> f64 {
+    started.elapsed().as_secs_f64() * 1000.0
 }

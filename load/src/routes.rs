@@ -8,31 +8,31 @@ use std::task::Poll;
 use client::{ClientError, Cluster};
 use protocol::ErrorCode;
 
-use crate::link::{Link, Lost};
-use crate::schedule::Due;
+use crate::connection::{ConnectionError, RawConnection};
+use crate::schedule::DueBatch;
 
 /// An in-flight request.
-pub(crate) struct Sent {
-    pub(crate) due: Due,
+pub(crate) struct InFlightRequest {
+    pub(crate) batch: DueBatch,
     pub(crate) correlation_id: i32,
-    pub(crate) made_at: u64,
+    pub(crate) sent_at: u64,
     /// The index into the producer's partition list.
-    pub(crate) place: usize,
+    pub(crate) partition_index: usize,
     /// When these records were first sent, before any retries.
-    pub(crate) first_made_at: u64,
+    pub(crate) first_sent_at: u64,
 }
 
 /// A broker connection and its in-flight requests, oldest first.
 pub(crate) struct Route {
     address: String,
-    pub(crate) link: Link,
+    pub(crate) connection: RawConnection,
     pub(crate) is_open: bool,
-    pub(crate) in_flight: VecDeque<Sent>,
+    pub(crate) in_flight: VecDeque<InFlightRequest>,
 }
 
 impl Route {
-    fn new(address: String, link: Link) -> Route {
-        Route { address, link, is_open: true, in_flight: VecDeque::new() }
+    fn new(address: String, connection: RawConnection) -> Route {
+        Route { address, connection, is_open: true, in_flight: VecDeque::new() }
     }
 }
 
@@ -40,18 +40,18 @@ impl Route {
 pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
     /// The index of each partition's connection, by index into the partition list.
-    of_place: Vec<usize>,
+    route_by_partition: Vec<usize>,
 }
 
 impl Routes {
     /// Routes all partitions to one broker.
-    pub(crate) fn one(address: String, link: Link, places: usize) -> Routes {
-        Routes { all: vec![Route::new(address, link)], of_place: vec![0; places] }
+    pub(crate) fn single(address: String, connection: RawConnection, partition_count: usize) -> Routes {
+        Routes { all: vec![Route::new(address, connection)], route_by_partition: vec![0; partition_count] }
     }
 
-    /// Returns the connection index for the partition at index `place`.
-    pub(crate) fn of(&self, place: usize) -> usize {
-        self.of_place[place]
+    /// Returns the connection index for the partition at index `partition_index`.
+    pub(crate) fn route_index(&self, partition_index: usize) -> usize {
+        self.route_by_partition[partition_index]
     }
 
     /// Returns the number of in-flight requests across all connections.
@@ -62,18 +62,18 @@ impl Routes {
     /// Returns the connection index and creation time of the oldest in-flight request.
     pub(crate) fn oldest(&self) -> Option<(usize, u64)> {
         let oldest =
-            self.all.iter().enumerate().filter_map(|(number, route)| Some((number, route.in_flight.front()?.made_at)));
-        oldest.min_by_key(|(_, made_at)| *made_at)
+            self.all.iter().enumerate().filter_map(|(number, route)| Some((number, route.in_flight.front()?.sent_at)));
+        oldest.min_by_key(|(_, sent_at)| *sent_at)
     }
 
     /// Waits until any connection is readable or connection `to_write` is writable. An error carries the index of the
     /// failed connection. Cancel safe.
-    pub(crate) async fn ready(&mut self, to_write: Option<usize>) -> Result<(), (usize, Lost)> {
+    pub(crate) async fn ready(&mut self, to_write: Option<usize>) -> Result<(), (usize, ConnectionError)> {
         poll_fn(|context| {
             let mut found = Poll::Pending;
             for (number, route) in self.all.iter_mut().enumerate().filter(|(_, route)| route.is_open) {
-                match route.link.poll_ready(context, to_write == Some(number)) {
-                    Poll::Ready(Err(lost)) => return Poll::Ready(Err((number, lost))),
+                match route.connection.poll_ready(context, to_write == Some(number)) {
+                    Poll::Ready(Err(error)) => return Poll::Ready(Err((number, error))),
                     Poll::Ready(Ok(())) => found = Poll::Ready(Ok(())),
                     Poll::Pending => {}
                 }
@@ -84,53 +84,56 @@ impl Routes {
     }
 
     /// Refreshes the partition leaders and opens any missing connections.
-    pub(crate) async fn renew(
+    pub(crate) async fn refresh_leaders(
         &mut self,
         cluster: &Cluster,
         topic: &str,
         partitions: &[i32],
     ) -> Result<(), ClientError> {
         let topic = cluster.topic(topic).await?;
-        let mut of_place = Vec::with_capacity(partitions.len());
+        let mut route_by_partition = Vec::with_capacity(partitions.len());
         for partition in partitions {
             let known = topic.partitions.iter().find(|known| known.index == *partition);
             let address = known.and_then(|known| cluster.address(known.leader?));
             let address = address.ok_or_else(|| no_leader(&topic.name, *partition))?;
-            of_place.push(self.to(cluster, address).await?);
+            route_by_partition.push(self.connect(cluster, address).await?);
         }
-        self.of_place = of_place;
+        self.route_by_partition = route_by_partition;
         Ok(())
     }
 
     /// Returns whether a connection's SASL session is about to expire, so that it must be replaced.
-    pub(crate) fn is_stale(&self) -> bool {
-        self.all.iter().any(|route| route.is_open && route.link.is_stale())
+    pub(crate) fn is_session_expiring(&self) -> bool {
+        self.all.iter().any(|route| route.is_open && route.connection.is_session_expiring())
     }
 
     /// Marks the stale connections as closed. No requests may be in flight.
-    pub(crate) fn close_stale(&mut self) {
-        self.all.iter_mut().filter(|route| route.link.is_stale()).for_each(|route| route.is_open = false);
+    pub(crate) fn close_expiring(&mut self) {
+        self.all
+            .iter_mut()
+            .filter(|route| route.connection.is_session_expiring())
+            .for_each(|route| route.is_open = false);
     }
 
     /// Reopens the closed connections.
     pub(crate) async fn reopen(&mut self) -> Result<(), ClientError> {
         for route in self.all.iter_mut().filter(|route| !route.is_open) {
-            route.link = route.link.another(&route.address).await?;
+            route.connection = route.connection.connect_to(&route.address).await?;
             route.is_open = true;
         }
         Ok(())
     }
 
     /// Returns the index of an open connection to `address`, connecting if necessary.
-    async fn to(&mut self, cluster: &Cluster, address: String) -> Result<usize, ClientError> {
+    async fn connect(&mut self, cluster: &Cluster, address: String) -> Result<usize, ClientError> {
         let Some(number) = self.all.iter().position(|route| route.address == address) else {
-            let link = Link::connect(&address, cluster.security()).await?;
-            self.all.push(Route::new(address, link));
+            let connection = RawConnection::connect(&address, cluster.security()).await?;
+            self.all.push(Route::new(address, connection));
             return Ok(self.all.len() - 1);
         };
         let route = &mut self.all[number];
         if !route.is_open {
-            route.link = route.link.another(&address).await?;
+            route.connection = route.connection.connect_to(&address).await?;
             route.is_open = true;
         }
         Ok(number)
@@ -146,7 +149,7 @@ fn no_leader(topic: &str, partition: i32) -> ClientError {
 }
 
 /// Returns whether the error code only indicates a leader change, which does not count as a failure.
-pub(crate) fn has_moved(code: ErrorCode) -> bool {
+pub(crate) fn is_leader_change(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::NOT_LEADER_OR_FOLLOWER

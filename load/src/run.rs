@@ -11,28 +11,28 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::CLIENT_ID;
-use crate::clock::{Clock, NANOS, nanos};
-use crate::crew::{Post, Site, random_u64, schedules};
+use crate::clock::{Clock, NANOS_PER_SECOND, nanos};
 use crate::member::Member;
+use crate::rate_search::{PERIOD_NS, RateSearch, TargetRate, Totals};
 use crate::reader::Reader;
-use crate::search::{PERIOD_NS, Search, Tempo, Totals};
-use crate::summary::{Latency, Pace, Side, Summary};
-use crate::tally::{Counts, Tally};
-use crate::topics::{cleaned, delete, prepare};
-use crate::workload::{Consume, Length, LoadError, Workload};
+use crate::setup::{RunContext, WeightedSender, random_u64, schedules};
+use crate::stats::{Counts, StatsCollector};
+use crate::summary::{ClientSummary, IntervalStats, Latency, Summary};
+use crate::topics::{clean_up, delete, prepare};
+use crate::workload::{ConsumerSettings, LoadError, RunLength, Workload};
 
 /// The delay between the end of setup and the first record.
-const LEAD: Duration = Duration::from_millis(20);
+const START_DELAY: Duration = Duration::from_millis(20);
 /// The intervals for checking completion and for reporting progress.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// If consumers receive nothing for this long, the remaining records are considered missing.
-const QUIET_MAX: Duration = Duration::from_secs(10);
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A run that must consume a fixed number of records fails if none arrives for this long.
-const NOTHING_MAX: Duration = Duration::from_secs(30);
+const CONSUME_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeouts for members to get their assignments and to leave their groups.
-const JOIN_PATIENCE: Duration = Duration::from_secs(120);
-const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +53,9 @@ pub struct Progress {
     /// The time since the first record was due.
     pub elapsed: Duration,
     /// The producers' throughput in the last second.
-    pub produced: Option<Pace>,
+    pub produced: Option<IntervalStats>,
     /// The consumers' throughput in the last second.
-    pub consumed: Option<Pace>,
+    pub consumed: Option<IntervalStats>,
 }
 
 /// Runs a workload against the cluster at `target`, calling `report` with the progress. If `stop` completes, the run
@@ -82,18 +82,18 @@ pub async fn run(
     };
     let Some(prepared) = prepare(&cluster, &workload.topics, &mut stop).await? else { return stopped() };
     let clock = Arc::new(Clock::new());
-    let is_timed = workload.produce.is_some() && workload.consume.is_some();
-    let site = Site {
+    let is_end_to_end = workload.produce.is_some() && workload.consume.is_some();
+    let context = RunContext {
         target: &target,
         cluster: cluster.clone(),
         topics: prepared.topics,
-        produced: Tally::new(&clock),
-        consumed: Tally::new(&clock),
+        produced: StatsCollector::new(&clock),
+        consumed: StatsCollector::new(&clock),
         clock,
-        mark: if is_timed { Some(random_u64()?.to_be_bytes()) } else { None },
+        run_marker: if is_end_to_end { Some(random_u64()?.to_be_bytes()) } else { None },
     };
-    let result = carry_out(&site, workload, report, stop).await;
-    if workload.topics.keep { result } else { cleaned(&cluster, &prepared.made, result).await }
+    let result = execute(&context, workload, report, stop).await;
+    if workload.topics.keep { result } else { clean_up(&cluster, &prepared.created, result).await }
 }
 
 /// Deletes topics that an earlier run created and kept.
@@ -105,57 +105,57 @@ pub async fn delete_topics(target: impl Into<Target>, names: &[String]) -> Resul
     delete(&target.connect(CLIENT_ID).await?, names).await
 }
 
-async fn carry_out(
-    site: &Site<'_>,
+async fn execute(
+    context: &RunContext<'_>,
     workload: &Workload,
     report: &mut (dyn FnMut(&Progress) + Send),
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> Result<Summary, LoadError> {
     let cpu_before = cpu_seconds();
-    let (over, is_over) = watch::channel(false);
-    let setting_up = async { Under::way(site, workload, &is_over).await };
-    let mut under_way = tokio::select! {
-        under_way = setting_up => under_way?,
+    let (finished, finished_receiver) = watch::channel(false);
+    let setting_up = async { ActiveRun::start(context, workload, &finished_receiver).await };
+    let mut active = tokio::select! {
+        active = setting_up => active?,
         () = &mut stop => return Ok(Summary { interrupted: true, ..Summary::default() }),
     };
-    let (mut look, mut second) = (interval(LOOK_INTERVAL), interval(REPORT_INTERVAL));
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut poll, mut second) = (interval(POLL_INTERVAL), interval(REPORT_INTERVAL));
+    poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
     second.reset();
     let mut interrupted = false;
-    while !under_way.is_over()? {
+    while !active.is_finished()? {
         tokio::select! {
-            Some(ended) = under_way.senders.join_next() => under_way.unsent += joined(ended)?,
-            Some(ended) = under_way.readers.join_next() => joined(ended)?,
-            _ = look.tick() => under_way.look(),
-            _ = second.tick() => report(&under_way.progress(REPORT_INTERVAL)),
+            Some(ended) = active.senders.join_next() => active.unsent += flatten_join_result(ended)?,
+            Some(ended) = active.readers.join_next() => flatten_join_result(ended)?,
+            _ = poll.tick() => active.poll(),
+            _ = second.tick() => report(&active.progress(REPORT_INTERVAL)),
             () = &mut stop => {
                 interrupted = true;
                 break;
             }
         }
     }
-    under_way.progress(REPORT_INTERVAL);
-    let summary = under_way.summary(interrupted, cpu_seconds() - cpu_before);
-    let _ = over.send(true);
-    under_way.dismiss().await;
+    active.progress(REPORT_INTERVAL);
+    let summary = active.summary(interrupted, cpu_seconds() - cpu_before);
+    let _ = finished.send(true);
+    active.shutdown().await;
     Ok(summary)
 }
 
 /// The state of a run in progress.
-struct Under<'a> {
-    site: &'a Site<'a>,
+struct ActiveRun<'a> {
+    context: &'a RunContext<'a>,
     workload: &'a Workload,
     senders: JoinSet<Result<u64, LoadError>>,
     readers: JoinSet<Result<(), LoadError>>,
     /// Readers that wait for the start of the run or for the backlog to build up.
-    held_back: Vec<Reader>,
+    pending_readers: Vec<Reader>,
     start: u64,
     measure_from: u64,
     unsent: u64,
     /// For a rate search: its state, the rate that the producers follow, and the time of the next adjustment.
-    search: Option<(Search, Arc<Tempo>, u64)>,
+    search: Option<(RateSearch, Arc<TargetRate>, u64)>,
     /// The number of records to consume, if known in advance.
-    there: Option<u64>,
+    records_to_consume: Option<u64>,
     /// The number of records consumed by the end of the warm-up.
     read_before: Option<u64>,
     /// The consumed record count and the time when it last changed.
@@ -164,96 +164,99 @@ struct Under<'a> {
     consumed: [Counts; 2],
 }
 
-impl<'a> Under<'a> {
-    async fn way(
-        site: &'a Site<'a>,
+impl<'a> ActiveRun<'a> {
+    async fn start(
+        context: &'a RunContext<'a>,
         workload: &'a Workload,
-        over: &watch::Receiver<bool>,
-    ) -> Result<Under<'a>, LoadError> {
+        finished: &watch::Receiver<bool>,
+    ) -> Result<ActiveRun<'a>, LoadError> {
         let mut readers = JoinSet::new();
-        let (mut held_back, mut there) = (Vec::new(), None);
+        let (mut pending_readers, mut records_to_consume) = (Vec::new(), None);
         let has_producer = workload.produce.is_some();
         let mut start = None;
         if let Some(consume) = &workload.consume {
-            let ends = workload.length == Length::Everything;
-            if consume.joined {
-                there = if ends { Some(site.records_there().await? * consume.groups as u64) } else { None };
-                let members = site.members(consume, has_producer).await?;
+            let ends = workload.length == RunLength::Everything;
+            if consume.joins_group {
+                records_to_consume =
+                    if ends { Some(context.existing_records().await? * consume.groups as u64) } else { None };
+                let members = context.members(consume, has_producer).await?;
                 if !has_producer {
                     // Group members start consuming as soon as they have joined.
-                    start = Some(site.clock.now());
-                    site.clock.set_measure_from(site.clock.now() + nanos(workload.warmup));
+                    start = Some(context.clock.now());
+                    context.clock.set_measure_from(context.clock.now() + nanos(workload.warmup));
                 }
-                gather(site, consume, members, (&mut readers, over)).await?;
+                start_members(context, consume, members, (&mut readers, finished)).await?;
             } else {
-                held_back = site.readers(consume, has_producer, ends).await?;
+                pending_readers = context.readers(consume, has_producer, ends).await?;
             }
         }
-        let posts = match &workload.produce {
-            Some(produce) => site.senders(produce).await?,
+        let senders = match &workload.produce {
+            Some(produce) => context.senders(produce).await?,
             None => Vec::new(),
         };
-        let start = start.unwrap_or_else(|| site.clock.now() + nanos(LEAD));
+        let start = start.unwrap_or_else(|| context.clock.now() + nanos(START_DELAY));
         let measure_from = start + nanos(workload.warmup);
-        site.clock.set_measure_from(measure_from);
-        let mut under_way = Under {
-            site,
+        context.clock.set_measure_from(measure_from);
+        let mut active = ActiveRun {
+            context,
             workload,
             senders: JoinSet::new(),
             readers,
-            held_back,
+            pending_readers,
             start,
             measure_from,
             unsent: 0,
             search: None,
-            there,
+            records_to_consume,
             read_before: None,
             last_read: (0, measure_from),
             produced: Default::default(),
             consumed: Default::default(),
         };
         if has_producer {
-            under_way.release_readers();
+            active.release_readers();
         }
-        under_way.begin(posts);
-        Ok(under_way)
+        active.start_senders(senders);
+        Ok(active)
     }
 
-    fn begin(&mut self, posts: Vec<Post>) {
+    fn start_senders(&mut self, senders: Vec<WeightedSender>) {
         let Some(produce) = &self.workload.produce else { return };
         if let (true, Some(rate)) = (produce.searches_rate, produce.rate) {
-            self.search = Some((Search::new(rate), Arc::new(Tempo::new(rate)), self.start + PERIOD_NS));
+            self.search = Some((RateSearch::new(rate), Arc::new(TargetRate::new(rate)), self.start + PERIOD_NS));
         }
-        let tempo = self.search.as_ref().map(|(_, tempo, _)| tempo);
-        for (schedule, post) in schedules(self.workload, produce, &posts, self.start, tempo).into_iter().zip(posts) {
-            self.senders.spawn(post.sender.run(schedule));
+        let target_rate = self.search.as_ref().map(|(_, target_rate, _)| target_rate);
+        for (schedule, weighted) in
+            schedules(self.workload, produce, &senders, self.start, target_rate).into_iter().zip(senders)
+        {
+            self.senders.spawn(weighted.sender.run(schedule));
         }
     }
 
     fn release_readers(&mut self) {
         let Some(consume) = &self.workload.consume else { return };
-        if self.site.produced.bytes().saturating_mul(consume.groups as u64) >= consume.after_bytes {
-            self.held_back.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
+        if self.context.produced.bytes().saturating_mul(consume.groups as u64) >= consume.backlog_bytes {
+            self.pending_readers.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
         }
     }
 
     /// Adjusts the rate once the current one has run for a full period.
     fn search(&mut self, now: u64, read: u64) {
-        let Some((search, tempo, due)) = &mut self.search else { return };
+        let Some((search, target_rate, due)) = &mut self.search else { return };
         if now < *due || self.senders.is_empty() {
             return;
         }
-        let written = self.site.produced.records() as f64;
+        let written = self.context.produced.records() as f64;
         let read = self.workload.consume.map_or(written, |consume| read as f64 / consume.groups as f64);
-        let seconds = (now - *due + PERIOD_NS) as f64 / NANOS as f64;
-        tempo.set(search.next(Totals { written, read }, seconds));
+        let seconds = (now - *due + PERIOD_NS) as f64 / NANOS_PER_SECOND as f64;
+        target_rate.set(search.next(Totals { written, read }, seconds));
         *due = now + PERIOD_NS;
     }
 
-    fn look(&mut self) {
-        let (now, read) = (self.site.clock.now(), self.site.consumed.records());
+    fn poll(&mut self) {
+        let (now, read) = (self.context.clock.now(), self.context.consumed.records());
         self.search(now, read);
-        if !self.held_back.is_empty() && now >= self.start {
+        if !self.pending_readers.is_empty() && now >= self.start {
             self.release_readers();
         }
         if now >= self.measure_from && self.read_before.is_none() {
@@ -264,49 +267,49 @@ impl<'a> Under<'a> {
         }
     }
 
-    fn is_over(&mut self) -> Result<bool, LoadError> {
+    fn is_finished(&mut self) -> Result<bool, LoadError> {
         if !self.senders.is_empty() {
             return Ok(false);
         }
         let Some(consume) = &self.workload.consume else { return Ok(true) };
-        if !self.held_back.is_empty() {
+        if !self.pending_readers.is_empty() {
             if self.workload.produce.is_some() {
                 // The producers have finished without reaching the requested backlog.
-                self.held_back.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
+                self.pending_readers.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
             }
             return Ok(false);
         }
-        let read = self.site.consumed.records();
-        let now = self.site.clock.now();
-        let quiet = Duration::from_nanos(now.saturating_sub(self.last_read.1));
+        let read = self.context.consumed.records();
+        let now = self.context.clock.now();
+        let idle = Duration::from_nanos(now.saturating_sub(self.last_read.1));
         if self.workload.produce.is_some() {
-            return Ok(read >= self.expected(consume) || quiet > QUIET_MAX);
+            return Ok(read >= self.expected(consume) || idle > DRAIN_IDLE_TIMEOUT);
         }
         match self.workload.length {
-            Length::Time(duration) => Ok(now >= self.measure_from + nanos(duration)),
-            Length::Records(count) => has_read(count, self.read_before, read, quiet),
-            Length::Everything => Ok(match self.there {
-                Some(there) => read >= there || quiet > QUIET_MAX,
+            RunLength::Time(duration) => Ok(now >= self.measure_from + nanos(duration)),
+            RunLength::Records(count) => has_consumed(count, self.read_before, read, idle),
+            RunLength::Everything => Ok(match self.records_to_consume {
+                Some(records_to_consume) => read >= records_to_consume || idle > DRAIN_IDLE_TIMEOUT,
                 None => self.readers.is_empty(),
             }),
         }
     }
 
     /// Returns the number of records that the consumers should receive, given those acknowledged so far.
-    fn expected(&self, consume: &Consume) -> u64 {
-        self.site.produced.records().saturating_mul(consume.groups as u64)
+    fn expected(&self, consume: &ConsumerSettings) -> u64 {
+        self.context.produced.records().saturating_mul(consume.groups as u64)
     }
 
     /// Collects the statistics since the last call.
     fn progress(&mut self, since: Duration) -> Progress {
-        let now = self.site.clock.now();
+        let now = self.context.clock.now();
         let phase = match now < self.measure_from {
             true => Phase::WarmingUp,
             false if self.senders.is_empty() && self.workload.produce.is_some() => Phase::Draining,
             false => Phase::Measuring,
         };
-        let produced = take_stock(&self.site.produced, &mut self.produced, since);
-        let consumed = take_stock(&self.site.consumed, &mut self.consumed, since);
+        let produced = drain_stats(&self.context.produced, &mut self.produced, since);
+        let consumed = drain_stats(&self.context.consumed, &mut self.consumed, since);
         Progress {
             phase,
             elapsed: Duration::from_nanos(now.saturating_sub(self.start)),
@@ -316,52 +319,52 @@ impl<'a> Under<'a> {
     }
 
     fn summary(&self, interrupted: bool, client_cpu_seconds: f64) -> Summary {
-        let side = |[warmup, measured]: &[Counts; 2]| Side::of(measured, warmup, self.measure_from);
+        let side = |[warmup, measured]: &[Counts; 2]| ClientSummary::from_counts(measured, warmup, self.measure_from);
         let has_producer = self.workload.produce.is_some();
-        let expected = match (&self.workload.consume, has_producer, self.there) {
+        let expected = match (&self.workload.consume, has_producer, self.records_to_consume) {
             (Some(consume), true, _) => self.expected(consume),
-            (Some(_), false, Some(there)) => there,
+            (Some(_), false, Some(records_to_consume)) => records_to_consume,
             _ => 0,
         };
         Summary {
             produced: has_producer.then(|| side(&self.produced)),
             consumed: self.workload.consume.map(|_| side(&self.consumed)),
-            end_to_end: self.site.mark.map(|_| Latency::of(&self.consumed[1].end_to_end)),
+            end_to_end: self.context.run_marker.map(|_| Latency::from_histogram(&self.consumed[1].end_to_end)),
             unsent: self.unsent,
-            sustainable_rate: self.search.as_ref().and_then(|(search, ..)| search.found()),
-            missing: if interrupted { 0 } else { expected.saturating_sub(self.site.consumed.records()) },
+            sustainable_rate: self.search.as_ref().and_then(|(search, ..)| search.sustained_rate()),
+            missing: if interrupted { 0 } else { expected.saturating_sub(self.context.consumed.records()) },
             interrupted,
             client_cpu_seconds,
         }
     }
 
     /// Lets group members leave their groups, and aborts all other tasks.
-    async fn dismiss(mut self) {
+    async fn shutdown(mut self) {
         self.senders.abort_all();
-        if self.workload.consume.is_some_and(|consume| consume.joined) {
+        if self.workload.consume.is_some_and(|consume| consume.joins_group) {
             let leave = async { while self.readers.join_next().await.is_some() {} };
             // A member that cannot leave is removed when its session times out.
-            let _ = timeout(LEAVE_PATIENCE, leave).await;
+            let _ = timeout(LEAVE_TIMEOUT, leave).await;
         }
         self.readers.abort_all();
     }
 }
 
 /// Returns whether `count` records have been consumed since the warm-up. `before` is the total at the end of the
-/// warm-up, and `quiet` is the time since the last record.
+/// warm-up, and `idle` is the time since the last record.
 ///
 /// # Errors
 /// Fails if no record has arrived for too long.
-fn has_read(count: u64, before: Option<u64>, read: u64, quiet: Duration) -> Result<bool, LoadError> {
+fn has_consumed(count: u64, before: Option<u64>, read: u64, idle: Duration) -> Result<bool, LoadError> {
     let since = before.map_or(0, |before| read - before);
     if before.is_some() && since >= count {
         return Ok(true);
     }
-    if quiet > NOTHING_MAX {
+    if idle > CONSUME_IDLE_TIMEOUT {
         return Err(LoadError::Workload(format!(
             "received {since} of {count} records after the warm-up, then none for {} s; lower --records, or check \
              that a producer is running",
-            NOTHING_MAX.as_secs()
+            CONSUME_IDLE_TIMEOUT.as_secs()
         )));
     }
     Ok(false)
@@ -371,45 +374,42 @@ type Members = (Vec<Member>, Vec<watch::Receiver<usize>>);
 type Tasks<'t> = (&'t mut JoinSet<Result<(), LoadError>>, &'t watch::Receiver<bool>);
 
 /// Starts the members and waits until every group has assigned all partitions.
-async fn gather(
-    site: &Site<'_>,
-    consume: &Consume,
+async fn start_members(
+    context: &RunContext<'_>,
+    consume: &ConsumerSettings,
     (members, assigned): Members,
-    (tasks, over): Tasks<'_>,
+    (tasks, finished): Tasks<'_>,
 ) -> Result<(), LoadError> {
-    members.into_iter().for_each(|member| drop(tasks.spawn(member.run(over.clone()))));
-    let partitions: usize = site.topics.iter().map(|topic| topic.partitions.len()).sum();
+    members.into_iter().for_each(|member| drop(tasks.spawn(member.run(finished.clone()))));
+    let partitions: usize = context.topics.iter().map(|topic| topic.partitions.len()).sum();
     let wanted = partitions * consume.groups;
-    let mut look = interval(LOOK_INTERVAL);
-    let all_there = async {
+    let mut poll = interval(POLL_INTERVAL);
+    let all_assigned = async {
         loop {
             tokio::select! {
-                Some(ended) = tasks.join_next() => joined(ended)?,
-                _ = look.tick() => if assigned.iter().map(|count| *count.borrow()).sum::<usize>() == wanted {
+                Some(ended) = tasks.join_next() => flatten_join_result(ended)?,
+                _ = poll.tick() => if assigned.iter().map(|count| *count.borrow()).sum::<usize>() == wanted {
                     return Ok(());
                 }
             }
         }
     };
-    let late = || {
-        LoadError::Workload(format!(
-            "the consumer groups are still missing members after {} s",
-            JOIN_PATIENCE.as_secs()
-        ))
+    let timed_out = || {
+        LoadError::Workload(format!("the consumer groups are still missing members after {} s", JOIN_TIMEOUT.as_secs()))
     };
-    timeout(JOIN_PATIENCE, all_there).await.unwrap_or_else(|_| Err(late()))
+    timeout(JOIN_TIMEOUT, all_assigned).await.unwrap_or_else(|_| Err(timed_out()))
 }
 
-fn take_stock(tally: &Tally, totals: &mut [Counts; 2], since: Duration) -> Pace {
+fn drain_stats(tally: &StatsCollector, totals: &mut [Counts; 2], since: Duration) -> IntervalStats {
     let (warmup, measured) = tally.drain();
     totals[0].add(&warmup);
     totals[1].add(&measured);
     let mut both = warmup;
     both.add(&measured);
-    Pace::of(&both, since.as_secs_f64(), totals[0].error_count() + totals[1].error_count())
+    IntervalStats::from_counts(&both, since.as_secs_f64(), totals[0].error_count() + totals[1].error_count())
 }
 
-pub(crate) fn joined<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
+pub(crate) fn flatten_join_result<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
     ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
 }
 
@@ -428,25 +428,25 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::workload::{Produce, Topics, Values};
+    use crate::workload::{ProducerSettings, Topics, Values};
 
     #[test]
-    fn who_waits_for_records_that_do_not_come_gives_up() {
-        let (little, much) = (NOTHING_MAX / 2, NOTHING_MAX * 2);
-        assert!(!has_read(10, None, 50, little).unwrap(), "nothing counts during the warm-up");
-        assert!(!has_read(10, Some(5), 14, little).unwrap());
-        assert!(has_read(10, Some(5), 15, much).unwrap());
-        let given_up = has_read(10, Some(5), 14, much).unwrap_err().to_string();
-        assert!(given_up.contains("9 of 10 records"), "{given_up}");
-        assert!(has_read(10, None, 0, much).is_err());
+    fn consumer_fails_when_no_records_arrive() {
+        let (little, much) = (CONSUME_IDLE_TIMEOUT / 2, CONSUME_IDLE_TIMEOUT * 2);
+        assert!(!has_consumed(10, None, 50, little).unwrap(), "nothing counts during the warm-up");
+        assert!(!has_consumed(10, Some(5), 14, little).unwrap());
+        assert!(has_consumed(10, Some(5), 15, much).unwrap());
+        let error = has_consumed(10, Some(5), 14, much).unwrap_err().to_string();
+        assert!(error.contains("9 of 10 records"), "{error}");
+        assert!(has_consumed(10, None, 0, much).is_err());
     }
 
     #[tokio::test]
-    async fn who_is_stopped_before_the_first_answer_stops() {
+    async fn run_can_be_stopped_before_the_first_response() {
         // The listener accepts connections but never responds.
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let produce = Produce {
+        let produce = ProducerSettings {
             connections: 1,
             values: Values::random(10, 1.0),
             keys: 0,
@@ -465,7 +465,7 @@ mod tests {
             produce: Some(produce),
             consume: None,
             warmup: Duration::ZERO,
-            length: Length::Records(1),
+            length: RunLength::Records(1),
         };
         let mut report = |_: &Progress| ();
         let stop = async { drop(listener.accept().await.unwrap().0.readable().await) };

@@ -11,30 +11,30 @@ use protocol::messages::InitProducerIdRequest;
 use protocol::messages::produce::{ProduceRequest, ProduceResponse};
 
 use crate::clock::{Clock, Timer, nanos};
-use crate::frames::{Frames, Identity};
-use crate::link::{GARBLED, Lost, TIMED_OUT, decode};
-use crate::routes::{Routes, Sent, has_moved};
-use crate::schedule::{Due, Next, Schedule};
-use crate::tally::Meter;
+use crate::connection::{ConnectionError, MALFORMED_RESPONSE, TIMED_OUT, decode};
+use crate::produce_encoder::{ProduceEncoder, ProducerIdAndEpoch};
+use crate::routes::{InFlightRequest, Routes, is_leader_change};
+use crate::schedule::{DueBatch, NextAction, Schedule};
+use crate::stats::Meter;
 use crate::workload::LoadError;
 
 /// The request timeout, as in Kafka's producer.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout and backoff for reconnecting.
-const RECONNECT_PATIENCE: Duration = Duration::from_secs(30);
-const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The backoff before refreshing the metadata, as in Kafka's producer.
-const MOVE_PAUSE: Duration = Duration::from_millis(100);
+const METADATA_BACKOFF: Duration = Duration::from_millis(100);
 /// The timeout for a metadata refresh.
-const ASK_PATIENCE: Duration = Duration::from_secs(5);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long records are retried after a leader change.
-const MOVE_PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings and connections of a producer.
 pub(crate) struct Sender {
     pub(crate) routes: Routes,
-    pub(crate) frames: Frames,
+    pub(crate) encoder: ProduceEncoder,
     pub(crate) in_flight_max: usize,
     /// Used to look up the current partition leaders and to get a producer ID.
     pub(crate) cluster: Option<Cluster>,
@@ -46,50 +46,50 @@ pub(crate) struct Sender {
 }
 
 /// The state of a running producer.
-struct Work {
+struct SendLoop {
     sender: Sender,
     schedule: Schedule,
     timer: Timer,
     /// Batches that were rejected because of a leader change. They are resent before any new batch.
-    moved: VecDeque<Sent>,
+    retries: VecDeque<InFlightRequest>,
     /// When to refresh the leaders; `u64::MAX` if no refresh is pending.
-    ask_at: u64,
+    refresh_at: u64,
     /// The bytes of the current frame written so far, and its connection index. The next frame is encoded only after
     /// this one is fully written.
     written: usize,
     writing_to: usize,
-    next_place: usize,
-    next_id: i32,
+    next_partition: usize,
+    next_correlation_id: i32,
     /// Whether an error left a gap in an idempotent producer's sequence numbers, which requires a new producer ID.
-    is_gapped: bool,
+    has_sequence_gap: bool,
 }
 
 /// The next step on the write side.
-enum Turn {
+enum WriteStep {
     /// A frame is ready to be written.
     Write,
     /// Wait until this time.
-    At(u64),
+    WaitUntil(u64),
     /// Wait for a response.
-    Full,
+    WaitForResponse,
     /// The schedule is complete.
-    Over,
+    Done,
 }
 
 /// The reason why a producer must pause and recover.
-enum Broken {
+enum Interruption {
     /// The connection with this index failed.
-    Route(usize, Lost),
+    Route(usize, ConnectionError),
     /// The producer needs a new producer ID or a new SASL session.
-    Gap,
+    NeedsReinit,
 }
 
 impl Sender {
     /// Gets a new producer ID if the producer is idempotent.
-    pub(crate) async fn identify(&mut self) -> Result<(), ClientError> {
+    pub(crate) async fn init_producer_id(&mut self) -> Result<(), ClientError> {
         if let (true, Some(cluster)) = (self.is_idempotent, &self.cluster) {
-            let identity = new_identity(cluster).await?;
-            self.frames.identify(identity);
+            let producer = request_producer_id(cluster).await?;
+            self.encoder.set_producer_id(producer);
         }
         Ok(())
     }
@@ -100,236 +100,244 @@ impl Sender {
     /// Fails if a broken connection cannot be reopened.
     pub(crate) async fn run(self, schedule: Schedule) -> Result<u64, LoadError> {
         let timer = Timer::new()?;
-        let frame_bytes = self.frames.bytes().len();
-        let mut work = Work {
+        let frame_bytes = self.encoder.bytes().len();
+        let mut send_loop = SendLoop {
             sender: self,
             schedule,
             timer,
-            moved: VecDeque::new(),
-            ask_at: u64::MAX,
+            retries: VecDeque::new(),
+            refresh_at: u64::MAX,
             written: frame_bytes,
             writing_to: 0,
-            next_place: 0,
-            next_id: 0,
-            is_gapped: false,
+            next_partition: 0,
+            next_correlation_id: 0,
+            has_sequence_gap: false,
         };
-        while let Err(broken) = work.drive().await {
-            if let Broken::Route(number, lost) = broken {
-                work.give_up(number, lost);
+        while let Err(interruption) = send_loop.drive().await {
+            if let Interruption::Route(number, error) = interruption {
+                send_loop.close_route(number, error);
             }
-            work.mend().await?;
+            send_loop.recover().await?;
         }
-        Ok(work.schedule.unsent(work.sender.clock.now()))
+        Ok(send_loop.schedule.unsent(send_loop.sender.clock.now()))
     }
 }
 
-impl Work {
+impl SendLoop {
     /// Sends requests and reads responses until the schedule is complete and nothing is in flight.
-    async fn drive(&mut self) -> Result<(), Broken> {
+    async fn drive(&mut self) -> Result<(), Interruption> {
         loop {
-            let turn = self.turn();
+            let step = self.next_step();
             let in_flight = self.sender.routes.in_flight();
-            let wake_at = match turn {
-                Turn::Over if in_flight == 0 && self.moved.is_empty() => return Ok(()),
-                Turn::At(time) => time,
-                Turn::Write | Turn::Full | Turn::Over => u64::MAX,
+            let wake_at = match step {
+                WriteStep::Done if in_flight == 0 && self.retries.is_empty() => return Ok(()),
+                WriteStep::WaitUntil(time) => time,
+                WriteStep::Write | WriteStep::WaitForResponse | WriteStep::Done => u64::MAX,
             };
             // During a leader change, the pending metadata refresh comes first.
-            if self.has_to_mend() && in_flight == 0 && self.ask_at == u64::MAX {
-                self.sender.routes.close_stale();
-                return Err(Broken::Gap);
+            if self.needs_recovery() && in_flight == 0 && self.refresh_at == u64::MAX {
+                self.sender.routes.close_expiring();
+                return Err(Interruption::NeedsReinit);
             }
-            let (oldest, made_at) = self.sender.routes.oldest().unwrap_or((0, u64::MAX));
-            let expires_at = made_at.saturating_add(nanos(ANSWER_PATIENCE));
-            let to_write = matches!(turn, Turn::Write).then_some(self.writing_to);
+            let (oldest, sent_at) = self.sender.routes.oldest().unwrap_or((0, u64::MAX));
+            let expires_at = sent_at.saturating_add(nanos(REQUEST_TIMEOUT));
+            let to_write = matches!(step, WriteStep::Write).then_some(self.writing_to);
             // Finish writing the current frame before refreshing the metadata.
-            let ask_at = if to_write.is_none() { self.ask_at } else { u64::MAX };
+            let refresh_at = if to_write.is_none() { self.refresh_at } else { u64::MAX };
             tokio::select! {
                 biased;
                 ready = self.sender.routes.ready(to_write) => {
-                    ready.map_err(|(number, lost)| Broken::Route(number, lost))?;
+                    ready.map_err(|(number, error)| Interruption::Route(number, error))?;
                 }
-                () = self.timer.until(&self.sender.clock, wake_at.min(expires_at).min(ask_at)) => {
+                () = self.timer.sleep_until(&self.sender.clock, wake_at.min(expires_at).min(refresh_at)) => {
                     let now = self.sender.clock.now();
                     if now >= expires_at {
-                        return Err(Broken::Route(oldest, TIMED_OUT));
+                        return Err(Interruption::Route(oldest, TIMED_OUT));
                     }
-                    if now >= ask_at {
-                        self.ask().await;
+                    if now >= refresh_at {
+                        self.refresh_metadata().await;
                     }
                 }
             }
             if let Some(number) = to_write {
-                self.write().map_err(|lost| Broken::Route(number, lost))?;
+                self.write().map_err(|error| Interruption::Route(number, error))?;
             }
             for number in 0..self.sender.routes.all.len() {
-                self.read(number).map_err(|lost| Broken::Route(number, lost))?;
+                self.read(number).map_err(|error| Interruption::Route(number, error))?;
             }
         }
     }
 
     /// Returns whether sending must wait for a new producer ID or a new connection.
-    fn has_to_mend(&self) -> bool {
-        self.is_gapped || self.sender.routes.is_stale()
+    fn needs_recovery(&self) -> bool {
+        self.has_sequence_gap || self.sender.routes.is_session_expiring()
     }
 
     /// Encodes the next request if one is due and the in-flight limit allows.
-    fn turn(&mut self) -> Turn {
-        if self.written < self.sender.frames.bytes().len() {
-            return Turn::Write;
+    fn next_step(&mut self) -> WriteStep {
+        if self.written < self.sender.encoder.bytes().len() {
+            return WriteStep::Write;
         }
-        if self.has_to_mend() {
-            return Turn::Full;
+        if self.needs_recovery() {
+            return WriteStep::WaitForResponse;
         }
         let now = self.sender.clock.now();
-        if self.ask_at == u64::MAX
-            && let Some(again) = self.moved.pop_front()
+        if self.refresh_at == u64::MAX
+            && let Some(retry) = self.retries.pop_front()
         {
-            self.make(again.place, again.due, (now, again.first_made_at));
-            return Turn::Write;
+            self.encode_request(retry.partition_index, retry.batch, (now, retry.first_sent_at));
+            return WriteStep::Write;
         }
-        if self.sender.routes.in_flight() + self.moved.len() >= self.sender.in_flight_max {
-            return Turn::Full;
+        if self.sender.routes.in_flight() + self.retries.len() >= self.sender.in_flight_max {
+            return WriteStep::WaitForResponse;
         }
         match self.schedule.next(now) {
-            Next::At(time) => Turn::At(time),
-            Next::Done => Turn::Over,
-            Next::Send(due) => {
-                self.next_place = (self.next_place + 1) % self.sender.frames.partitions().len();
-                self.make(self.next_place, due, (now, now));
-                Turn::Write
+            NextAction::WaitUntil(time) => WriteStep::WaitUntil(time),
+            NextAction::Done => WriteStep::Done,
+            NextAction::Send(due) => {
+                self.next_partition = (self.next_partition + 1) % self.sender.encoder.partitions().len();
+                self.encode_request(self.next_partition, due, (now, now));
+                WriteStep::Write
             }
         }
     }
 
-    fn make(&mut self, place: usize, due: Due, (made_at, first_made_at): (u64, u64)) {
-        self.sender.frames.make(place, &due, self.next_id);
-        self.writing_to = self.sender.routes.of(place);
-        let sent = Sent { due, correlation_id: self.next_id, made_at, place, first_made_at };
+    fn encode_request(&mut self, partition_index: usize, due: DueBatch, (sent_at, first_sent_at): (u64, u64)) {
+        self.sender.encoder.encode(partition_index, &due, self.next_correlation_id);
+        self.writing_to = self.sender.routes.route_index(partition_index);
+        let sent = InFlightRequest {
+            batch: due,
+            correlation_id: self.next_correlation_id,
+            sent_at,
+            partition_index,
+            first_sent_at,
+        };
         self.sender.routes.all[self.writing_to].in_flight.push_back(sent);
-        self.next_id = self.next_id.wrapping_add(1);
+        self.next_correlation_id = self.next_correlation_id.wrapping_add(1);
         self.written = 0;
     }
 
-    fn write(&mut self) -> Result<(), Lost> {
-        let bytes = self.sender.frames.bytes();
+    fn write(&mut self) -> Result<(), ConnectionError> {
+        let bytes = self.sender.encoder.bytes();
         let route = &mut self.sender.routes.all[self.writing_to];
-        self.written += route.link.write(&bytes[self.written..])?;
-        if self.written == bytes.len() && !self.sender.frames.is_answered() {
+        self.written += route.connection.write(&bytes[self.written..])?;
+        if self.written == bytes.len() && !self.sender.encoder.expects_response() {
             // With `acks=0` there is no response, so a record counts as written once the socket has accepted it.
             let now = self.sender.clock.now();
             for sent in std::mem::take(&mut route.in_flight) {
-                self.count(&sent.due, ErrorCode::NONE, now);
+                self.count(&sent.batch, ErrorCode::NONE, now);
             }
         }
         Ok(())
     }
 
-    fn read(&mut self, number: usize) -> Result<(), Lost> {
+    fn read(&mut self, number: usize) -> Result<(), ConnectionError> {
         let route = &mut self.sender.routes.all[number];
-        if !route.is_open || !route.link.read()? {
+        if !route.is_open || !route.connection.read()? {
             return Ok(());
         }
-        while let Some(frame) = self.sender.routes.all[number].link.frame()? {
-            self.settle(number, frame)?;
+        while let Some(frame) = self.sender.routes.all[number].connection.next_frame()? {
+            self.handle_response(number, frame)?;
         }
         Ok(())
     }
 
-    fn settle(&mut self, number: usize, frame: bytes::Bytes) -> Result<(), Lost> {
-        let (id, answer) = decode::<ProduceResponse>(ProduceRequest::KEY, self.sender.frames.version(), frame)?;
-        let partition = answer.responses.first().and_then(|topic| topic.partition_responses.first());
-        let code = partition.ok_or(GARBLED)?.error_code;
+    fn handle_response(&mut self, number: usize, frame: bytes::Bytes) -> Result<(), ConnectionError> {
+        let (id, response) = decode::<ProduceResponse>(ProduceRequest::KEY, self.sender.encoder.version(), frame)?;
+        let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        let code = partition.ok_or(MALFORMED_RESPONSE)?.error_code;
         let in_flight = &mut self.sender.routes.all[number].in_flight;
         // On a correlation ID mismatch, the request stays in flight and is counted as failed when the connection is
         // closed.
         if in_flight.front().is_none_or(|sent| sent.correlation_id != id) {
-            return Err(GARBLED);
+            return Err(MALFORMED_RESPONSE);
         }
-        let sent = in_flight.pop_front().ok_or(GARBLED)?;
+        let sent = in_flight.pop_front().ok_or(MALFORMED_RESPONSE)?;
         let now = self.sender.clock.now();
-        self.is_gapped |= code.is_error() && self.sender.is_idempotent;
-        let is_hopeful = now < sent.first_made_at.saturating_add(nanos(MOVE_PATIENCE));
-        if has_moved(code) && self.sender.cluster.is_some() && is_hopeful {
-            self.sender.meter.moved(&sent.due);
-            self.moved.push_back(sent);
-            self.ask_at = self.ask_at.min(now + nanos(MOVE_PAUSE));
+        self.has_sequence_gap |= code.is_error() && self.sender.is_idempotent;
+        let may_retry = now < sent.first_sent_at.saturating_add(nanos(RETRY_TIMEOUT));
+        if is_leader_change(code) && self.sender.cluster.is_some() && may_retry {
+            self.sender.meter.record_retried(&sent.batch);
+            self.retries.push_back(sent);
+            self.refresh_at = self.refresh_at.min(now + nanos(METADATA_BACKOFF));
         } else {
-            self.count(&sent.due, code, now);
+            self.count(&sent.batch, code, now);
         }
         Ok(())
     }
 
-    fn count(&self, due: &Due, code: ErrorCode, now: u64) {
+    fn count(&self, due: &DueBatch, code: ErrorCode, now: u64) {
         if code.is_none() {
-            self.sender.meter.written(due, u64::from(due.count) * self.sender.record_bytes, now);
+            self.sender.meter.record_produced(due, u64::from(due.count) * self.sender.record_bytes, now);
         } else {
-            self.sender.meter.refused(due, &code.to_string(), now);
+            self.sender.meter.record_failed(due, &code.to_string(), now);
         }
     }
 
     /// Closes a connection. Its in-flight requests are counted as errors, because their outcome is unknown.
-    fn give_up(&mut self, number: usize, lost: Lost) {
+    fn close_route(&mut self, number: usize, error: ConnectionError) {
         let now = self.sender.clock.now();
         let route = &mut self.sender.routes.all[number];
         route.is_open = false;
         for sent in std::mem::take(&mut route.in_flight) {
-            self.sender.meter.refused(&sent.due, lost.0, now);
+            self.sender.meter.record_failed(&sent.batch, error.0, now);
         }
         if self.writing_to == number {
-            self.written = self.sender.frames.bytes().len();
+            self.written = self.sender.encoder.bytes().len();
         }
     }
 
     /// Refreshes the partition leaders, and schedules a retry on failure.
-    async fn ask(&mut self) {
-        let asked = tokio::time::timeout(ASK_PATIENCE, self.follow()).await;
-        self.ask_at = match asked {
+    async fn refresh_metadata(&mut self) {
+        let refreshed = tokio::time::timeout(METADATA_TIMEOUT, self.connect_to_leaders()).await;
+        self.refresh_at = match refreshed {
             Ok(Ok(())) => u64::MAX,
-            _ => self.sender.clock.now() + nanos(MOVE_PAUSE),
+            _ => self.sender.clock.now() + nanos(METADATA_BACKOFF),
         };
     }
 
     /// Connects to the current partition leaders.
-    async fn follow(&mut self) -> Result<(), ClientError> {
-        let Sender { routes, frames, cluster, .. } = &mut self.sender;
+    async fn connect_to_leaders(&mut self) -> Result<(), ClientError> {
+        let Sender { routes, encoder, cluster, .. } = &mut self.sender;
         match cluster {
-            Some(cluster) => routes.renew(cluster, frames.topic(), frames.partitions()).await,
+            Some(cluster) => routes.refresh_leaders(cluster, encoder.topic(), encoder.partitions()).await,
             None => routes.reopen().await,
         }
     }
 
     /// Reconnects, and gets a new producer ID if the producer is idempotent.
-    async fn mend(&mut self) -> Result<(), LoadError> {
-        let give_up_at = self.sender.clock.now() + nanos(RECONNECT_PATIENCE);
+    async fn recover(&mut self) -> Result<(), LoadError> {
+        let give_up_at = self.sender.clock.now() + nanos(RECONNECT_TIMEOUT);
         loop {
-            let result = match self.follow().await {
-                Ok(()) => self.sender.identify().await,
+            let result = match self.connect_to_leaders().await {
+                Ok(()) => self.sender.init_producer_id().await,
                 Err(failure) => Err(failure),
             };
             match result {
                 Ok(()) => {
-                    self.is_gapped = false;
-                    self.ask_at = u64::MAX;
+                    self.has_sequence_gap = false;
+                    self.refresh_at = u64::MAX;
                     return Ok(());
                 }
                 Err(failure) if self.sender.clock.now() >= give_up_at => return Err(failure.into()),
-                Err(_) => tokio::time::sleep(RECONNECT_PAUSE).await,
+                Err(_) => tokio::time::sleep(RECONNECT_BACKOFF).await,
             }
         }
     }
 }
 
 /// Gets a producer ID, with retries because a newly started cluster cannot allocate one immediately.
-async fn new_identity(cluster: &Cluster) -> Result<Identity, ClientError> {
+async fn request_producer_id(cluster: &Cluster) -> Result<ProducerIdAndEpoch, ClientError> {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
-        let answer = cluster.any().await?.send(&request).await?;
-        match ClientError::check("a producer ID", answer.error_code, None) {
-            Ok(()) => return Ok(Identity { producer_id: answer.producer_id, epoch: answer.producer_epoch }),
-            Err(failure) if !failure.is_retriable() || begun.elapsed() > RECONNECT_PATIENCE => return Err(failure),
-            Err(_) => tokio::time::sleep(RECONNECT_PAUSE).await,
+        let response = cluster.any().await?.send(&request).await?;
+        match ClientError::check("a producer ID", response.error_code, None) {
+            Ok(()) => {
+                return Ok(ProducerIdAndEpoch { producer_id: response.producer_id, epoch: response.producer_epoch });
+            }
+            Err(failure) if !failure.is_retriable() || started.elapsed() > RECONNECT_TIMEOUT => return Err(failure),
+            Err(_) => tokio::time::sleep(RECONNECT_BACKOFF).await,
         }
     }
 }
@@ -347,30 +355,30 @@ mod tests {
     use security::ClientSecurity;
 
     use super::*;
-    use crate::frames::Form;
-    use crate::link::Link;
-    use crate::payload::Payloads;
-    use crate::schedule::Plan;
+    use crate::connection::RawConnection;
+    use crate::payload::ValuePool;
+    use crate::produce_encoder::ProduceSettings;
+    use crate::schedule::SchedulePlan;
+    use crate::stats::{Counts, StatsCollector};
     use crate::summary::Latency;
-    use crate::tally::{Counts, Tally};
     use crate::workload::Values;
 
     const VERSION: i16 = 9;
     const RECORDS: u64 = 1000;
     const STALL: Duration = Duration::from_millis(400);
 
-    /// Starts a mock broker that responds to each Produce request with the error code that `answer` returns for its
+    /// Starts a mock broker that responds to each Produce request with the error code that `respond` returns for its
     /// number.
-    fn responder(answer: impl Fn(usize) -> Option<ErrorCode> + Send + 'static) -> String {
-        responder_of(move |number| {
-            let partition = PartitionProduceResponse { error_code: answer(number)?, ..Default::default() };
+    fn mock_broker(respond: impl Fn(usize) -> Option<ErrorCode> + Send + 'static) -> String {
+        mock_broker_with(move |number| {
+            let partition = PartitionProduceResponse { error_code: respond(number)?, ..Default::default() };
             Some(vec![TopicProduceResponse { partition_responses: vec![partition], ..Default::default() }])
         })
     }
 
-    /// Starts a mock broker that responds to each Produce request with the topics that `answer` returns for its
+    /// Starts a mock broker that responds to each Produce request with the topics that `respond` returns for its
     /// number.
-    fn responder_of(answer: impl Fn(usize) -> Option<Vec<TopicProduceResponse>> + Send + 'static) -> String {
+    fn mock_broker_with(respond: impl Fn(usize) -> Option<Vec<TopicProduceResponse>> + Send + 'static) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {
@@ -378,9 +386,9 @@ mod tests {
             for stream in listener.incoming() {
                 while let Some(id) = next_request(stream.as_ref().unwrap()) {
                     number += 1;
-                    let Some(responses) = answer(number) else { break };
-                    let answer = ProduceResponse { responses, ..Default::default() };
-                    let frame = encode_response(ProduceRequest::KEY, VERSION, id, &answer).concat();
+                    let Some(responses) = respond(number) else { break };
+                    let respond = ProduceResponse { responses, ..Default::default() };
+                    let frame = encode_response(ProduceRequest::KEY, VERSION, id, &respond).concat();
                     if stream.as_ref().unwrap().write_all(&frame).is_err() {
                         break;
                     }
@@ -403,17 +411,23 @@ mod tests {
     async fn measure(address: String) -> Counts {
         let clock = Arc::new(Clock::new());
         clock.set_measure_from(0);
-        let tally = Tally::new(&clock);
+        let tally = StatsCollector::new(&clock);
         let topic =
             TopicMetadata { name: "t".into(), id: protocol::Uuid::ZERO, is_internal: false, partitions: vec![] };
-        let form = Form { topic: topic.into(), version: VERSION, acks: 1, codec: Codec::None, is_pre_encoded: true };
+        let settings = ProduceSettings {
+            topic: topic.into(),
+            version: VERSION,
+            acks: 1,
+            codec: Codec::None,
+            is_pre_encoded: true,
+        };
         let sender = Sender {
-            routes: Routes::one(
+            routes: Routes::single(
                 address.clone(),
-                Link::connect(&address, &ClientSecurity::plaintext()).await.unwrap(),
+                RawConnection::connect(&address, &ClientSecurity::plaintext()).await.unwrap(),
                 1,
             ),
-            frames: Frames::new(form, vec![0], Payloads::new(&Values::random(100, 1.0), 1, None), None),
+            encoder: ProduceEncoder::new(settings, vec![0], ValuePool::new(&Values::random(100, 1.0), 1, None), None),
             in_flight_max: 5,
             cluster: None,
             is_idempotent: false,
@@ -421,7 +435,7 @@ mod tests {
             clock: Arc::clone(&clock),
             meter: tally.meter(0),
         };
-        let plan = Plan {
+        let plan = SchedulePlan {
             interval_ns: Some(1e6),
             start: clock.now(),
             measure_from: 0,
@@ -435,8 +449,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stall_is_in_the_percentiles_of_all_that_was_due_meanwhile() {
-        let address = responder(|number| {
+    async fn stall_raises_latency_of_all_records_due_during_it() {
+        let address = mock_broker(|number| {
             if number == 300 {
                 std::thread::sleep(STALL);
             }
@@ -447,30 +461,30 @@ mod tests {
         // Five requests waited for the whole stall, and 400 records became due during it. So 40% of the records were
         // delayed, on average by half the stall. If latency were measured from the send time, only those five (0.5%)
         // would be slow, and p99 would not show the stall.
-        let latency = Latency::of(&counts.latency);
+        let latency = Latency::from_histogram(&counts.latency);
         assert!(latency.p90 > 200.0 && latency.p99 > 300.0, "{latency:?}");
         assert!(latency.max >= STALL.as_secs_f64() * 1000.0, "{latency:?}");
     }
 
     #[tokio::test]
-    async fn refusals_and_lost_connections_are_counted_and_never_a_success() {
+    async fn rejections_and_lost_connections_count_as_errors() {
         // Request 500 gets no response. The connection is closed with requests in flight.
-        let address = responder(|number| match number {
+        let address = mock_broker(|number| match number {
             100..200 => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             500 => None,
             _ => Some(ErrorCode::NONE),
         });
         let counts = measure(address).await;
         assert_eq!(counts.errors["NOT_LEADER_OR_FOLLOWER"], 100);
-        let lost = counts.errors["connection lost"];
-        assert!((1..=5).contains(&lost), "{:?}", counts.errors);
+        let error = counts.errors["connection lost"];
+        assert!((1..=5).contains(&error), "{:?}", counts.errors);
         assert_eq!(counts.records + counts.error_count(), RECORDS);
         assert_eq!(counts.latency.len(), counts.records);
     }
 
     #[tokio::test]
-    async fn what_an_answer_says_nothing_of_is_counted_as_lost() {
-        let address = responder_of(|number| {
+    async fn response_without_the_partition_counts_as_an_error() {
+        let address = mock_broker_with(|number| {
             let partition = PartitionProduceResponse::default();
             let topic = TopicProduceResponse { partition_responses: vec![partition], ..Default::default() };
             Some(if number == 500 { Vec::new() } else { vec![topic] })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use crate::tally::Counts;
+use crate::stats::Counts;
 
 const MICROS_PER_MS: f64 = 1000.0;
 
@@ -13,9 +13,9 @@ const MICROS_PER_MS: f64 = 1000.0;
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
     /// The producers' results. Latency is from a record's due time to its acknowledgement.
-    pub produced: Option<Side>,
+    pub produced: Option<ClientSummary>,
     /// The consumers' results. Latency is per fetch, including the time that the broker waits for data.
-    pub consumed: Option<Side>,
+    pub consumed: Option<ClientSummary>,
     /// The latency from a record's due time until a consumer received it.
     pub end_to_end: Option<Latency>,
     /// The records that were due but not sent before the end. If this is not 0, the target rate was missed and the
@@ -33,7 +33,7 @@ pub struct Summary {
 
 /// The results of the producers or of the consumers.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Side {
+pub struct ClientSummary {
     /// The time from the end of the warm-up to the last response.
     pub seconds: f64,
     /// The number of records acknowledged or consumed.
@@ -80,7 +80,7 @@ pub struct Latency {
 
 /// The producers' or consumers' performance in the last reporting interval.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct Pace {
+pub struct IntervalStats {
     /// Records per second.
     pub records: f64,
     /// Megabytes (1,000,000 bytes) per second.
@@ -91,15 +91,15 @@ pub struct Pace {
     pub errors: u64,
 }
 
-impl Side {
-    pub(crate) fn of(counts: &Counts, warmup: &Counts, measure_from: u64) -> Side {
+impl ClientSummary {
+    pub(crate) fn from_counts(counts: &Counts, warmup: &Counts, measure_from: u64) -> ClientSummary {
         let seconds = (counts.last_ns.saturating_sub(measure_from)) as f64 / 1e9;
         let per_second = |amount: f64| if seconds > 0.0 { amount / seconds } else { 0.0 };
         let mut errors = counts.errors.clone();
         for (reason, count) in &warmup.errors {
             *errors.entry(reason.clone()).or_default() += count;
         }
-        Side {
+        ClientSummary {
             seconds,
             records: counts.records,
             records_with_warmup: counts.records + warmup.records,
@@ -109,8 +109,8 @@ impl Side {
             megabytes_per_second: per_second(counts.bytes as f64 / 1e6),
             requests_per_second: per_second(counts.requests as f64),
             errors,
-            moved: counts.moved + warmup.moved,
-            latency: Latency::of(&counts.latency),
+            moved: counts.retried + warmup.retried,
+            latency: Latency::from_histogram(&counts.latency),
         }
     }
 
@@ -121,7 +121,7 @@ impl Side {
 }
 
 impl Latency {
-    pub(crate) fn of(histogram: &Histogram<u64>) -> Latency {
+    pub(crate) fn from_histogram(histogram: &Histogram<u64>) -> Latency {
         let at = |quantile| histogram.value_at_quantile(quantile) as f64 / MICROS_PER_MS;
         Latency {
             count: histogram.len(),
@@ -135,10 +135,10 @@ impl Latency {
     }
 }
 
-impl Pace {
-    pub(crate) fn of(counts: &Counts, seconds: f64, errors: u64) -> Pace {
+impl IntervalStats {
+    pub(crate) fn from_counts(counts: &Counts, seconds: f64, errors: u64) -> IntervalStats {
         let histogram = if counts.end_to_end.is_empty() { &counts.latency } else { &counts.end_to_end };
-        Pace {
+        IntervalStats {
             records: counts.records as f64 / seconds,
             megabytes: counts.bytes as f64 / 1e6 / seconds,
             p99: histogram.value_at_quantile(0.99) as f64 / MICROS_PER_MS,

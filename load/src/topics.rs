@@ -11,21 +11,21 @@ use protocol::messages::create_topics::{
 };
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
 
-use crate::routes::has_moved;
+use crate::routes::is_leader_change;
 use crate::workload::{LoadError, NewTopic, Topics};
 
 const TIMEOUT_MS: i32 = 30_000;
 /// The timeout for all partitions of a new topic to get a leader.
-const LEADERS_PATIENCE: Duration = Duration::from_secs(60);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a deleted topic to disappear from the metadata.
-const GONE_PATIENCE: Duration = Duration::from_secs(30);
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The metadata of a run's topics, and the names of those that the run created.
 #[derive(Default)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedTopics {
     pub(crate) topics: Vec<Arc<TopicMetadata>>,
-    pub(crate) made: Vec<String>,
+    pub(crate) created: Vec<String>,
 }
 
 /// Looks up the topics of a run, creating missing ones if allowed. Returns `None` if `stop` completes first. In that
@@ -34,33 +34,37 @@ pub(crate) async fn prepare(
     cluster: &Cluster,
     wanted: &Topics,
     stop: impl Future<Output = ()>,
-) -> Result<Option<Prepared>, LoadError> {
-    let mut prepared = Prepared::default();
+) -> Result<Option<PreparedTopics>, LoadError> {
+    let mut prepared = PreparedTopics::default();
     let result = tokio::select! {
-        result = find_all(cluster, wanted, &mut prepared) => result.map(|()| true),
+        result = find_or_create_all(cluster, wanted, &mut prepared) => result.map(|()| true),
         () = stop => Ok(false),
     };
     match result {
         Ok(true) => Ok(Some(prepared)),
-        Ok(false) => cleaned(cluster, &prepared.made, Ok(None)).await,
-        Err(failure) => cleaned(cluster, &prepared.made, Err(failure)).await,
+        Ok(false) => clean_up(cluster, &prepared.created, Ok(None)).await,
+        Err(failure) => clean_up(cluster, &prepared.created, Err(failure)).await,
     }
 }
 
 /// Deletes the topics that a run created. Prefers the run's error to the deletion's, which is often just a consequence
 /// of it.
-pub(crate) async fn cleaned<T>(
+pub(crate) async fn clean_up<T>(
     cluster: &Cluster,
-    made: &[String],
+    created: &[String],
     result: Result<T, LoadError>,
 ) -> Result<T, LoadError> {
-    let deleted = delete(cluster, made).await;
+    let deleted = delete(cluster, created).await;
     let value = result?;
     deleted?;
     Ok(value)
 }
 
-async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -> Result<(), LoadError> {
+async fn find_or_create_all(
+    cluster: &Cluster,
+    wanted: &Topics,
+    prepared: &mut PreparedTopics,
+) -> Result<(), LoadError> {
     for name in &wanted.names {
         let is_unknown = match cluster.topic(name).await {
             Ok(_) => false,
@@ -76,14 +80,14 @@ async fn find_all(cluster: &Cluster, wanted: &Topics, prepared: &mut Prepared) -
                 ))
             })?;
             // Record the topic first, because a cancelled request may still create it.
-            prepared.made.push(name.clone());
+            prepared.created.push(name.clone());
             if let Err(failure) = create(cluster, name, new).await {
-                prepared.made.pop();
+                prepared.created.pop();
                 return Err(failure.into());
             }
         }
-        let topic = with_leaders(cluster, name).await?;
-        until_led(cluster, &topic).await?;
+        let topic = wait_for_leaders(cluster, name).await?;
+        wait_until_leaders_respond(cluster, &topic).await?;
         prepared.topics.push(topic);
     }
     Ok(())
@@ -101,7 +105,7 @@ pub(crate) async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), Lo
         timeout_ms: TIMEOUT_MS,
     };
     let code =
-        |answer: &DeleteTopicsResponse| answer.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
+        |response: &DeleteTopicsResponse| response.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
     for topic in cluster.admin(&request, code).await?.responses {
         let name = topic.name.unwrap_or_default();
         if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
@@ -111,10 +115,10 @@ pub(crate) async fn delete(cluster: &Cluster, names: &[String]) -> Result<(), Lo
     }
     // Brokers learn of a deletion after the response. Wait, so that a later run with the same names does not find the
     // old topics.
-    let begun = Instant::now();
+    let started = Instant::now();
     for name in names {
-        while cluster.topic(name).await.is_ok() && begun.elapsed() < GONE_PATIENCE {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+        while cluster.topic(name).await.is_ok() && started.elapsed() < DELETE_TIMEOUT {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -131,7 +135,8 @@ async fn create(cluster: &Cluster, name: &str, new: &NewTopic) -> Result<(), Cli
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
-    let code = |answer: &CreateTopicsResponse| answer.topics.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
+    let code =
+        |response: &CreateTopicsResponse| response.topics.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
     for topic in cluster.admin(&request, code).await?.topics {
         ClientError::check(format!("topic {}", topic.name), topic.error_code, topic.error_message)?;
     }
@@ -139,33 +144,33 @@ async fn create(cluster: &Cluster, name: &str, new: &NewTopic) -> Result<(), Cli
 }
 
 /// Waits until the metadata has a leader for every partition, which takes time for a new topic.
-async fn with_leaders(cluster: &Cluster, name: &str) -> Result<Arc<TopicMetadata>, LoadError> {
-    let begun = Instant::now();
+async fn wait_for_leaders(cluster: &Cluster, name: &str) -> Result<Arc<TopicMetadata>, LoadError> {
+    let started = Instant::now();
     loop {
         let failure = match cluster.topic(name).await {
             Ok(topic) if topic.partitions.iter().all(|partition| partition.leader.is_some()) => return Ok(topic),
             Ok(_) => LoadError::Workload(format!("a partition of topic {name} has no leader")),
             Err(failure) => failure.into(),
         };
-        if begun.elapsed() > LEADERS_PATIENCE {
+        if started.elapsed() > LEADER_TIMEOUT {
             return Err(failure);
         }
-        tokio::time::sleep(LOOK_INTERVAL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Waits until every leader responds to ListOffsets. The metadata can name a leader before that broker knows its role,
 /// and with thousands of partitions this outlasts the client's own retries.
-async fn until_led(cluster: &Cluster, topic: &TopicMetadata) -> Result<(), LoadError> {
-    let places: Vec<_> = topic.all_partitions().collect();
-    let begun = Instant::now();
+async fn wait_until_leaders_respond(cluster: &Cluster, topic: &TopicMetadata) -> Result<(), LoadError> {
+    let partitions: Vec<_> = topic.all_partitions().collect();
+    let started = Instant::now();
     loop {
-        match list_offsets(cluster, &places, StartOffset::Latest).await {
+        match list_offsets(cluster, &partitions, StartOffset::Latest).await {
             Ok(_) => return Ok(()),
-            Err(failure) if begun.elapsed() > LEADERS_PATIENCE || !failure.code().is_some_and(has_moved) => {
+            Err(failure) if started.elapsed() > LEADER_TIMEOUT || !failure.code().is_some_and(is_leader_change) => {
                 return Err(failure.into());
             }
-            Err(_) => tokio::time::sleep(LOOK_INTERVAL).await,
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }

@@ -14,26 +14,26 @@ use tokio::task::JoinSet;
 
 use crate::CLIENT_ID;
 use crate::clock::{Clock, Timer, nanos};
-use crate::crew::random_u64;
-use crate::payload::Payloads;
+use crate::payload::ValuePool;
+use crate::setup::random_u64;
 use crate::summary::Latency;
-use crate::topics::{cleaned, prepare};
+use crate::topics::{clean_up, prepare};
 use crate::workload::{CONNECTIONS_MAX, LoadError, RATE_MAX, Topics, Values};
 
 /// The maximum total size of the values in one request.
 const BATCH_BYTES_MAX: usize = 100 << 20;
 /// The margin added to a transaction's expected duration to get its timeout.
-const SPARE: Duration = Duration::from_secs(60);
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(60);
 /// How long after the end overdue requests may still be sent.
 const GRACE: Duration = Duration::from_secs(1);
 /// The number of significant digits in the latency histograms.
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 const NANOS_PER_SECOND: f64 = 1e9;
 const NANOS_PER_MICRO: u64 = 1000;
 
 /// The parameters of a transaction benchmark.
 #[derive(Clone, Debug)]
-pub struct Transact {
+pub struct TransactionBenchmark {
     /// The single topic. Each producer sends one batch to each partition in turn.
     pub topics: Topics,
     /// The number of producers, each with its own transactional ID and connection.
@@ -68,7 +68,7 @@ pub enum TransactionSize {
 
 /// The results of a transaction benchmark, excluding the warm-up.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Transacted {
+pub struct TransactionResults {
     /// The number of concurrent producers.
     pub producers: usize,
     /// The duration of the measurement.
@@ -92,9 +92,9 @@ pub struct Transacted {
     pub interrupted: bool,
 }
 
-impl Transact {
+impl TransactionBenchmark {
     fn check(&self) -> Result<(), LoadError> {
-        let refusal = if !(1..=CONNECTIONS_MAX).contains(&self.producers) {
+        let reason = if !(1..=CONNECTIONS_MAX).contains(&self.producers) {
             format!("invalid number of producers {}: it must be from 1 to {CONNECTIONS_MAX}", self.producers)
         } else if self.batch_records == 0 || self.size == TransactionSize::Records(0) {
             "batches and transactions must contain at least 1 record".into()
@@ -102,7 +102,9 @@ impl Transact {
             format!("a batch must not exceed {BATCH_BYTES_MAX} bytes")
         } else if self.rate.is_some_and(|rate| !(f64::MIN_POSITIVE..=RATE_MAX).contains(&rate)) {
             format!("the rate must be greater than 0 and at most {RATE_MAX:e} records per second")
-        } else if let Some(seconds) = self.seconds_each().filter(|seconds| *seconds > self.duration.as_secs_f64()) {
+        } else if let Some(seconds) =
+            self.seconds_per_transaction().filter(|seconds| *seconds > self.duration.as_secs_f64())
+        {
             format!(
                 "at this rate a producer needs {seconds:.1} s to fill one transaction, but the test lasts only \
                  {:.1} s; increase --duration, or reduce --transaction-records or --producers",
@@ -111,7 +113,7 @@ impl Transact {
         } else {
             return Ok(());
         };
-        Err(LoadError::Workload(refusal))
+        Err(LoadError::Workload(reason))
     }
 
     /// Returns the transaction timeout.
@@ -122,11 +124,11 @@ impl Transact {
         };
         // The time spent waiting for the records to become due.
         let wait = self.interval_ns().map_or(0, |interval_ns| (interval_ns * records as f64) as u64);
-        SPARE.saturating_add(age).saturating_add(Duration::from_nanos(wait))
+        TIMEOUT_MARGIN.saturating_add(age).saturating_add(Duration::from_nanos(wait))
     }
 
     /// Returns the interval between a producer's transactions, if both the rate and the record count are fixed.
-    fn seconds_each(&self) -> Option<f64> {
+    fn seconds_per_transaction(&self) -> Option<f64> {
         match self.size {
             TransactionSize::Records(records) => Some(self.interval_ns()? * records as f64 / NANOS_PER_SECOND),
             TransactionSize::Age(_) => None,
@@ -143,60 +145,70 @@ impl Transact {
 ///
 /// # Errors
 /// [`LoadError`]. The first failed transaction ends the run.
-pub async fn transact(
+pub async fn run_transactions(
     target: impl Into<Target>,
-    wanted: &Transact,
+    benchmark: &TransactionBenchmark,
     stop: impl Future<Output = ()>,
-) -> Result<Transacted, LoadError> {
-    wanted.check()?;
+) -> Result<TransactionResults, LoadError> {
+    benchmark.check()?;
     let target: Target = target.into();
     let mut stop = pin!(stop);
-    let stopped = || Ok(Transacted { producers: wanted.producers, interrupted: true, ..Transacted::default() });
+    let stopped = || {
+        Ok(TransactionResults { producers: benchmark.producers, interrupted: true, ..TransactionResults::default() })
+    };
     let cluster = tokio::select! {
         cluster = target.connect(CLIENT_ID) => cluster?,
         () = &mut stop => return stopped(),
     };
-    let Some(prepared) = prepare(&cluster, &wanted.topics, &mut stop).await? else { return stopped() };
+    let Some(prepared) = prepare(&cluster, &benchmark.topics, &mut stop).await? else { return stopped() };
     let topic = prepared.topics.first();
-    let place = Place {
+    let destination = TargetTopic {
         topic: topic.map(|topic| Arc::from(&*topic.name)).unwrap_or_default(),
         partitions: topic.map_or(0, |topic| topic.partitions.len() as i32),
     };
-    let result = measure(&target, wanted, &place, &mut stop).await;
-    if wanted.topics.keep { result } else { cleaned(&cluster, &prepared.made, result).await }
+    let result = measure(&target, benchmark, &destination, &mut stop).await;
+    if benchmark.topics.keep { result } else { clean_up(&cluster, &prepared.created, result).await }
 }
 
 async fn measure(
     target: &Target,
-    wanted: &Transact,
-    place: &Place,
+    benchmark: &TransactionBenchmark,
+    destination: &TargetTopic,
     stop: impl Future<Output = ()>,
-) -> Result<Transacted, LoadError> {
+) -> Result<TransactionResults, LoadError> {
     let (end, ended) = watch::channel(false);
     let mut stop = pin!(stop);
     let producers = async {
         let mut producers = Vec::new();
-        for number in 0..wanted.producers {
-            producers.push(Writer::new(target, wanted, place, number).await?);
+        for number in 0..benchmark.producers {
+            producers.push(TransactionWorker::new(target, benchmark, destination, number).await?);
         }
         Ok::<_, LoadError>(producers)
     };
     let producers = tokio::select! {
         producers = producers => producers?,
-        () = &mut stop => return Ok(Transacted { producers: wanted.producers, interrupted: true, ..Transacted::default() }),
+        () = &mut stop => return Ok(TransactionResults { producers: benchmark.producers, interrupted: true, ..TransactionResults::default() }),
     };
     let clock = Arc::new(Clock::new());
     let start = clock.now();
-    let from = start + nanos(wanted.warmup);
-    let until = from + nanos(wanted.duration);
+    let from = start + nanos(benchmark.warmup);
+    let until = from + nanos(benchmark.duration);
     let mut tasks = JoinSet::new();
-    for (number, writer) in producers.into_iter().enumerate() {
+    for (number, worker) in producers.into_iter().enumerate() {
         // Stagger the producers so that their requests are not due at the same time.
-        let share = number as f64 / wanted.producers as f64 * wanted.batch_records as f64;
-        let pace =
-            wanted.interval_ns().map(|interval_ns| Pace { start: start + (interval_ns * share) as u64, interval_ns });
-        let run = Run { clock: Arc::clone(&clock), timer: Timer::new()?, pace, from, until, end: ended.clone() };
-        tasks.spawn(writer.run(run));
+        let share = number as f64 / benchmark.producers as f64 * benchmark.batch_records as f64;
+        let schedule = benchmark
+            .interval_ns()
+            .map(|interval_ns| ProducerSchedule { start: start + (interval_ns * share) as u64, interval_ns });
+        let run = ProducerTiming {
+            clock: Arc::clone(&clock),
+            timer: Timer::new()?,
+            schedule,
+            from,
+            until,
+            end: ended.clone(),
+        };
+        tasks.spawn(worker.run(run));
     }
     let mut counts = Counts::new();
     let mut interrupted = false;
@@ -216,24 +228,24 @@ async fn measure(
         }
     }
     let seconds = clock.now().min(until).saturating_sub(from) as f64 / NANOS_PER_SECOND;
-    Ok(counts.told(wanted.producers, seconds, interrupted))
+    Ok(counts.to_results(benchmark.producers, seconds, interrupted))
 }
 
 /// The target topic and its partition count.
 #[derive(Clone)]
-struct Place {
+struct TargetTopic {
     topic: Arc<str>,
     partitions: i32,
 }
 
 /// The send schedule of one producer.
 #[derive(Clone, Copy)]
-struct Pace {
+struct ProducerSchedule {
     start: u64,
     interval_ns: f64,
 }
 
-impl Pace {
+impl ProducerSchedule {
     /// Returns the time by which a total of `records` records are due.
     fn due_at(&self, records: u64) -> u64 {
         self.start.saturating_add((records.saturating_sub(1) as f64 * self.interval_ns) as u64)
@@ -246,10 +258,10 @@ impl Pace {
 }
 
 /// The timing of one producer. Times are in nanoseconds on the run's clock.
-struct Run {
+struct ProducerTiming {
     clock: Arc<Clock>,
     timer: Timer,
-    pace: Option<Pace>,
+    schedule: Option<ProducerSchedule>,
     /// The start and end of the measurement.
     from: u64,
     until: u64,
@@ -257,36 +269,36 @@ struct Run {
     end: watch::Receiver<bool>,
 }
 
-impl Run {
+impl ProducerTiming {
     /// Waits until a total of `records` records are due, and returns their due time. Returns `None` if that is after
-    /// the end of the run, or if it is too late to send them. Without a rate, a transaction that `is_begun` always
+    /// the end of the run, or if it is too late to send them. Without a rate, a transaction that `is_in_transaction` always
     /// continues.
-    async fn due(&mut self, records: u64, is_begun: bool) -> Option<u64> {
+    async fn wait_until_due(&mut self, records: u64, is_in_transaction: bool) -> Option<u64> {
         let now = self.clock.now();
-        let Some(pace) = self.pace else {
-            let is_over = !is_begun && (*self.end.borrow() || now >= self.until);
-            return (!is_over).then_some(now);
+        let Some(schedule) = self.schedule else {
+            let is_finished = !is_in_transaction && (*self.end.borrow() || now >= self.until);
+            return (!is_finished).then_some(now);
         };
-        let due = pace.due_at(records);
-        if due >= self.until || now >= self.until.saturating_add(nanos(GRACE)) {
+        let wait_until_due = schedule.due_at(records);
+        if wait_until_due >= self.until || now >= self.until.saturating_add(nanos(GRACE)) {
             return None;
         }
         tokio::select! {
             biased;
-            _ = self.end.wait_for(|is_over| *is_over) => None,
-            () = self.timer.until(&self.clock, due) => Some(due),
+            _ = self.end.wait_for(|is_finished| *is_finished) => None,
+            () = self.timer.sleep_until(&self.clock, wait_until_due) => Some(wait_until_due),
         }
     }
 
     /// Returns whether a transaction that has just been committed is measured.
-    fn counts(&self, begun: u64) -> bool {
-        begun >= self.from && (self.pace.is_some() || self.clock.now() <= self.until)
+    fn is_measured(&self, started: u64) -> bool {
+        started >= self.from && (self.schedule.is_some() || self.clock.now() <= self.until)
     }
 
     /// Returns the number of due records that were not sent, given that `sent` were.
     fn unsent(&self, sent: u64) -> u64 {
         let is_late = self.clock.now() >= self.until.saturating_add(nanos(GRACE));
-        self.pace.filter(|_| is_late).map_or(0, |pace| pace.due_before(self.until).saturating_sub(sent))
+        self.schedule.filter(|_| is_late).map_or(0, |schedule| schedule.due_before(self.until).saturating_sub(sent))
     }
 }
 
@@ -301,7 +313,7 @@ struct Counts {
 
 impl Counts {
     fn new() -> Counts {
-        let empty = || Histogram::new(DIGITS).expect("three digits are possible");
+        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three digits are possible");
         Counts { records: 0, unsent: 0, begin_to_commit: empty(), commit: empty() }
     }
 
@@ -320,18 +332,18 @@ impl Counts {
         let _ = self.commit.add(&other.commit);
     }
 
-    fn told(&self, producers: usize, seconds: f64, interrupted: bool) -> Transacted {
+    fn to_results(&self, producers: usize, seconds: f64, interrupted: bool) -> TransactionResults {
         let transactions = self.begin_to_commit.len();
         let per_second = |amount: u64| if seconds > 0.0 { amount as f64 / seconds } else { 0.0 };
-        Transacted {
+        TransactionResults {
             producers,
             seconds,
             transactions,
             records: self.records,
             transactions_per_second: per_second(transactions),
             records_per_second: per_second(self.records),
-            begin_to_commit: Latency::of(&self.begin_to_commit),
-            commit: Latency::of(&self.commit),
+            begin_to_commit: Latency::from_histogram(&self.begin_to_commit),
+            commit: Latency::from_histogram(&self.commit),
             unsent: if interrupted { 0 } else { self.unsent },
             interrupted,
         }
@@ -339,55 +351,63 @@ impl Counts {
 }
 
 /// A transactional producer and its workload.
-struct Writer {
+struct TransactionWorker {
     producer: TransactionalProducer,
-    place: Place,
+    destination: TargetTopic,
     size: TransactionSize,
     batch_records: usize,
-    payloads: Payloads,
+    payloads: ValuePool,
     partition: i32,
 }
 
-impl Writer {
-    async fn new(target: &Target, wanted: &Transact, place: &Place, number: usize) -> Result<Writer, LoadError> {
+impl TransactionWorker {
+    async fn new(
+        target: &Target,
+        next_batch_records: &TransactionBenchmark,
+        destination: &TargetTopic,
+        number: usize,
+    ) -> Result<TransactionWorker, LoadError> {
         // Each producer has its own connections, as a real application does.
         let cluster = target.connect(CLIENT_ID).await?;
-        let id = format!("{}-{number}", wanted.transactional_id);
-        let producer = TransactionalProducer::new(&cluster, wanted.codec, &id, wanted.timeout()).await?;
-        Ok(Writer {
+        let id = format!("{}-{number}", next_batch_records.transactional_id);
+        let producer =
+            TransactionalProducer::new(&cluster, next_batch_records.codec, &id, next_batch_records.timeout()).await?;
+        Ok(TransactionWorker {
             producer,
-            place: place.clone(),
-            size: wanted.size,
-            batch_records: wanted.batch_records,
-            payloads: Payloads::new(&wanted.values, random_u64()?, None),
+            destination: destination.clone(),
+            size: next_batch_records.size,
+            batch_records: next_batch_records.batch_records,
+            payloads: ValuePool::new(&next_batch_records.values, random_u64()?, None),
             // Stagger the producers so that they start with different partitions.
-            partition: (number % place.partitions.max(1) as usize) as i32,
+            partition: (number % destination.partitions.max(1) as usize) as i32,
         })
     }
 
     /// Runs transactions back to back, and counts those within the measurement period.
-    async fn run(mut self, mut run: Run) -> Result<Counts, LoadError> {
+    async fn run(mut self, mut run: ProducerTiming) -> Result<Counts, LoadError> {
         let mut counts = Counts::new();
         let mut sent = 0;
         loop {
             let before = sent;
-            let mut begun = None;
-            let mut is_whole = true;
-            while let Some(wanted) = self.wanted((sent - before) as usize, begun.map(|begun| run.clock.now() - begun)) {
-                let Some(due) = run.due(sent + wanted as u64, begun.is_some()).await else {
-                    is_whole = false;
+            let mut started = None;
+            let mut is_complete = true;
+            while let Some(next_batch_records) =
+                self.next_batch_records((sent - before) as usize, started.map(|started| run.clock.now() - started))
+            {
+                let Some(due) = run.wait_until_due(sent + next_batch_records as u64, started.is_some()).await else {
+                    is_complete = false;
                     break;
                 };
-                begun.get_or_insert(due);
-                self.send(wanted).await?;
-                sent += wanted as u64;
+                started.get_or_insert(due);
+                self.send(next_batch_records).await?;
+                sent += next_batch_records as u64;
             }
-            let Some(begun) = begun else { break };
+            let Some(started) = started else { break };
             let committing = run.clock.now();
             self.producer.end(true).await?;
-            if is_whole && run.counts(begun) {
+            if is_complete && run.is_measured(started) {
                 let now = run.clock.now();
-                counts.count(sent - before, now - begun, now - committing);
+                counts.count(sent - before, now - started, now - committing);
             }
         }
         counts.unsent = run.unsent(sent);
@@ -396,30 +416,30 @@ impl Writer {
 
     /// Returns the record count of the next request for a transaction with `records` records and an `age` in
     /// nanoseconds. Returns `None` if the transaction is ready to commit.
-    fn wanted(&self, records: usize, age: Option<u64>) -> Option<usize> {
+    fn next_batch_records(&self, records: usize, age: Option<u64>) -> Option<usize> {
         let left = match self.size {
             TransactionSize::Records(all) => all.saturating_sub(records),
-            TransactionSize::Age(wanted) if age.is_some_and(|age| age >= nanos(wanted)) => 0,
+            TransactionSize::Age(next_batch_records) if age.is_some_and(|age| age >= nanos(next_batch_records)) => 0,
             TransactionSize::Age(_) => self.batch_records,
         };
-        Some(left.min(self.batch_records)).filter(|wanted| *wanted > 0)
+        Some(left.min(self.batch_records)).filter(|next_batch_records| *next_batch_records > 0)
     }
 
     async fn send(&mut self, records: usize) -> Result<(), LoadError> {
-        let timestamp_ms = wall_ms();
+        let timestamp_ms = now_unix_ms();
         let mut next = || OutgoingRecord {
             value: Some(Bytes::copy_from_slice(self.payloads.next(0))),
             timestamp_ms,
             ..OutgoingRecord::default()
         };
         let batch: Vec<OutgoingRecord> = (0..records).map(|_| next()).collect();
-        self.producer.send(&self.place.topic, self.partition, &batch).await?;
-        self.partition = (self.partition + 1) % self.place.partitions.max(1);
+        self.producer.send(&self.destination.topic, self.partition, &batch).await?;
+        self.partition = (self.partition + 1) % self.destination.partitions.max(1);
         Ok(())
     }
 }
 
-fn wall_ms() -> i64 {
+fn now_unix_ms() -> i64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
@@ -430,8 +450,8 @@ mod tests {
 
     #[test]
     fn a_request_is_due_with_its_last_record() {
-        let pace = Pace { start: 1000, interval_ns: 100.0 };
-        assert_eq!((pace.due_at(1), pace.due_at(20), pace.due_at(40)), (1000, 2900, 4900));
-        assert_eq!((pace.due_before(1000), pace.due_before(1001), pace.due_before(2900)), (0, 1, 19));
+        let schedule = ProducerSchedule { start: 1000, interval_ns: 100.0 };
+        assert_eq!((schedule.due_at(1), schedule.due_at(20), schedule.due_at(40)), (1000, 2900, 4900));
+        assert_eq!((schedule.due_before(1000), schedule.due_before(1001), schedule.due_before(2900)), (0, 1, 19));
     }
 }

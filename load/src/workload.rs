@@ -14,7 +14,7 @@ pub(crate) const MEMORY_MAX: u64 = 4 << 30;
 /// exact.
 pub(crate) const RATE_MAX: f64 = 1e12;
 /// The bytes of memory that a connection uses per key.
-const KEY_MEMORY: u64 = 64;
+const MEMORY_PER_KEY: u64 = 64;
 /// The size of the value prefix that holds the run's mark and the record's due time.
 pub(crate) const STAMP_BYTES: usize = 16;
 /// The maximum size of a value, batch or response.
@@ -30,19 +30,19 @@ pub struct Workload {
     /// The topics to produce to and consume from.
     pub topics: Topics,
     /// The producers, if any.
-    pub produce: Option<Produce>,
+    pub produce: Option<ProducerSettings>,
     /// The consumers, if any. With producers, they wait only for this run's records, and end-to-end latency is
     /// measured.
-    pub consume: Option<Consume>,
+    pub consume: Option<ConsumerSettings>,
     /// The initial period that the results exclude.
     pub warmup: Duration,
     /// When the run ends.
-    pub length: Length,
+    pub length: RunLength,
 }
 
 /// The length of a run after the warm-up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Length {
+pub enum RunLength {
     /// A fixed duration.
     Time(Duration),
     /// A fixed number of records, across all topics and connections.
@@ -75,7 +75,7 @@ pub struct NewTopic {
 
 /// The producer settings.
 #[derive(Clone, Debug)]
-pub struct Produce {
+pub struct ProducerSettings {
     /// The number of connections per topic, to each broker that leads one of its partitions.
     pub connections: usize,
     /// The record values.
@@ -121,29 +121,29 @@ pub enum Values {
 
 /// The consumer settings.
 #[derive(Clone, Copy, Debug)]
-pub struct Consume {
+pub struct ConsumerSettings {
     /// The number of groups. Each group reads all records.
     pub groups: usize,
     /// The number of consumers per group and topic. They share the topic's partitions.
     pub consumers: usize,
     /// The start position if there is no producer. With a producer, earlier records are never read.
-    pub start: Start,
+    pub start: StartPosition,
     /// Whether consumers join a group, send heartbeats, commit offsets and decode every record, as applications do.
     /// Otherwise, partitions are assigned manually and records are counted from batch headers.
-    pub joined: bool,
+    pub joins_group: bool,
     /// The Fetch request settings.
-    pub fetching: Fetching,
+    pub fetching: FetchSettings,
     /// The backlog to build before the consumers start, in bytes produced times the number of groups. Requires a
     /// producer.
-    pub after_bytes: u64,
+    pub backlog_bytes: u64,
     /// Whether to restart a partition on reaching its initial end offset, until the run ends. Valid only without a
-    /// producer and without `joined`.
+    /// producer and without `joins_group`.
     pub repeats: bool,
 }
 
 /// The consumers' start position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartPosition {
     /// The log start offset (catch-up reads).
     Earliest,
     /// The log end offset (tail reads).
@@ -152,7 +152,7 @@ pub enum Start {
 
 /// The settings of a Fetch request.
 #[derive(Clone, Copy, Debug)]
-pub struct Fetching {
+pub struct FetchSettings {
     /// The maximum size of a response.
     pub max_bytes: i32,
     /// The maximum bytes per partition in a response.
@@ -163,10 +163,10 @@ pub struct Fetching {
     pub max_wait: Duration,
 }
 
-impl Default for Fetching {
+impl Default for FetchSettings {
     /// The defaults of Kafka's consumer, except that a response is limited to 8 MiB instead of 50 MiB.
-    fn default() -> Fetching {
-        Fetching {
+    fn default() -> FetchSettings {
+        FetchSettings {
             max_bytes: 8 << 20,
             partition_max_bytes: 1 << 20,
             min_bytes: 1,
@@ -185,10 +185,10 @@ pub enum LoadError {
     #[error(transparent)]
     Client(#[from] ClientError),
     /// An operating system call failed.
-    #[error("{what}: {source}")]
-    Machine {
+    #[error("{operation}: {source}")]
+    System {
         /// The operation that failed.
-        what: &'static str,
+        operation: &'static str,
         /// The underlying error.
         source: std::io::Error,
     },
@@ -200,33 +200,36 @@ impl Workload {
     /// # Errors
     /// [`LoadError::Workload`] if the settings are inconsistent or exceed the limits.
     pub fn check(&self) -> Result<(), LoadError> {
-        let refuse = |text: String| Err(LoadError::Workload(text));
+        let reject = |text: String| Err(LoadError::Workload(text));
         if self.topics.names.is_empty() || (self.produce.is_none() && self.consume.is_none()) {
-            return refuse("the workload is empty: it requires a topic and at least one producer or consumer".into());
+            return reject("the workload is empty: it requires a topic and at least one producer or consumer".into());
         }
-        if self.length == Length::Everything && self.produce.is_some() {
-            return refuse("a workload with a producer requires a duration or a number of records".into());
+        if self.length == RunLength::Everything && self.produce.is_some() {
+            return reject("a workload with a producer requires a duration or a number of records".into());
         }
         if let Some(produce) = &self.produce {
-            produce.check(self.consume.is_some_and(|consume| !consume.joined))?;
+            produce.check(self.consume.is_some_and(|consume| !consume.joins_group))?;
         }
-        if self.consume.is_some_and(|consume| consume.repeats && (consume.joined || self.produce.is_some())) {
-            return refuse("records can be re-read only in a consumer-only workload without consumer groups".into());
+        if self.consume.is_some_and(|consume| consume.repeats && (consume.joins_group || self.produce.is_some())) {
+            return reject("records can be re-read only in a consumer-only workload without consumer groups".into());
         }
-        if self.consume.is_some_and(|consume| consume.after_bytes > 0 && (consume.joined || self.produce.is_none())) {
-            return refuse("a backlog requires a producer, and consumers with manually assigned partitions".into());
+        if self
+            .consume
+            .is_some_and(|consume| consume.backlog_bytes > 0 && (consume.joins_group || self.produce.is_none()))
+        {
+            return reject("a backlog requires a producer, and consumers with manually assigned partitions".into());
         }
         let readers = self.consume.map_or(0, |consume| consume.groups.saturating_mul(consume.consumers));
         let writers = self.produce.as_ref().map_or(0, |produce| produce.connections);
         let connections = readers.saturating_add(writers).saturating_mul(self.topics.names.len());
         if connections == 0 || connections > CONNECTIONS_MAX {
-            return refuse(format!(
+            return reject(format!(
                 "invalid number of connections {connections}: it must be from 1 to {CONNECTIONS_MAX}"
             ));
         }
         let bytes = self.memory_bytes();
         if bytes > MEMORY_MAX {
-            return refuse(format!(
+            return reject(format!(
                 "the workload may use {} MiB of memory, but the limit is {} MiB; use fewer connections or keys, \
                  or smaller batches or fetches",
                 bytes >> 20,
@@ -245,23 +248,23 @@ impl Workload {
                 Values::Random { bytes, pool, .. } => bytes.saturating_mul(pool),
                 Values::Fixed(_) => 0,
             };
-            let keys = u64::from(produce.keys) * KEY_MEMORY;
+            let keys = u64::from(produce.keys) * MEMORY_PER_KEY;
             (produce.connections as u64).saturating_mul((3 * batch).saturating_add(pool as u64).saturating_add(keys))
         });
         let reading = self.consume.map_or(0, |consume| {
-            let answer = u64::from(consume.fetching.max_bytes.unsigned_abs());
-            (consume.groups.saturating_mul(consume.consumers) as u64).saturating_mul(answer)
+            let response_bytes = u64::from(consume.fetching.max_bytes.unsigned_abs());
+            (consume.groups.saturating_mul(consume.consumers) as u64).saturating_mul(response_bytes)
         });
         topics.saturating_mul(writing.saturating_add(reading))
     }
 }
 
-impl Produce {
-    fn check(&self, is_stamped: bool) -> Result<(), LoadError> {
+impl ProducerSettings {
+    fn check(&self, has_due_times: bool) -> Result<(), LoadError> {
         let bytes = self.values.bytes();
-        let refusal = if !(1..=BYTES_MAX).contains(&bytes) || self.batch_bytes > BYTES_MAX {
+        let reason = if !(1..=BYTES_MAX).contains(&bytes) || self.batch_bytes > BYTES_MAX {
             format!("record and batch sizes must be from 1 to {BYTES_MAX} bytes")
-        } else if is_stamped && bytes < STAMP_BYTES {
+        } else if has_due_times && bytes < STAMP_BYTES {
             format!("measuring end-to-end latency requires records of at least {STAMP_BYTES} bytes")
         } else if self.rate.is_some_and(|rate| !(f64::MIN_POSITIVE..=RATE_MAX).contains(&rate)) {
             format!(
@@ -276,12 +279,12 @@ impl Produce {
             "an idempotent producer requires --acks all and at most 5 in-flight requests".into()
         } else if self.pre_encoded && self.keys > 0 {
             "--pre-encoded cannot be used with keys, because the same batch is sent to every partition".into()
-        } else if self.pre_encoded && is_stamped && self.codec != Codec::None {
+        } else if self.pre_encoded && has_due_times && self.codec != Codec::None {
             "end-to-end latency cannot be measured with both --pre-encoded and --compression; remove one of them".into()
         } else {
             return Ok(());
         };
-        Err(LoadError::Workload(refusal))
+        Err(LoadError::Workload(reason))
     }
 }
 
@@ -308,7 +311,7 @@ mod tests {
     fn producing(rate: Option<f64>, keys: u32) -> Workload {
         Workload {
             topics: Topics { names: vec!["t".into()], create: None, keep: false },
-            produce: Some(Produce {
+            produce: Some(ProducerSettings {
                 connections: 1,
                 values: Values::random(100, 1.0),
                 keys,
@@ -324,25 +327,25 @@ mod tests {
             }),
             consume: None,
             warmup: Duration::ZERO,
-            length: Length::Records(1),
+            length: RunLength::Records(1),
         }
     }
 
     #[test]
     fn keys_count_as_memory() {
         producing(None, 1_000_000).check().unwrap();
-        let refused = producing(None, u32::MAX).check().unwrap_err().to_string();
-        assert!(refused.contains("MiB of memory"), "{refused}");
+        let error = producing(None, u32::MAX).check().unwrap_err().to_string();
+        assert!(error.contains("MiB of memory"), "{error}");
     }
 
     #[test]
-    fn a_rate_that_nobody_could_count_is_refused() {
+    fn out_of_range_rate_is_rejected() {
         for rate in [1e-3, 1e6, RATE_MAX] {
             producing(Some(rate), 0).check().unwrap();
         }
         for rate in [f64::NAN, -1.0, 0.0, 1e300, f64::INFINITY] {
-            let refused = producing(Some(rate), 0).check().unwrap_err().to_string();
-            assert!(refused.contains("the rate must be greater than 0"), "{rate}: {refused}");
+            let error = producing(Some(rate), 0).check().unwrap_err().to_string();
+            assert!(error.contains("the rate must be greater than 0"), "{rate}: {error}");
         }
     }
 }

@@ -8,7 +8,7 @@ use protocol::internal::{
     TransactionLogValue, Versioned,
 };
 
-use super::record_json::{json, json_opened};
+use super::record_json::{json, json_with_embedded};
 
 /// The key types that classic groups write to `__consumer_offsets`.
 const LEGACY_OFFSET: i16 = 0;
@@ -26,7 +26,7 @@ pub enum Coordinator {
 
 /// A decoded record, with the type and version that prefix its key and value.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Printed {
+pub struct DecodedRecord {
     /// The name of the record type.
     pub name: &'static str,
     /// The numeric record type.
@@ -38,25 +38,25 @@ pub struct Printed {
 }
 
 /// The decoders and supported value versions of a record type.
-struct Kind {
+struct RecordType {
     name: &'static str,
-    key: Json,
-    value: Json,
+    key: JsonDecoder,
+    value: JsonDecoder,
     versions: RangeInclusive<i16>,
 }
 
-type Json = fn(&Bytes) -> Result<String, protocol::wire::DecodeError>;
+type JsonDecoder = fn(&Bytes) -> Result<String, protocol::wire::DecodeError>;
 
-impl Kind {
-    fn of<K: Versioned, V: Versioned>() -> Kind {
+impl RecordType {
+    fn of<K: Versioned, V: Versioned>() -> RecordType {
         let name = K::INFO.name.trim_end_matches("Key");
-        Kind { name, key: json::<K>, value: json::<V>, versions: V::VERSIONS }
+        RecordType { name, key: json::<K>, value: json::<V>, versions: V::VERSIONS }
     }
 }
 
 impl Coordinator {
     /// Returns the coordinator that owns a topic, or `None` for other topics.
-    pub fn of_topic(name: &str) -> Option<Coordinator> {
+    pub fn for_topic(name: &str) -> Option<Coordinator> {
         match name {
             "__consumer_offsets" => Some(Coordinator::Group),
             "__transaction_state" => Some(Coordinator::Transaction),
@@ -64,62 +64,67 @@ impl Coordinator {
         }
     }
 
-    fn kind(self, key_type: i16) -> Option<Kind> {
+    fn kind(self, key_type: i16) -> Option<RecordType> {
         let found = match (self, key_type) {
             (Coordinator::Group, LEGACY_OFFSET) => {
-                Kind { versions: 0..=0, ..Kind::of::<OffsetCommitKey, OffsetCommitValue>() }
+                RecordType { versions: 0..=0, ..RecordType::of::<OffsetCommitKey, OffsetCommitValue>() }
             }
-            (Coordinator::Group, OFFSET) => Kind::of::<OffsetCommitKey, OffsetCommitValue>(),
-            (Coordinator::Group, GROUP) => Kind::of::<GroupMetadataKey, GroupMetadataValue>(),
+            (Coordinator::Group, OFFSET) => RecordType::of::<OffsetCommitKey, OffsetCommitValue>(),
+            (Coordinator::Group, GROUP) => RecordType::of::<GroupMetadataKey, GroupMetadataValue>(),
             (Coordinator::Group, _) => return consumer_group_kind(key_type),
-            (Coordinator::Transaction, 0) => Kind::of::<TransactionLogKey, TransactionLogValue>(),
+            (Coordinator::Transaction, 0) => RecordType::of::<TransactionLogKey, TransactionLogValue>(),
             (Coordinator::Transaction, _) => return None,
         };
         Some(found)
     }
 
-    /// Decodes a record, or returns `None` if its type is unknown. With `opens`, the embedded subscriptions and
+    /// Decodes a record, or returns `None` if its type is unknown. With `decodes_embedded`, the embedded subscriptions and
     /// assignments of group members are decoded too.
     ///
     /// # Errors
     /// The record is malformed. The messages match Kafka's.
-    pub fn read(self, key: &Bytes, value: Option<&Bytes>, opens: bool) -> Result<Option<Printed>, String> {
+    pub fn read(
+        self,
+        key: &Bytes,
+        value: Option<&Bytes>,
+        decodes_embedded: bool,
+    ) -> Result<Option<DecodedRecord>, String> {
         let key_type = internal::version_of(key).ok_or("Could not read version from key's buffer.")?;
         let Some(kind) = self.kind(key_type) else { return Ok(None) };
-        let Kind { name, key: read_key, value: mut read_value, versions } = kind;
-        if opens && (self, key_type) == (Coordinator::Group, GROUP) {
-            read_value = json_opened::<GroupMetadataValue>;
+        let RecordType { name, key: read_key, value: mut read_value, versions } = kind;
+        if decodes_embedded && (self, key_type) == (Coordinator::Group, GROUP) {
+            read_value = json_with_embedded::<GroupMetadataValue>;
         }
-        let broken = |version: i16, what: &str, error: protocol::wire::DecodeError| {
-            format!("Could not read record with version {version} from {what}'s buffer due to: {error}.")
+        let malformed = |version: i16, part: &str, error: protocol::wire::DecodeError| {
+            format!("Could not read record with version {version} from {part}'s buffer due to: {error}.")
         };
-        let key = read_key(key).map_err(|error| broken(key_type, "key", error))?;
-        let Some(bytes) = value else { return Ok(Some(Printed { name, key_type, key, value: None })) };
+        let key = read_key(key).map_err(|error| malformed(key_type, "key", error))?;
+        let Some(bytes) = value else { return Ok(Some(DecodedRecord { name, key_type, key, value: None })) };
         let version = internal::version_of(bytes).ok_or("Could not read version from value's buffer.")?;
         if !versions.contains(&version) {
             return Err(format!("Found an unknown record version {version} for {key_type} type"));
         }
-        let value = read_value(bytes).map_err(|error| broken(version, "value", error))?;
-        Ok(Some(Printed { name, key_type, key, value: Some((version, value)) }))
+        let value = read_value(bytes).map_err(|error| malformed(version, "value", error))?;
+        Ok(Some(DecodedRecord { name, key_type, key, value: Some((version, value)) }))
     }
 }
 
 /// The record types of consumer protocol groups (KIP-848).
-fn consumer_group_kind(key_type: i16) -> Option<Kind> {
+fn consumer_group_kind(key_type: i16) -> Option<RecordType> {
     use internal::*;
     Some(match key_type {
-        3 => Kind::of::<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>(),
-        4 => Kind::of::<ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue>(),
-        5 => Kind::of::<ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue>(),
-        6 => Kind::of::<ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue>(),
-        7 => Kind::of::<ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue>(),
-        8 => Kind::of::<ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue>(),
-        16 => Kind::of::<ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue>(),
+        3 => RecordType::of::<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>(),
+        4 => RecordType::of::<ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue>(),
+        5 => RecordType::of::<ConsumerGroupMemberMetadataKey, ConsumerGroupMemberMetadataValue>(),
+        6 => RecordType::of::<ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue>(),
+        7 => RecordType::of::<ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue>(),
+        8 => RecordType::of::<ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue>(),
+        16 => RecordType::of::<ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue>(),
         _ => return None,
     })
 }
 
-impl Printed {
+impl DecodedRecord {
     /// Whether it is the metadata of a classic group.
     pub fn is_group(&self) -> bool {
         self.key_type == GROUP
@@ -146,12 +151,12 @@ mod tests {
 
     fn read(coordinator: Coordinator, key: &'static [u8], value: Option<&'static [u8]>) -> Result<String, String> {
         let value = value.map(Bytes::from_static);
-        let printed = coordinator.read(&Bytes::from_static(key), value.as_ref(), false)?;
-        Ok(printed.map(|printed| printed.formatted()).unwrap_or_default())
+        let decoded = coordinator.read(&Bytes::from_static(key), value.as_ref(), false)?;
+        Ok(decoded.map(|decoded| decoded.formatted()).unwrap_or_default())
     }
 
     #[test]
-    fn records_are_formatted_as_kafkas_formatters_do() {
+    fn records_are_formatted_like_kafka_formatters() {
         let key = b"\0\x01\0\x01g\0\x01t\0\0\0\x03";
         let expected = r#"{"key":{"type":1,"data":{"group":"g","topic":"t","partition":3}},"value":null}"#;
         assert_eq!(read(Coordinator::Group, key, None).unwrap(), expected);

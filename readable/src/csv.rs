@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use crate::{hex, text};
 
 /// The header row, preceded by the byte-order mark by which spreadsheets detect UTF-8.
-pub const HEAD: &str = "\u{feff}partition,offset,timestamp_ms,key_format,key,value_format,value,headers\r\n";
+pub const HEADER_ROW: &str = "\u{feff}partition,offset,timestamp_ms,key_format,key,value_format,value,headers\r\n";
 
 /// Some spreadsheets start a new cell after these bytes, regardless of quotes.
 const CELL_ENDS: [u8; 4] = *b";\t\r\n";
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_a_formula_and_everything_can_be_had_back() {
+    fn formula_injection_is_escaped_reversibly() {
         let line = |key, value, headers: &[(&str, Option<&'static [u8]>)]| {
             Row { partition: 1, offset: 2, timestamp_ms: -1, key, value, headers: headers.iter().copied() }.line()
         };
@@ -160,6 +160,6 @@ mod tests {
             let cells = shown.split_inclusive(ends).map(|cell| cell.strip_prefix('\'').unwrap_or(cell));
             assert_eq!(cells.collect::<String>(), text);
         }
-        assert_eq!(HEAD.split(',').count(), line(Cell::Null, Cell::Null, &[]).split(',').count());
+        assert_eq!(HEADER_ROW.split(',').count(), line(Cell::Null, Cell::Null, &[]).split(',').count());
     }
 }

@@ -15,21 +15,21 @@ const DEPTH_MAX: usize = 32;
 
 /// A parsed predicate on records.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Filter(pub(crate) Condition);
+pub struct Filter(pub(crate) Predicate);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Condition {
-    All(Vec<Condition>),
-    Any(Vec<Condition>),
-    Not(Box<Condition>),
+pub(crate) enum Predicate {
+    All(Vec<Predicate>),
+    Any(Vec<Predicate>),
+    Not(Box<Predicate>),
     /// The path selects a non-null value.
-    Exists(Place),
-    Compares(Place, Operator, Value),
+    Exists(Selector),
+    Compares(Selector, Operator, Value),
 }
 
 /// A part of a record, and an optional path into its JSON.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Place {
+pub(crate) struct Selector {
     pub(crate) part: PartName,
     pub(crate) path: Vec<Step>,
 }
@@ -47,7 +47,7 @@ pub(crate) enum Step {
     Name(String),
     Index(usize),
     /// Every element of an array or member of an object.
-    Each,
+    Wildcard,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,9 +84,9 @@ impl Filter {
             parser.at = text.floor_char_boundary(FILTER_MAX_BYTES);
             return Err(parser.expected("the end of the filter (the limit is 4096 bytes)"));
         }
-        let condition = parser.any()?;
+        let predicate = parser.any()?;
         match parser.rest() {
-            "" => Ok(Filter(condition)),
+            "" => Ok(Filter(predicate)),
             _ => Err(parser.expected("&&, || or the end")),
         }
     }
@@ -113,60 +113,60 @@ impl<'a> Parser<'a> {
     }
 
     /// Consumes `sign` if it comes next.
-    fn takes(&mut self, sign: &str) -> bool {
-        let is_there = self.rest().starts_with(sign);
-        self.at += if is_there { sign.len() } else { 0 };
-        is_there
+    fn eat(&mut self, sign: &str) -> bool {
+        let is_next = self.rest().starts_with(sign);
+        self.at += if is_next { sign.len() } else { 0 };
+        is_next
     }
 
     /// Consumes `word` if it comes next and is not the prefix of a longer word.
-    fn takes_word(&mut self, word: &str) -> bool {
-        let behind = self.rest().strip_prefix(word);
-        let is_there = behind.is_some_and(|behind| !behind.starts_with(is_of_name));
-        self.at += if is_there { word.len() } else { 0 };
-        is_there
+    fn eat_word(&mut self, word: &str) -> bool {
+        let after = self.rest().strip_prefix(word);
+        let is_next = after.is_some_and(|after| !after.starts_with(is_name_char));
+        self.at += if is_next { word.len() } else { 0 };
+        is_next
     }
 
-    fn any(&mut self) -> Result<Condition, FilterError> {
-        let mut conditions = vec![self.all()?];
-        while self.takes("||") {
-            conditions.push(self.all()?);
+    fn any(&mut self) -> Result<Predicate, FilterError> {
+        let mut predicates = vec![self.all()?];
+        while self.eat("||") {
+            predicates.push(self.all()?);
         }
-        Ok(one_or(conditions, Condition::Any))
+        Ok(combine(predicates, Predicate::Any))
     }
 
-    fn all(&mut self) -> Result<Condition, FilterError> {
-        let mut conditions = vec![self.single()?];
-        while self.takes("&&") {
-            conditions.push(self.single()?);
+    fn all(&mut self) -> Result<Predicate, FilterError> {
+        let mut predicates = vec![self.single()?];
+        while self.eat("&&") {
+            predicates.push(self.single()?);
         }
-        Ok(one_or(conditions, Condition::All))
+        Ok(combine(predicates, Predicate::All))
     }
 
-    fn single(&mut self) -> Result<Condition, FilterError> {
+    fn single(&mut self) -> Result<Predicate, FilterError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(self.expected("at most 32 levels of nesting"));
         }
-        let condition = if self.takes("!") {
-            Condition::Not(Box::new(self.single()?))
-        } else if self.takes("(") {
-            let condition = self.any()?;
-            if !self.takes(")") {
+        let predicate = if self.eat("!") {
+            Predicate::Not(Box::new(self.single()?))
+        } else if self.eat("(") {
+            let predicate = self.any()?;
+            if !self.eat(")") {
                 return Err(self.expected("&&, || or )"));
             }
-            condition
+            predicate
         } else {
             self.test()?
         };
         self.depth -= 1;
-        Ok(condition)
+        Ok(predicate)
     }
 
-    fn test(&mut self) -> Result<Condition, FilterError> {
-        let place = self.place()?;
-        if self.takes("!=") {
-            return Ok(Condition::Not(Box::new(Condition::Compares(place, Operator::Equal, self.literal()?))));
+    fn test(&mut self) -> Result<Predicate, FilterError> {
+        let selector = self.selector()?;
+        if self.eat("!=") {
+            return Ok(Predicate::Not(Box::new(Predicate::Compares(selector, Operator::Equal, self.literal()?))));
         }
         // Longer operators must be tried first.
         const SIGNS: [(&str, Operator); 5] = [
@@ -176,36 +176,38 @@ impl<'a> Parser<'a> {
             ("<", Operator::Less),
             (">", Operator::Greater),
         ];
-        let operator = SIGNS.into_iter().find_map(|(sign, operator)| self.takes(sign).then_some(operator));
-        let operator = operator.or_else(|| self.takes_word("contains").then_some(Operator::Contains));
+        let operator = SIGNS.into_iter().find_map(|(sign, operator)| self.eat(sign).then_some(operator));
+        let operator = operator.or_else(|| self.eat_word("contains").then_some(Operator::Contains));
         let Some(operator) = operator else {
             return match self.rest().chars().next() {
-                None | Some('&' | '|' | ')') => Ok(Condition::Exists(place)),
+                None | Some('&' | '|' | ')') => Ok(Predicate::Exists(selector)),
                 Some(_) => Err(self.expected("==, !=, <, <=, >, >= or contains")),
             };
         };
         self.rest();
-        let begin = self.at;
+        let start = self.at;
         let literal = self.literal()?;
         let wrong = match (operator, &literal) {
-            (Operator::Equal, _) | (_, Value::String(_)) => return Ok(Condition::Compares(place, operator, literal)),
+            (Operator::Equal, _) | (_, Value::String(_)) => {
+                return Ok(Predicate::Compares(selector, operator, literal));
+            }
             (Operator::Contains, _) => "a quoted string",
-            (_, Value::Number(_)) => return Ok(Condition::Compares(place, operator, literal)),
+            (_, Value::Number(_)) => return Ok(Predicate::Compares(selector, operator, literal)),
             _ => "a number or a quoted string",
         };
-        self.at = begin;
+        self.at = start;
         Err(self.expected(wrong))
     }
 
-    fn place(&mut self) -> Result<Place, FilterError> {
-        let part = if self.takes("$") || self.takes_word("value") {
+    fn selector(&mut self) -> Result<Selector, FilterError> {
+        let part = if self.eat("$") || self.eat_word("value") {
             PartName::Value
-        } else if self.takes_word("key") {
+        } else if self.eat_word("key") {
             PartName::Key
-        } else if self.takes_word("headers") {
+        } else if self.eat_word("headers") {
             match self.step()? {
                 Some(Step::Name(name)) => PartName::Header(Some(name)),
-                Some(Step::Each) => PartName::Header(None),
+                Some(Step::Wildcard) => PartName::Header(None),
                 _ => return Err(self.expected("a header name, such as headers.trace or headers['my trace'],")),
             }
         } else {
@@ -215,19 +217,19 @@ impl<'a> Parser<'a> {
         while let Some(step) = self.step()? {
             path.push(step);
         }
-        Ok(Place { part, path })
+        Ok(Selector { part, path })
     }
 
     /// Parses `.name`, `.*`, `['name']`, `[0]` or `[*]`. Leading whitespace is not allowed.
     fn step(&mut self) -> Result<Option<Step>, FilterError> {
         let rest = &self.text[self.at..];
-        if let Some(behind) = rest.strip_prefix('.') {
+        if let Some(after) = rest.strip_prefix('.') {
             self.at += 1;
-            if behind.starts_with('*') {
+            if after.starts_with('*') {
                 self.at += 1;
-                return Ok(Some(Step::Each));
+                return Ok(Some(Step::Wildcard));
             }
-            let name = &behind[..behind.find(|c| !is_of_name(c)).unwrap_or(behind.len())];
+            let name = &after[..after.find(|c| !is_name_char(c)).unwrap_or(after.len())];
             self.at += name.len();
             return match name {
                 "" => Err(self.expected("a name or *")),
@@ -241,15 +243,15 @@ impl<'a> Parser<'a> {
         let step = match self.rest().chars().next() {
             Some('*') => {
                 self.at += 1;
-                Step::Each
+                Step::Wildcard
             }
             Some('"' | '\'') => Step::Name(self.quoted()?),
             _ => {
-                let digits = self.while_in("0123456789");
+                let digits = self.take_while_in("0123456789");
                 Step::Index(digits.parse().map_err(|_| self.expected("a quoted name, an index or *"))?)
             }
         };
-        if self.takes("]") { Ok(Some(step)) } else { Err(self.expected("]")) }
+        if self.eat("]") { Ok(Some(step)) } else { Err(self.expected("]")) }
     }
 
     fn literal(&mut self) -> Result<Value, FilterError> {
@@ -258,16 +260,16 @@ impl<'a> Parser<'a> {
             return self.quoted().map(Value::String);
         }
         for (word, value) in [("true", Value::Bool(true)), ("false", Value::Bool(false)), ("null", Value::Null)] {
-            if self.takes_word(word) {
+            if self.eat_word(word) {
                 return Ok(value);
             }
         }
-        let begin = self.at;
-        let number = self.while_in("+-.0123456789eE").parse::<Number>();
-        number.map(Value::Number).map_err(|_| Parser { at: begin, ..*self }.expected(EXPECTED))
+        let start = self.at;
+        let number = self.take_while_in("+-.0123456789eE").parse::<Number>();
+        number.map(Value::Number).map_err(|_| Parser { at: start, ..*self }.expected(EXPECTED))
     }
 
-    fn while_in(&mut self, allowed: &str) -> &'a str {
+    fn take_while_in(&mut self, allowed: &str) -> &'a str {
         let rest = self.rest();
         let found = &rest[..rest.find(|c| !allowed.contains(c)).unwrap_or(rest.len())];
         self.at += found.len();
@@ -279,7 +281,7 @@ impl<'a> Parser<'a> {
         let mut characters = self.rest().char_indices();
         let Some((_, quote)) = characters.next() else { return Err(self.expected("a quoted string")) };
         let mut json = String::from('"');
-        while let Some((place, character)) = characters.next() {
+        while let Some((index, character)) = characters.next() {
             match character {
                 '\\' => match characters.next() {
                     // `\'` is not a valid JSON escape.
@@ -292,7 +294,7 @@ impl<'a> Parser<'a> {
                     json.push('"');
                     let text =
                         serde_json::from_str(&json).map_err(|_| self.expected("a string with valid JSON escapes"));
-                    self.at += place + character.len_utf8();
+                    self.at += index + character.len_utf8();
                     return text;
                 }
                 character => json.push(character),
@@ -304,16 +306,16 @@ impl<'a> Parser<'a> {
 }
 
 /// Whether a character is allowed in an unquoted name. Hyphens are, because filters have no arithmetic.
-fn is_of_name(character: char) -> bool {
+fn is_name_char(character: char) -> bool {
     character.is_alphanumeric() || ['_', '-'].contains(&character)
 }
 
-fn one_or(mut conditions: Vec<Condition>, several: fn(Vec<Condition>) -> Condition) -> Condition {
-    match (conditions.len(), conditions.pop()) {
+fn combine(mut predicates: Vec<Predicate>, several: fn(Vec<Predicate>) -> Predicate) -> Predicate {
+    match (predicates.len(), predicates.pop()) {
         (1, Some(only)) => only,
         (_, last) => {
-            conditions.extend(last);
-            several(conditions)
+            predicates.extend(last);
+            several(predicates)
         }
     }
 }
@@ -323,26 +325,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_bind_as_in_other_languages() {
+    fn operators_have_the_usual_precedence() {
         let exists =
-            |name: &str| Condition::Exists(Place { part: PartName::Value, path: vec![Step::Name(name.to_owned())] });
-        let all = |parts: [Condition; 2]| Condition::All(parts.into());
-        let any = |parts: [Condition; 2]| Condition::Any(parts.into());
-        let not = |condition| Condition::Not(Box::new(condition));
+            |name: &str| Predicate::Exists(Selector { part: PartName::Value, path: vec![Step::Name(name.to_owned())] });
+        let all = |parts: [Predicate; 2]| Predicate::All(parts.into());
+        let any = |parts: [Predicate; 2]| Predicate::Any(parts.into());
+        let not = |predicate| Predicate::Not(Box::new(predicate));
         let read = |text| Filter::parse(text).unwrap().0;
         assert_eq!(read("$.a || $.b && $.c"), any([exists("a"), all([exists("b"), exists("c")])]));
         assert_eq!(read("($.a||$.b)&&!$.c"), all([any([exists("a"), exists("b")]), not(exists("c"))]));
     }
 
     #[test]
-    fn places_and_texts_are_those_of_json_path() {
+    fn selectors_and_strings_follow_jsonpath() {
         let read = |text| match Filter::parse(text).unwrap().0 {
-            Condition::Compares(place, _, literal) => (place.part, place.path, literal),
+            Predicate::Compares(selector, _, literal) => (selector.part, selector.path, literal),
             other => panic!("{text}: {other:?}"),
         };
         let name = |name: &str| Step::Name(name.to_owned());
         let (_, path, literal) = read(r#"value.a-b[2]["c \"d"][*].* == 'it\'s "x" \u00e4'"#);
-        assert_eq!(path, [name("a-b"), Step::Index(2), name("c \"d"), Step::Each, Step::Each]);
+        assert_eq!(path, [name("a-b"), Step::Index(2), name("c \"d"), Step::Wildcard, Step::Wildcard]);
         assert_eq!(literal, "it's \"x\" ä");
         let (part, path, literal) = read("headers.content-type.x > -1.5e3");
         assert_eq!((part, path), (PartName::Header(Some("content-type".into())), vec![name("x")]));
@@ -350,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_condition_is_refused_with_its_place() {
+    fn invalid_filter_is_rejected_with_its_position() {
         for (text, wrong) in [
             ("", "$ or value, key, headers, ! or ( at character 1"),
             ("$.a = 1", "==, !=, <, <=, >, >= or contains at character 5"),
@@ -378,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_or_too_deep_is_refused_at_once() {
+    fn too_long_or_too_deep_filter_is_rejected() {
         for text in ["(".repeat(FILTER_MAX_BYTES), "!".repeat(FILTER_MAX_BYTES), "ä".repeat(FILTER_MAX_BYTES)] {
             assert!(Filter::parse(&text).is_err());
         }

@@ -1,14 +1,14 @@
 //! Record formatting and filtering, shared by the console and the CLI. Nothing here reads a topic.
 //!
-//! `filter.rs` parses filters such as `$.customer.id == 17`, and `sought.rs` evaluates them. `coordinator_records.rs`
+//! `filter.rs` parses filters such as `$.customer.id == 17`, and `evaluate.rs` evaluates them. `coordinator_records.rs`
 //! decodes the coordinators' internal topics, and `csv.rs` exports records for spreadsheets.
 
 mod coordinator_records;
 pub mod csv;
+mod evaluate;
 mod filter;
 mod json_text;
 mod record_json;
-mod sought;
 
 /// Returns the bytes as a string if they are UTF-8 without NUL. Binary integers often start with NUL and are otherwise
 /// valid UTF-8.
@@ -23,6 +23,6 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().flat_map(digits).collect()
 }
 
-pub use coordinator_records::{Coordinator, Printed};
+pub use coordinator_records::{Coordinator, DecodedRecord};
+pub use evaluate::{FilterInput, Part};
 pub use filter::{FILTER_MAX_BYTES, Filter, FilterError};
-pub use sought::{Part, Sought};

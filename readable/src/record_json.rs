@@ -18,17 +18,17 @@ pub(crate) fn json<V: Versioned>(bytes: &Bytes) -> Result<String, DecodeError> {
 }
 
 /// Like [`json`], but also decodes embedded consumer subscriptions and assignments where they are valid.
-pub(crate) fn json_opened<V: Versioned>(bytes: &Bytes) -> Result<String, DecodeError> {
+pub(crate) fn json_with_embedded<V: Versioned>(bytes: &Bytes) -> Result<String, DecodeError> {
     write::<V>(bytes, true)
 }
 
-fn write<V: Versioned>(bytes: &Bytes, opens: bool) -> Result<String, DecodeError> {
+fn write<V: Versioned>(bytes: &Bytes, decodes_embedded: bool) -> Result<String, DecodeError> {
     // The typed decoder validates all lengths, so the walk below can trust them.
     internal::decode::<V>(bytes.clone())?;
     let mut decoder = Decoder::new(bytes.clone());
     let version = decoder.i16()?;
     let is_flexible = V::FLEXIBLE_FROM.is_some_and(|first| version >= first);
-    let mut walk = Walk { decoder, version, is_flexible, opens, protocol_type: None };
+    let mut walk = Walk { decoder, version, is_flexible, decodes_embedded, protocol_type: None };
     let mut text = String::new();
     walk.structure(&mut text, V::INFO)?;
     Ok(text)
@@ -39,7 +39,7 @@ struct Walk {
     decoder: Decoder,
     version: i16,
     is_flexible: bool,
-    opens: bool,
+    decodes_embedded: bool,
     protocol_type: Option<String>,
 }
 
@@ -57,17 +57,17 @@ impl Walk {
                 let (tag, size) = (self.decoder.uvarint()?, self.decoder.uvarint()? as usize);
                 let bytes = self.decoder.take(size)?;
                 let known = |field: &FieldInfo| field.meta.tag == Some(tag) && field.meta.is_tagged_in(self.version);
-                if let Some(place) = all.iter().position(known) {
+                if let Some(index) = all.iter().position(known) {
                     let rest = std::mem::replace(&mut self.decoder, Decoder::new(bytes));
-                    written[place] = Some(self.field(&all[place])?);
+                    written[index] = Some(self.field(&all[index])?);
                     self.decoder = rest;
                 }
             }
         }
         out.push('{');
         let present = all.iter().zip(written).filter_map(|(field, text)| Some((field, text?)));
-        for (place, (field, text)) in present.enumerate() {
-            let comma = if place > 0 { "," } else { "" };
+        for (index, (field, text)) in present.enumerate() {
+            let comma = if index > 0 { "," } else { "" };
             out.push_str(&format!("{comma}\"{}\":{text}", camel(field.name)));
         }
         out.push('}');
@@ -112,7 +112,7 @@ impl Walk {
                 None => out.push_str("null"),
                 Some(length) => {
                     let bytes = self.decoder.take(length)?;
-                    let text = self.opened(field.name, &bytes);
+                    let text = self.decode_embedded(field.name, &bytes);
                     out.push_str(&text.unwrap_or_else(|| quoted(&base64::encode(&bytes))));
                 }
             },
@@ -120,8 +120,8 @@ impl Walk {
                 None => out.push_str("null"),
                 Some(count) => {
                     out.push('[');
-                    for place in 0..count {
-                        out.push_str(if place > 0 { "," } else { "" });
+                    for index in 0..count {
+                        out.push_str(if index > 0 { "," } else { "" });
                         self.value(out, field, inner)?;
                     }
                     out.push(']');
@@ -141,8 +141,8 @@ impl Walk {
     }
 
     /// Decodes the subscription or assignment of a consumer group member.
-    fn opened(&self, field: &str, bytes: &Bytes) -> Option<String> {
-        if !self.opens || self.protocol_type.as_deref() != Some(CONSUMER) {
+    fn decode_embedded(&self, field: &str, bytes: &Bytes) -> Option<String> {
+        if !self.decodes_embedded || self.protocol_type.as_deref() != Some(CONSUMER) {
             return None;
         }
         match field {
@@ -178,14 +178,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_those_of_the_version() {
+    fn json_has_only_the_fields_of_the_version() {
         let value = OffsetCommitValue {
             offset: 9,
             leader_epoch: 0,
             metadata: "m\"".into(),
             commit_timestamp: 7,
             expire_timestamp: 8,
-            topic_id: Uuid(std::array::from_fn(|place| place as u8)),
+            topic_id: Uuid(std::array::from_fn(|index| index as u8)),
         };
         let at = |version| json::<OffsetCommitValue>(&encode(&value, version)).unwrap();
         assert_eq!(at(1), r#"{"offset":9,"metadata":"m\"","commitTimestamp":7,"expireTimestamp":8}"#);
@@ -208,12 +208,16 @@ mod tests {
         };
         let expected = r#"{"producerId":1,"producerEpoch":2,"transactionTimeoutMs":100,"transactionStatus":1,"transactionPartitions":[{"topic":"t","partitionIds":[0,4]}],"transactionLastUpdateTimestampMs":0,"transactionStartTimestampMs":0,"clientTransactionVersion":2}"#;
         assert_eq!(json::<TransactionLogValue>(&encode(&value, 1)).unwrap(), expected);
-        let nobody = TransactionLogValue { transaction_partitions: None, ..value };
-        assert!(json::<TransactionLogValue>(&encode(&nobody, 0)).unwrap().contains(r#""transactionPartitions":null"#));
+        let without_partitions = TransactionLogValue { transaction_partitions: None, ..value };
+        assert!(
+            json::<TransactionLogValue>(&encode(&without_partitions, 0))
+                .unwrap()
+                .contains(r#""transactionPartitions":null"#)
+        );
     }
 
     #[test]
-    fn a_member_of_the_classic_protocol_is_told_from_others() {
+    fn classic_member_metadata_is_decoded_from_its_tagged_field() {
         // As Apache Kafka 4.3.1 writes them.
         let member = |tagged: &[u8]| {
             let value = [b"\0\0\0\0\x02c\x02h\x02\x03mt\x01\0\0\x27\x10\0\x01\0".as_slice(), tagged].concat();
@@ -227,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn members_are_opened_only_where_they_are_consumers() {
+    fn embedded_subscriptions_are_decoded_only_for_consumer_groups() {
         let subscription = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
         let member = MemberMetadata {
             subscription: encode(&subscription, 0),
@@ -239,10 +243,13 @@ mod tests {
             members: vec![member.clone()],
             ..GroupMetadataValue::default()
         };
-        let opened = json_opened::<GroupMetadataValue>(&encode(&group("consumer"), 3)).unwrap();
-        assert!(opened.contains(r#""subscription":{"topics":["t"],"userData":null},"assignment":"/w==""#), "{opened}");
+        let decoded = json_with_embedded::<GroupMetadataValue>(&encode(&group("consumer"), 3)).unwrap();
+        assert!(
+            decoded.contains(r#""subscription":{"topics":["t"],"userData":null},"assignment":"/w==""#),
+            "{decoded}"
+        );
         for text in [
-            json_opened::<GroupMetadataValue>(&encode(&group("connect"), 3)).unwrap(),
+            json_with_embedded::<GroupMetadataValue>(&encode(&group("connect"), 3)).unwrap(),
             json::<GroupMetadataValue>(&encode(&group("consumer"), 3)).unwrap(),
         ] {
             assert!(text.contains(r#""subscription":"AAAAAAABAAF0/////w==""#), "{text}");

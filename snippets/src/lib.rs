@@ -1,29 +1,29 @@
 //! Generates short connection examples for common Kafka clients, with the listener's address and security settings
 //! filled in. Passwords are left as placeholders. Does no I/O.
 //!
-//! Each example is a file in `templates/`. A line that starts with `@condition` is included only if `Access::has` is
+//! Each example is a file in `templates/`. A line that starts with `@condition` is included only if `ConnectionSettings::has` is
 //! true for that condition, and `{name}` placeholders are substituted.
 
 /// The settings that a client needs to connect.
 #[derive(Clone, Copy, Debug)]
-pub struct Access<'a> {
+pub struct ConnectionSettings<'a> {
     /// The bootstrap servers, as `host:port`.
     pub brokers: &'a [String],
     /// Whether the listener uses TLS.
     pub has_tls: bool,
     /// The authentication method.
-    pub login: Login<'a>,
+    pub authn: ClientAuthn<'a>,
     /// The PEM certificate of the CA that signed the broker's certificate, if known.
-    pub authority: Option<&'a str>,
+    pub ca_pem: Option<&'a str>,
     /// The topic that the example produces to.
     pub topic: &'a str,
 }
 
 /// How a client authenticates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Login<'a> {
+pub enum ClientAuthn<'a> {
     /// No authentication.
-    Nothing,
+    None,
     /// SASL with a user name and password.
     Password {
         /// The SASL mechanism name, as in `sasl.mechanism`.
@@ -68,15 +68,15 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Generates all examples for the given connection settings.
-pub fn all(access: &Access<'_>) -> Vec<Snippet> {
+pub fn all(settings: &ConnectionSettings<'_>) -> Vec<Snippet> {
     let filled =
-        |[name, title, file, template]: [&'static str; 4]| Snippet { name, title, file, text: access.fill(template) };
+        |[name, title, file, template]: [&'static str; 4]| Snippet { name, title, file, text: settings.fill(template) };
     TEMPLATES.map(filled).into()
 }
 
 /// Picks the strongest password-based SASL mechanism that a listener offers. Token mechanisms are skipped, because
 /// obtaining a token depends on the identity provider.
-pub fn mechanism<'a>(offered: impl Iterator<Item = &'a str> + Clone) -> Option<&'a str> {
+pub fn strongest_mechanism<'a>(offered: impl Iterator<Item = &'a str> + Clone) -> Option<&'a str> {
     ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"].iter().find_map(|wanted| offered.clone().find(|name| name == wanted))
 }
 
@@ -85,19 +85,20 @@ fn is_plain(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c))
 }
 
-impl Access<'_> {
+impl ConnectionSettings<'_> {
     /// Evaluates a template line's condition.
     fn has(&self, condition: &str) -> bool {
-        let (is_open, is_certified) = (self.login == Login::Nothing, self.login == Login::Certificate);
+        let (is_unauthenticated, uses_certificate) =
+            (self.authn == ClientAuthn::None, self.authn == ClientAuthn::Certificate);
         match condition {
             "tls" => self.has_tls,
             "clear" => !self.has_tls,
-            "password" => matches!(self.login, Login::Password { .. }),
-            "certificate" => is_certified,
-            "uncertified" => self.has_tls && !is_certified,
-            "open" => is_open && !self.has_tls,
-            "trusting" => is_open && self.has_tls,
-            "secured" => self.has_tls || !is_open,
+            "password" => matches!(self.authn, ClientAuthn::Password { .. }),
+            "certificate" => uses_certificate,
+            "uncertified" => self.has_tls && !uses_certificate,
+            "open" => is_unauthenticated && !self.has_tls,
+            "trusting" => is_unauthenticated && self.has_tls,
+            "secured" => self.has_tls || !is_unauthenticated,
             "local" => self.brokers.iter().any(|broker| is_local(broker)),
             _ => false,
         }
@@ -116,8 +117,8 @@ impl Access<'_> {
             match line.strip_suffix("{authority}") {
                 // Indent every line of the certificate like the placeholder.
                 Some(indentation) => {
-                    let authority = self.authority.unwrap_or("PASTE THE CONTENTS OF ca.pem").lines();
-                    authority.for_each(|line| filled.extend([indentation, line, "\n"]));
+                    let ca_pem = self.ca_pem.unwrap_or("PASTE THE CONTENTS OF ca.pem").lines();
+                    ca_pem.for_each(|line| filled.extend([indentation, line, "\n"]));
                 }
                 None => filled.extend([&line, "\n"]),
             }
@@ -127,8 +128,10 @@ impl Access<'_> {
 
     /// The placeholder names and their values.
     fn values(&self) -> [(&'static str, String); 15] {
-        let (mechanism, user) = match self.login {
-            Login::Password { mechanism, user } => (mechanism, user.filter(|user| is_plain(user)).unwrap_or("NAME")),
+        let (mechanism, user) = match self.authn {
+            ClientAuthn::Password { mechanism, user } => {
+                (mechanism, user.filter(|user| is_plain(user)).unwrap_or("NAME"))
+            }
             _ => ("", ""),
         };
         let protocol = match (self.has("password"), self.has_tls) {
@@ -147,12 +150,12 @@ impl Access<'_> {
             _ => ("plain.PlainLoginModule", "plain", "plain.Auth{…}.AsMechanism()", "Plain", "PLAINTEXT"),
         };
         let quoted: Vec<String> = self.brokers.iter().map(|broker| format!("\"{broker}\"")).collect();
-        let of_containers: Vec<String> = self.brokers.iter().map(|broker| for_containers(broker)).collect();
+        let container_brokers: Vec<String> = self.brokers.iter().map(|broker| for_containers(broker)).collect();
         let port = self.brokers.first().and_then(|broker| broker.rsplit_once(':')).map_or("9092", |(_, port)| port);
         [
             ("brokers", self.brokers.join(",")),
             ("quoted_brokers", quoted.join(", ")),
-            ("brokers_of_containers", of_containers.join(",")),
+            ("brokers_of_containers", container_brokers.join(",")),
             ("port", port.to_owned()),
             ("topic", self.topic.to_owned()),
             ("protocol", protocol[0].to_owned()),
@@ -187,63 +190,65 @@ fn for_containers(broker: &str) -> String {
 mod tests {
     use super::*;
 
-    const AUTHORITY: &str = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n";
+    const CA_PEM: &str = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n";
 
-    fn texts(has_tls: bool, login: Login<'_>) -> Vec<Snippet> {
+    fn texts(has_tls: bool, authn: ClientAuthn<'_>) -> Vec<Snippet> {
         let brokers = ["localhost:9092".to_owned(), "kafka-2:9092".to_owned()];
-        all(&Access { brokers: &brokers, has_tls, login, authority: Some(AUTHORITY), topic: "orders" })
+        all(&ConnectionSettings { brokers: &brokers, has_tls, authn, ca_pem: Some(CA_PEM), topic: "orders" })
     }
 
     #[test]
-    fn every_way_in_fills_in_everything() {
-        let password = |mechanism| Login::Password { mechanism, user: Some("alice") };
-        let logins = [
-            (false, Login::Nothing),
-            (true, Login::Nothing),
-            (true, Login::Certificate),
+    fn all_placeholders_are_filled_for_every_authn_method() {
+        let password = |mechanism| ClientAuthn::Password { mechanism, user: Some("alice") };
+        let methods = [
+            (false, ClientAuthn::None),
+            (true, ClientAuthn::None),
+            (true, ClientAuthn::Certificate),
             (false, password("PLAIN")),
             (true, password("SCRAM-SHA-256")),
             (true, password("SCRAM-SHA-512")),
         ];
-        for (has_tls, login) in logins {
-            for Snippet { name, text, .. } in texts(has_tls, login) {
-                let names = texts(false, Login::Nothing).len();
+        for (has_tls, authn) in methods {
+            for Snippet { name, text, .. } in texts(has_tls, authn) {
+                let names = texts(false, ClientAuthn::None).len();
                 assert_eq!(names, TEMPLATES.len());
-                let has_left = |word: &str| text.contains(&format!("{{{word}}}"));
-                let access = Access { brokers: &[], has_tls, login, authority: None, topic: "" };
-                assert!(!access.values().iter().any(|(word, _)| has_left(word)), "{name}: {text}");
+                let has_left = |placeholder: &str| text.contains(&format!("{{{placeholder}}}"));
+                let settings = ConnectionSettings { brokers: &[], has_tls, authn, ca_pem: None, topic: "" };
+                assert!(!settings.values().iter().any(|(placeholder, _)| has_left(placeholder)), "{name}: {text}");
                 assert!(
                     !text.lines().any(|line| line.starts_with('@')) && !text.contains("{authority}"),
                     "{name}: {text}"
                 );
                 assert!(text.contains("9092"), "{name}: {text}");
-                let asks = matches!(login, Login::Password { .. });
-                assert_eq!(text.contains("PASSWORD"), asks, "{name}: {text}");
-                assert_eq!(text.contains("alice"), asks, "{name}: {text}");
-                let names_authority = text.contains("ca.pem") || text.contains("MII=");
-                assert_eq!(names_authority, has_tls, "{name}: {text}");
+                let has_password = matches!(authn, ClientAuthn::Password { .. });
+                assert_eq!(text.contains("PASSWORD"), has_password, "{name}: {text}");
+                assert_eq!(text.contains("alice"), has_password, "{name}: {text}");
+                let mentions_ca = text.contains("ca.pem") || text.contains("MII=");
+                assert_eq!(mentions_ca, has_tls, "{name}: {text}");
             }
         }
     }
 
     #[test]
-    fn a_text_of_several_lines_stays_in_its_place() {
-        let text = texts(true, Login::Nothing).into_iter().find(|one| one.name == "dapr").unwrap().text;
+    fn multiline_certificate_keeps_the_placeholder_indentation() {
+        let text = texts(true, ClientAuthn::None).into_iter().find(|snippet| snippet.name == "dapr").unwrap().text;
         assert!(text.ends_with(
             "value: |\n        -----BEGIN CERTIFICATE-----\n        MII=\n        -----END CERTIFICATE-----\n"
         ));
     }
 
     #[test]
-    fn a_name_that_would_need_quotes_is_left_to_the_reader() {
-        let login = Login::Password { mechanism: "PLAIN", user: Some("a\"; rm -rf /") };
-        assert!(texts(false, login).iter().all(|one| !one.text.contains("rm -rf") && one.text.contains("NAME")));
+    fn unsafe_user_name_is_replaced_with_a_placeholder() {
+        let authn = ClientAuthn::Password { mechanism: "PLAIN", user: Some("a\"; rm -rf /") };
+        assert!(
+            texts(false, authn).iter().all(|snippet| !snippet.text.contains("rm -rf") && snippet.text.contains("NAME"))
+        );
     }
 
     #[test]
-    fn the_safest_mechanism_with_a_password_is_taken() {
-        let taken = |offered: &str| mechanism(offered.split(',')).map(str::to_owned);
-        assert_eq!(taken("PLAIN,SCRAM-SHA-256").as_deref(), Some("SCRAM-SHA-256"));
-        assert_eq!(taken("OAUTHBEARER"), None);
+    fn strongest_password_mechanism_is_chosen() {
+        let chosen = |offered: &str| strongest_mechanism(offered.split(',')).map(str::to_owned);
+        assert_eq!(chosen("PLAIN,SCRAM-SHA-256").as_deref(), Some("SCRAM-SHA-256"));
+        assert_eq!(chosen("OAUTHBEARER"), None);
     }
 }

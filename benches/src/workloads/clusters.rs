@@ -1,7 +1,7 @@
 //! Three-broker workloads, with replication factor 3 and `min.insync.replicas=2`.
 
 use client::Acks;
-use load::Produce;
+use load::ProducerSettings;
 
 use super::shapes::{row, writers, written};
 use super::{Group, KIB, Kind, Row, THREE_LARGE};
@@ -12,7 +12,7 @@ const PARTITIONS: i32 = 12;
 
 pub(super) fn rows(seconds: f64) -> Vec<Row> {
     let flat_out = writers(4, KIB, 64 * KIB, Acks::All);
-    let paced = Produce { rate: Some(10_000.0), pre_encoded: false, ..writers(1, KIB, 16 * KIB, Acks::All) };
+    let paced = ProducerSettings { rate: Some(10_000.0), pre_encoded: false, ..writers(1, KIB, 16 * KIB, Acks::All) };
     let of_three = |what: &str, part| Row { group: Group::Clusters, ..row(&format!("three brokers, {what}"), part) };
     let fresh = |what, part| Row { is_fresh: true, ..of_three(what, Kind::Three(part)) };
     let fault = |what, fault| fresh(what, Part::Fault(fault));
@@ -27,7 +27,7 @@ pub(super) fn rows(seconds: f64) -> Vec<Row> {
     ]
 }
 
-fn replicated(from: Produce, seconds: f64) -> Kind {
+fn replicated(from: ProducerSettings, seconds: f64) -> Kind {
     let mut workload = written(PARTITIONS, from, seconds);
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = IDS.len() as i16;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use client::Acks;
-use load::{Length, LoadError, OpenMessaging, Produce, Values, Workload};
+use load::{LoadError, OpenMessagingWorkload, ProducerSettings, RunLength, Values, Workload};
 use protocol::records::Codec;
 
 use super::shapes::row;
@@ -15,8 +15,8 @@ use super::{Group, Kind, Row};
 const EXAMPLE: &str = include_str!("../../workloads/1-topic-16-partitions-1kb.yaml");
 
 /// The benchmark's Kafka producer settings. The file overrides values and counts.
-fn clients() -> Produce {
-    Produce {
+fn clients() -> ProducerSettings {
+    ProducerSettings {
         connections: 1,
         values: Values::random(1, 1.0),
         keys: 0,
@@ -46,7 +46,7 @@ pub(super) fn example(seconds: f64) -> Option<Row> {
 }
 
 fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Row, LoadError> {
-    let file = OpenMessaging::parse(text)?;
+    let file = OpenMessagingWorkload::parse(text)?;
     let mut workload: Workload = file.workload(&clients(), directory, "benches")?;
     // There is only one broker, and its default replication factor may assume three.
     if let Some(create) = &mut workload.topics.create {
@@ -54,7 +54,7 @@ fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Row, Load
     }
     if let Some(seconds) = seconds {
         let length = Duration::from_secs_f64(seconds);
-        workload = Workload { warmup: length / 2, length: Length::Time(length), ..workload };
+        workload = Workload { warmup: length / 2, length: RunLength::Time(length), ..workload };
     }
     workload.check()?;
     Ok(Row { group: Group::Files, ..row(&format!("file: {}", file.name), Kind::Load(Box::new(workload))) })
@@ -69,7 +69,7 @@ mod tests {
         let row = example(3.0).unwrap();
         assert_eq!((row.name.as_str(), row.is_meant("files")), ("file: 1 topic, 16 partitions, 1 KB", true));
         let Kind::Load(workload) = &row.kind else { panic!("no load") };
-        assert_eq!(workload.length, Length::Time(Duration::from_secs(3)));
+        assert_eq!(workload.length, RunLength::Time(Duration::from_secs(3)));
         assert!(workload.produce.is_some() && workload.consume.is_some());
     }
 
@@ -79,7 +79,7 @@ mod tests {
         let path = directory.path().join("w.yaml");
         fs::write(&path, "name: own\ntestDurationMinutes: 2\nwarmupDurationMinutes: 1\n").unwrap();
         let Kind::Load(workload) = from_file(&path, None).unwrap().kind else { panic!("no load") };
-        assert_eq!((workload.warmup.as_secs(), workload.length), (60, Length::Time(Duration::from_secs(120))));
+        assert_eq!((workload.warmup.as_secs(), workload.length), (60, RunLength::Time(Duration::from_secs(120))));
         fs::write(&path, "name: own\npartitions: 2\n").unwrap();
         let refused = from_file(&path, None).err().unwrap();
         assert!(refused.contains("w.yaml: line 2: unknown workload key partitions"), "{refused}");

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use client::Acks;
-use load::Produce;
+use load::ProducerSettings;
 
 use super::shapes::{NAME, catch_up_on, produce, row, writers};
 use super::{Group, KIB, Kind, Row};
@@ -27,7 +27,7 @@ pub(super) fn rows(seconds: f64) -> Vec<Row> {
     let over_partitions = PARTITIONS.into_iter().map(|partitions| partitions_row(partitions, seconds));
     let over_connections = CONNECTIONS.into_iter().map(|connections| {
         let name = format!("produce 16 KB batches, acks=1, {} connections", count(connections));
-        let crowd = Produce { in_flight: 1, ..writers(connections, KIB, 16 * KIB, Acks::Leader) };
+        let crowd = ProducerSettings { in_flight: 1, ..writers(connections, KIB, 16 * KIB, Acks::Leader) };
         grown(produce(&name, FEW_PARTITIONS, crowd, seconds))
     });
     let over_backlogs = BACKLOG_GIGABYTES.into_iter().map(|gigabytes| {

@@ -9,7 +9,7 @@ mod tls;
 use std::time::Duration;
 
 use client::Acks;
-use load::{Length, Produce, Start, Workload};
+use load::{ProducerSettings, RunLength, StartPosition, Workload};
 use protocol::records::Codec;
 
 use crate::clusters::Part;
@@ -151,7 +151,7 @@ impl Row {
         let is_plain = match &self.kind {
             Kind::Load(workload) => {
                 let is_numbered = workload.produce.as_ref().is_some_and(|produce| produce.idempotent);
-                !is_numbered && workload.consume.is_none_or(|consume| !consume.joined)
+                !is_numbered && workload.consume.is_none_or(|consume| !consume.joins_group)
             }
             Kind::CatchUp { .. } => true,
             Kind::Tls(what) => !matches!(what, OverTls::Idle),
@@ -182,12 +182,12 @@ impl Row {
     pub(crate) fn estimate(&self) -> Duration {
         let seconds = match &self.kind {
             Kind::Load(workload) => match workload.length {
-                Length::Time(length) => (workload.warmup + length).as_secs_f64() + 0.5,
-                Length::Records(_) | Length::Everything => 5.0,
+                RunLength::Time(length) => (workload.warmup + length).as_secs_f64() + 0.5,
+                RunLength::Records(_) | RunLength::Everything => 5.0,
             },
             Kind::CatchUp { read, .. } => match read.length {
-                Length::Time(length) => (read.warmup + length).as_secs_f64() + 2.0,
-                Length::Records(_) | Length::Everything => 4.0,
+                RunLength::Time(length) => (read.warmup + length).as_secs_f64() + 2.0,
+                RunLength::Records(_) | RunLength::Everything => 4.0,
             },
             Kind::Drive(Drive { task: Task::Produce { seconds, .. }, .. }) => 1.5 * seconds + 4.0,
             Kind::Drive(_) => 12.0,
@@ -237,11 +237,15 @@ pub(crate) fn rows(seconds: f64) -> Vec<Row> {
 fn streams(seconds: f64) -> Vec<Row> {
     let large = |acks| writers(4, KIB, 64 * KIB, acks);
     let medium = |acks| writers(4, KIB, 16 * KIB, acks);
-    let paced = Produce { rate: Some(10_000.0), pre_encoded: false, ..writers(1, KIB, 16 * KIB, Acks::All) };
-    let tail = Produce { rate: Some(50_000.0), ..writers(1, KIB, 64 * KIB, Acks::Leader) };
-    let million =
-        Produce { rate: Some(1e6), linger: Duration::from_millis(5), ..writers(4, 100, 64 * KIB, Acks::Leader) };
-    let at_heels = |name: &str, groups| end_to_end(name, 12, tail.clone(), readers(groups, Start::Latest), seconds);
+    let paced = ProducerSettings { rate: Some(10_000.0), pre_encoded: false, ..writers(1, KIB, 16 * KIB, Acks::All) };
+    let tail = ProducerSettings { rate: Some(50_000.0), ..writers(1, KIB, 64 * KIB, Acks::Leader) };
+    let million = ProducerSettings {
+        rate: Some(1e6),
+        linger: Duration::from_millis(5),
+        ..writers(4, 100, 64 * KIB, Acks::Leader)
+    };
+    let at_heels =
+        |name: &str, groups| end_to_end(name, 12, tail.clone(), readers(groups, StartPosition::Latest), seconds);
     let mut rows = vec![
         core(produce(LARGE, 12, large(Acks::Leader), seconds)),
         core(produce(LARGEST, 12, writers(4, KIB, MB, Acks::Leader), seconds)),
@@ -260,8 +264,8 @@ fn streams(seconds: f64) -> Vec<Row> {
         cold("catch up, 16 consumers, 1 partition, from the disk", (16, 1)),
         cold("catch up, 16 consumers, 100 partitions, from the disk", (16, 100)),
         core(at_heels(TAIL, 3)),
-        core(end_to_end(PACED, 12, paced, readers(1, Start::Latest), 2.0 * seconds)),
-        core(end_to_end(MILLION, 12, million, readers(1, Start::Latest), 2.0 * seconds)),
+        core(end_to_end(PACED, 12, paced, readers(1, StartPosition::Latest), 2.0 * seconds)),
+        core(end_to_end(MILLION, 12, million, readers(1, StartPosition::Latest), 2.0 * seconds)),
         core(scene(THOUSAND_PARTITIONS, Kind::ThousandPartitions)),
         at_heels("1 producer at 50 MB/s, 1 group at its heels", 1),
         at_heels("1 producer at 50 MB/s, 10 groups at its heels", 10),
@@ -275,7 +279,7 @@ fn streams(seconds: f64) -> Vec<Row> {
     ];
     for (name, codec) in [("gzip", Codec::Gzip), ("snappy", Codec::Snappy), ("lz4", Codec::Lz4), ("zstd", Codec::Zstd)]
     {
-        let compressed = Produce { codec, ..large(Acks::Leader) };
+        let compressed = ProducerSettings { codec, ..large(Acks::Leader) };
         rows.push(produce(&format!("produce 64 KB batches, {name}, acks=1"), 12, compressed, seconds));
     }
     rows

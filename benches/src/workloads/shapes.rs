@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use client::Acks;
-use load::{Consume, Fetching, Length, NewTopic, Produce, Start, Topics, Values, Workload};
+use load::{
+    ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
+};
 use protocol::records::Codec;
 
 use super::{Group, KIB, Kind, Row};
@@ -16,8 +18,8 @@ const WARM_BYTES: u64 = 1 << 29;
 const COLD_BYTES: u64 = 1 << 30;
 
 /// Unthrottled producers of pre-encoded batches.
-pub(super) fn writers(connections: usize, value_bytes: usize, batch_bytes: usize, acks: Acks) -> Produce {
-    Produce {
+pub(super) fn writers(connections: usize, value_bytes: usize, batch_bytes: usize, acks: Acks) -> ProducerSettings {
+    ProducerSettings {
         connections,
         values: Values::random(value_bytes, 0.5),
         keys: 0,
@@ -34,14 +36,14 @@ pub(super) fn writers(connections: usize, value_bytes: usize, batch_bytes: usize
 }
 
 /// Consumers that read whole batches from manually assigned partitions.
-pub(super) fn readers(groups: usize, start: Start) -> Consume {
-    Consume {
+pub(super) fn readers(groups: usize, start: StartPosition) -> ConsumerSettings {
+    ConsumerSettings {
         groups,
         consumers: 1,
         start,
-        joined: false,
-        fetching: Fetching::default(),
-        after_bytes: 0,
+        joins_group: false,
+        fetching: FetchSettings::default(),
+        backlog_bytes: 0,
         repeats: false,
     }
 }
@@ -59,7 +61,7 @@ fn timed(partitions: i32, seconds: f64) -> Workload {
         produce: None,
         consume: None,
         warmup: length / 2,
-        length: Length::Time(length),
+        length: RunLength::Time(length),
     }
 }
 
@@ -73,16 +75,22 @@ pub(super) fn core(row: Row) -> Row {
     Row { is_core: true, ..row }
 }
 
-pub(super) fn produce(name: &str, partitions: i32, produce: Produce, seconds: f64) -> Row {
+pub(super) fn produce(name: &str, partitions: i32, produce: ProducerSettings, seconds: f64) -> Row {
     row(name, Kind::Load(Box::new(written(partitions, produce, seconds))))
 }
 
 /// A produce-only workload.
-pub(super) fn written(partitions: i32, produce: Produce, seconds: f64) -> Workload {
+pub(super) fn written(partitions: i32, produce: ProducerSettings, seconds: f64) -> Workload {
     Workload { produce: Some(produce), ..timed(partitions, seconds) }
 }
 
-pub(super) fn end_to_end(name: &str, partitions: i32, from: Produce, to: Consume, seconds: f64) -> Row {
+pub(super) fn end_to_end(
+    name: &str,
+    partitions: i32,
+    from: ProducerSettings,
+    to: ConsumerSettings,
+    seconds: f64,
+) -> Row {
     let workload = Workload { produce: Some(from), consume: Some(to), ..timed(partitions, seconds) };
     row(name, Kind::Load(Box::new(workload)))
 }
@@ -97,7 +105,7 @@ fn spread(bytes: u64, partitions: i32) -> Workload {
         topics: Topics { keep: true, ..topic(partitions) },
         produce: Some(writers(4, KIB, 64 * KIB, Acks::Leader)),
         warmup: Duration::ZERO,
-        length: Length::Records(bytes / KIB as u64),
+        length: RunLength::Records(bytes / KIB as u64),
         ..timed(partitions, 1.0)
     }
 }
@@ -111,7 +119,7 @@ pub(super) fn catch_up(name: &str, consumers_and_partitions: (usize, i32), secon
 pub(super) fn catch_up_on(name: &str, bytes: u64, (consumers, partitions): (usize, i32), seconds: f64) -> Row {
     let (backlog, read) = written_and_read(spread(bytes, partitions), consumers);
     let Workload { warmup, length, .. } = timed(partitions, seconds);
-    let consume = read.consume.map(|consume| Consume { repeats: true, ..consume });
+    let consume = read.consume.map(|consume| ConsumerSettings { repeats: true, ..consume });
     row(name, Kind::CatchUp { backlog, read: Box::new(Workload { consume, warmup, length, ..*read }), cold: false })
 }
 
@@ -126,9 +134,9 @@ fn written_and_read(backlog: Workload, consumers: usize) -> (Box<Workload>, Box<
     let read = Box::new(Workload {
         topics: Topics { create: None, ..backlog.topics.clone() },
         produce: None,
-        consume: Some(readers(consumers, Start::Earliest)),
+        consume: Some(readers(consumers, StartPosition::Earliest)),
         warmup: Duration::ZERO,
-        length: Length::Everything,
+        length: RunLength::Everything,
     });
     (Box::new(backlog), read)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::Acks;
-use load::{Produce, Workload};
+use load::{ProducerSettings, Workload};
 
 use super::shapes::{catch_up, row, writers, written};
 use super::{Group, KIB, Kind, Row, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
@@ -14,7 +14,7 @@ const FIRST_TOUCH: Duration = Duration::from_millis(500);
 
 pub(super) fn rows(seconds: f64) -> Vec<Row> {
     let over_tls = |name: &str, what| Row { group: Group::Tls, ..row(name, Kind::Tls(what)) };
-    let load = |partitions, from: Produce| {
+    let load = |partitions, from: ProducerSettings| {
         let workload = Workload { warmup: FIRST_TOUCH, ..written(partitions, from, seconds) };
         OverTls::Load(Box::new(workload))
     };

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use declared::{Change, Declared, Existing, Found, Plan};
+use declared::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
 use protocol::ErrorCode;
 use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
 use tracing::{error, info};
@@ -33,18 +33,18 @@ impl Cluster {
         let (mut unchanged, mut failed) = (0, 0);
         for found in found {
             match found {
-                Found::Topic(topic) => match make_once(self, &topic).await {
+                ParsedTopic::Topic(topic) => match make_once(self, &topic).await {
                     Ok(changed) => unchanged += usize::from(!changed),
                     Err(problem) => {
                         failed += 1;
-                        error!(topic = topic.name, "{}: {problem}", topic.place);
+                        error!(topic = topic.name, "{}: {problem}", topic.location);
                     }
                 },
-                Found::Bad { what, place, reason } => {
+                ParsedTopic::Invalid { description: what, location: place, reason } => {
                     failed += 1;
                     error!("{place}: {what}: {reason}");
                 }
-                Found::Skipped { what, place } => info!("{place}: skipped: {what}"),
+                ParsedTopic::Skipped { description: what, location: place } => info!("{place}: skipped: {what}"),
             }
         }
         match failed {
@@ -54,7 +54,7 @@ impl Cluster {
     }
 }
 
-async fn read(path: String) -> Result<Vec<Found>, String> {
+async fn read(path: String) -> Result<Vec<ParsedTopic>, String> {
     let read = move || declared::read_path(Path::new(&path), BYTES_MAX).map(|sources| declared::read(&sources));
     match tokio::task::spawn_blocking(read).await {
         Ok(found) => found.map_err(|error| error.to_string()),
@@ -63,17 +63,17 @@ async fn read(path: String) -> Result<Vec<Found>, String> {
 }
 
 /// Like [`make`], but succeeds if another node applied the same declaration concurrently.
-async fn make_once(cluster: &Arc<Cluster>, topic: &Declared) -> Result<bool, String> {
+async fn make_once(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
     let made = make(cluster, topic).await;
-    let is_made = || matches!(declared::plan(topic, existing(cluster, &topic.name).as_ref()), Plan::Nothing);
+    let is_made = || matches!(declared::plan(topic, existing(cluster, &topic.name).as_ref()), Plan::Unchanged);
     if made.is_err() && is_made() { Ok(false) } else { made }
 }
 
 /// Creates or updates one topic to match its declaration. Returns whether anything changed.
-async fn make(cluster: &Arc<Cluster>, topic: &Declared) -> Result<bool, String> {
+async fn make(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
     match declared::plan(topic, existing(cluster, &topic.name).as_ref()) {
-        Plan::Nothing => Ok(false),
-        Plan::Refuse(reason) => Err(reason),
+        Plan::Unchanged => Ok(false),
+        Plan::Reject(reason) => Err(reason),
         Plan::Create => {
             let (partitions, replicas) =
                 (topic.partitions.unwrap_or(BROKERS_DEFAULT.into()), topic.replicas.unwrap_or(BROKERS_DEFAULT));
@@ -83,18 +83,18 @@ async fn make(cluster: &Arc<Cluster>, topic: &Declared) -> Result<bool, String> 
         Plan::Change(changes) => {
             let said: Vec<String> = changes.iter().map(ToString::to_string).collect();
             change(cluster, &topic.name, &changes).await.map_err(text)?;
-            info!(topic = topic.name, "{}: changed: {}", topic.place, said.join(", "));
+            info!(topic = topic.name, "{}: changed: {}", topic.location, said.join(", "));
             Ok(true)
         }
     }
 }
 
-fn existing(cluster: &Arc<Cluster>, name: &str) -> Option<Existing> {
+fn existing(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
     let image = cluster.image();
     let topic = image.topic(name)?;
     let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
     let config = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
-    Some(Existing {
+    Some(ExistingTopic {
         partitions: topic.partition_count(),
         replicas: i16::try_from(replicas).unwrap_or(i16::MAX),
         config: config.into_iter().map(|(name, value)| (name, Some(value))).collect(),
@@ -103,9 +103,9 @@ fn existing(cluster: &Arc<Cluster>, name: &str) -> Option<Existing> {
 
 async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
     let operation = |to: &Option<String>| to.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
-    let settings = changes.iter().filter(|change| change.what != declared::PARTITIONS);
+    let settings = changes.iter().filter(|change| change.name != declared::PARTITIONS);
     let operations: std::collections::BTreeMap<_, _> =
-        settings.map(|change| (change.what.clone(), operation(&change.to))).collect();
+        settings.map(|change| (change.name.clone(), operation(&change.to))).collect();
     let alteration = (!operations.is_empty()).then(|| ConfigAlteration {
         resource: ConfigResource::Topic(name.to_owned()),
         change: ConfigChange::Update(operations),
@@ -114,7 +114,7 @@ async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Resul
     if let Some(alteration) = &alteration {
         cluster.alter_configs(alteration.clone(), true).await?;
     }
-    let count = changes.iter().find(|change| change.what == declared::PARTITIONS).and_then(|change| change.to.as_ref());
+    let count = changes.iter().find(|change| change.name == declared::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
         let not_a_number = || ApiError::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
         cluster.grow(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;

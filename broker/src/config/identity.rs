@@ -248,7 +248,7 @@ fn is_local(host: &str) -> bool {
 /// Reads the node id from `meta.properties`. Startup validates it later.
 fn stored_id(data_dir: &Path) -> Option<i32> {
     let file = std::fs::File::open(data_dir.join("meta.properties")).ok()?;
-    let bytes = declared::read_small(file, MAX_IDS_BYTES).ok()??;
+    let bytes = declared::read_limited(file, MAX_IDS_BYTES).ok()??;
     let ids = properties::parse(&bytes).ok()?;
     ids.iter().find(|property| property.key == "node.id")?.value.trim().parse().ok()
 }

@@ -140,7 +140,7 @@ impl Image<'_> {
                     secrets.display()
                 ));
             } else if let Some(password) = self.read(name, &path) {
-                let value = declared::without_blank_end(&password).to_owned();
+                let value = declared::trim_trailing_blank_lines(&password).to_owned();
                 self.given.insert(key.to_owned(), Setting { value, origin });
             }
         }

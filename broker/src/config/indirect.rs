@@ -40,7 +40,7 @@ pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
     if declared::is_blank(&text) && !is_store_password(key) {
         return Err(format!("the file is empty; write the value of {key} to it, or unset the variable"));
     }
-    Ok(declared::without_blank_end(&text).to_owned())
+    Ok(declared::trim_trailing_blank_lines(&text).to_owned())
 }
 
 /// The result of [`resolve`].

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use declared::{Declared, Existing, Place, Plan, plan};
+use declared::{DeclaredTopic, ExistingTopic, Plan, SourceLocation, plan};
 
 use super::key::{ConfigKey, Kind, Update};
 use super::table;
@@ -130,15 +130,15 @@ fn declared_topics_mean_by_a_value_what_brokers_do() {
             _ => continue,
         };
         let name = || key.name.to_owned();
-        let declared = Declared {
+        let declared = DeclaredTopic {
             name: "t".into(),
-            place: Place { file: "f".into(), line: 1 },
+            location: SourceLocation { file: "f".into(), line: 1 },
             partitions: None,
             replicas: None,
             config: BTreeMap::from([(name(), written.into())]),
         };
         let config = BTreeMap::from([(name(), Some(told.into()))]);
-        let existing = Existing { partitions: 1, replicas: 1, config };
-        assert_eq!(plan(&declared, Some(&existing)), Plan::Nothing, "{}", key.name);
+        let existing = ExistingTopic { partitions: 1, replicas: 1, config };
+        assert_eq!(plan(&declared, Some(&existing)), Plan::Unchanged, "{}", key.name);
     }
 }

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use client::FetchedRecord;
 use protocol::records::TimestampType;
-use readable::{Coordinator, Printed};
+use readable::{Coordinator, DecodedRecord};
 
 use super::flags::Parsed;
 use super::properties::Properties;
@@ -102,7 +102,7 @@ fn coordinator(out: &mut dyn Write, record: &FetchedRecord, of: Coordinator, wan
         let text = format!("Could not read record at offset {} due to: {reason}", record.offset);
         io::Error::new(io::ErrorKind::InvalidData, text)
     })?;
-    let is_wanted = |printed: &Printed| match (of, wants_groups) {
+    let is_wanted = |printed: &DecodedRecord| match (of, wants_groups) {
         (Coordinator::Transaction, _) => true,
         (Coordinator::Group, true) => printed.is_group(),
         (Coordinator::Group, false) => printed.is_offset(),

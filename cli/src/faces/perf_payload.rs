@@ -60,7 +60,7 @@ impl Payload {
         say(&format!("Reading payloads from: {}\n", absolute.display()))?;
         let text = declared::decode(&std::fs::read(path).map_err(unreadable)?);
         let text = text.map_err(|cause| Failure::Input(format!("{}: {cause}", absolute.display())))?;
-        let text = declared::without_blank_end(&text);
+        let text = declared::trim_trailing_blank_lines(&text);
         let value = |value: &str| Bytes::copy_from_slice(value.as_bytes());
         let values: Vec<Bytes> = match delimiter {
             "\n" => declared::lines(text).map(value).collect(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use client::Acks;
-use load::{Consume, Fetching, Length, NewTopic, Produce, Start, Topics, Values};
+use load::{ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values};
 use protocol::records::Codec;
 
 use super::quantity::{bytes, duration};
@@ -358,8 +358,8 @@ impl TopicArgs {
 
 impl BatchArgs {
     /// Returns the settings for one producer connection that writes `values`.
-    pub(crate) fn produce(&self, values: Values) -> Produce {
-        Produce {
+    pub(crate) fn produce(&self, values: Values) -> ProducerSettings {
+        ProducerSettings {
             connections: 1,
             values,
             keys: 0,
@@ -378,12 +378,12 @@ impl BatchArgs {
 
 impl RecordArgs {
     /// Returns the producer settings. Fails if the payload file cannot be read.
-    pub(crate) fn produce(&self, batches: &BatchArgs) -> Result<Produce, std::io::Error> {
+    pub(crate) fn produce(&self, batches: &BatchArgs) -> Result<ProducerSettings, std::io::Error> {
         let values = match &self.payload_file {
             Some(path) => Values::Fixed(Bytes::from(std::fs::read(path)?)),
             None => Values::random(self.record_size, self.random_share),
         };
-        Ok(Produce {
+        Ok(ProducerSettings {
             connections: self.connections as usize,
             keys: self.keys,
             rate: self.rate,
@@ -393,28 +393,28 @@ impl RecordArgs {
 }
 
 impl ReaderArgs {
-    pub(crate) fn consume(&self, start: Start, backlog: usize) -> Consume {
+    pub(crate) fn consume(&self, start: StartPosition, backlog: usize) -> ConsumerSettings {
         let clamp = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
-        Consume {
+        ConsumerSettings {
             groups: self.groups as usize,
             consumers: self.consumers as usize,
             start,
-            joined: self.join,
-            fetching: Fetching {
+            joins_group: self.join,
+            fetching: FetchSettings {
                 max_bytes: clamp(self.fetch_max_size),
                 partition_max_bytes: clamp(self.fetch_partition_size),
                 min_bytes: clamp(self.fetch_min_size),
                 max_wait: self.fetch_wait,
             },
-            after_bytes: backlog as u64,
+            backlog_bytes: backlog as u64,
             repeats: false,
         }
     }
 }
 
 impl LengthArgs {
-    pub(crate) fn length(&self) -> Length {
-        self.records.map_or(Length::Time(self.duration.unwrap_or(DURATION)), Length::Records)
+    pub(crate) fn length(&self) -> RunLength {
+        self.records.map_or(RunLength::Time(self.duration.unwrap_or(DURATION)), RunLength::Records)
     }
 
     pub(crate) fn warmup(&self) -> Duration {

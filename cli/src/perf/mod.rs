@@ -12,7 +12,7 @@ mod transactions;
 use std::path::Path;
 
 use client::Target;
-use load::{Consume, Length, LoadError, Produce, Start, Summary, Values, Workload};
+use load::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Summary, Values, Workload};
 
 pub(crate) use self::arguments::PerfVerb;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
@@ -29,7 +29,7 @@ impl From<LoadError> for Failure {
         match error {
             LoadError::Client(error) => Failure::Client(error),
             LoadError::Workload(text) => Failure::Input(text),
-            machine @ LoadError::Machine { .. } => Failure::Input(machine.to_string()),
+            machine @ LoadError::System { .. } => Failure::Input(machine.to_string()),
         }
     }
 }
@@ -45,7 +45,7 @@ pub(crate) async fn run(target: &Target, verb: &PerfVerb) -> Outcome {
     let summary = match verb {
         PerfVerb::Produce(args) => carry_out(target, &writing(args, None)?, "", is_quiet).await?,
         PerfVerb::EndToEnd(args) => {
-            let read = args.readers.consume(Start::Latest, args.backlog);
+            let read = args.readers.consume(StartPosition::Latest, args.backlog);
             carry_out(target, &writing(&args.write, Some(read))?, "", is_quiet).await?
         }
         PerfVerb::Consume(args) => consume(target, args).await?,
@@ -58,7 +58,7 @@ pub(crate) async fn run(target: &Target, verb: &PerfVerb) -> Outcome {
 }
 
 /// Builds a produce workload, optionally with consumers.
-fn writing(args: &PerfProduceArgs, consume: Option<Consume>) -> Result<Workload, Failure> {
+fn writing(args: &PerfProduceArgs, consume: Option<ConsumerSettings>) -> Result<Workload, Failure> {
     Ok(Workload {
         topics: args.topic.topics(&name(args.topic.topic.as_deref())?, true),
         produce: Some(args.records.produce(&args.batches)?),
@@ -70,16 +70,16 @@ fn writing(args: &PerfProduceArgs, consume: Option<Consume>) -> Result<Workload,
 
 async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Failure> {
     let length = match (args.duration, args.records) {
-        (Some(duration), _) => Length::Time(duration),
-        (None, Some(records)) => Length::Records(records),
+        (Some(duration), _) => RunLength::Time(duration),
+        (None, Some(records)) => RunLength::Records(records),
         (None, None) if args.tail => {
             return Err(Failure::Input("--tail requires --duration or --records".into()));
         }
-        (None, None) => Length::Everything,
+        (None, None) => RunLength::Everything,
     };
     let topic = name(args.topic.topic.as_deref())?;
     let is_ours = args.topic.topic.is_none();
-    let start = if args.tail { Start::Latest } else { Start::Earliest };
+    let start = if args.tail { StartPosition::Latest } else { StartPosition::Earliest };
     let mut topics = args.topic.topics(&topic, is_ours);
     // The fill run and the consume run share the topic, so it is deleted only after both.
     topics.keep = true;
@@ -88,7 +88,7 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         produce: Some(filling(args)),
         consume: None,
         warmup: std::time::Duration::ZERO,
-        length: Length::Records((args.fill / args.record_size.max(1)).max(1) as u64),
+        length: RunLength::Records((args.fill / args.record_size.max(1)).max(1) as u64),
     };
     let read =
         Workload { topics, produce: None, consume: Some(args.readers.consume(start, 0)), warmup: args.warmup, length };
@@ -120,8 +120,8 @@ fn first_failure<T>(result: Result<T, Failure>, deleted: Outcome) -> Result<T, F
 }
 
 /// Returns producer settings for maximum throughput at minimal client CPU cost.
-fn filling(args: &PerfConsumeArgs) -> Produce {
-    Produce {
+fn filling(args: &PerfConsumeArgs) -> ProducerSettings {
+    ProducerSettings {
         connections: 2,
         values: Values::random(args.record_size, 1.0),
         keys: 0,
@@ -144,14 +144,14 @@ async fn run_file(target: &Target, args: &PerfRunArgs) -> Result<Summary, Failur
         LoadError::Workload(text) => Failure::Input(format!("{path}: {text}")),
         other => other.into(),
     };
-    let file = load::OpenMessaging::parse(&text).map_err(in_file)?;
+    let file = load::OpenMessagingWorkload::parse(&text).map_err(in_file)?;
     let like = args.batches.produce(Values::random(file.message_size, 1.0));
     let directory = args.file.parent().unwrap_or(Path::new("."));
     let mut workload = file.workload(&like, directory, &random_word()?).map_err(in_file)?;
     workload.topics.keep = args.keep;
     workload.warmup = args.warmup.unwrap_or(workload.warmup);
     if let Some(duration) = args.duration {
-        workload.length = Length::Time(duration);
+        workload.length = RunLength::Time(duration);
     }
     carry_out(target, &workload, "", args.common.quiet).await
 }

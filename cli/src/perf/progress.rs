@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use load::{Pace, Phase, Progress};
+use load::{IntervalStats, Phase, Progress};
 
 use super::report::grouped;
 
@@ -49,7 +49,7 @@ fn line(progress: &Progress) -> String {
         Phase::Measuring => "measuring",
         Phase::Draining => "draining",
     };
-    let side = |name: &str, pace: &Option<Pace>| match pace {
+    let side = |name: &str, pace: &Option<IntervalStats>| match pace {
         None => String::new(),
         Some(pace) => {
             let errors = if pace.errors > 0 { format!(", {} errors", grouped(pace.errors)) } else { String::new() };

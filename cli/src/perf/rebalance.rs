@@ -1,7 +1,7 @@
 //! `ottla perf rebalance`.
 
 use client::Target;
-use load::{Rebalance, Rebalanced};
+use load::{RebalanceBenchmark, RebalanceResults};
 
 use super::arguments::PerfRebalanceArgs;
 use super::name;
@@ -11,13 +11,13 @@ use crate::output::print_as;
 use crate::table::Table;
 
 pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
-    let wanted = Rebalance {
+    let wanted = RebalanceBenchmark {
         topics: args.topic.topics(&name(args.topic.topic.as_deref())?, true),
         members: args.members as usize,
         rounds: args.rounds as usize,
         heartbeat: args.heartbeat,
     };
-    let mut report = |so_far: &Rebalanced| {
+    let mut report = |so_far: &RebalanceResults| {
         if !args.common.quiet {
             eprintln!("round {} of {}", so_far.one_leaves.len(), args.rounds);
         }
@@ -27,9 +27,9 @@ pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
     print_as(args.common.output, &rebalanced, text)
 }
 
-fn text(rebalanced: &Rebalanced) -> String {
+fn text(rebalanced: &RebalanceResults) -> String {
     let mut table = Table::new(&["REBALANCE TIME (MS)", "ROUNDS", "MEDIAN", "MIN", "MAX"]);
-    let Rebalanced { members, partitions, all_join, one_joins, one_leaves, interrupted } = rebalanced;
+    let RebalanceResults { members, partitions, all_join, one_joins, one_leaves, interrupted } = rebalanced;
     for (what, times) in
         [("all members join", all_join), ("one member joins", one_joins), ("one member leaves", one_leaves)]
     {

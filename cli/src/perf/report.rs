@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use load::{Latency, Side, Summary};
+use load::{ClientSummary, Latency, Summary};
 
 use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
@@ -82,7 +82,7 @@ pub(super) fn latency(latency: &Latency, unit: &str) -> String {
     format!("{unit}: mean {mean:.2}  p50 {p50:.2}  p90 {p90:.2}  p99 {p99:.2}  p99.9 {p99_9:.2}  max {max:.2}")
 }
 
-fn errors(side: &Side) -> String {
+fn errors(side: &ClientSummary) -> String {
     let one = |(reason, count): (&String, &u64)| format!("{reason} {}", grouped(*count));
     side.errors.iter().map(one).collect::<Vec<_>>().join(", ")
 }
@@ -111,12 +111,12 @@ mod tests {
 
     #[test]
     fn an_error_and_a_missing_record_are_a_failure() {
-        let good = Side { records: 5, ..Side::default() };
+        let good = ClientSummary { records: 5, ..ClientSummary::default() };
         let mut summary = Summary { produced: Some(good.clone()), ..Summary::default() };
         assert!(verdict(&summary).is_ok() && text(&summary).starts_with("produced    5 records in"));
         summary.missing = 1;
         assert!(verdict(&summary).is_err() && text(&summary).contains("MISSING: 1 records"));
-        let bad = Side { errors: [("MESSAGE_TOO_LARGE".to_string(), 3)].into(), ..good };
+        let bad = ClientSummary { errors: [("MESSAGE_TOO_LARGE".to_string(), 3)].into(), ..good };
         let summary = Summary { produced: Some(bad), ..Summary::default() };
         let failure = verdict(&summary).unwrap_err().to_string();
         assert!(failure.contains("MESSAGE_TOO_LARGE 3"), "{failure}");

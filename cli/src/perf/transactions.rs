@@ -1,7 +1,7 @@
 //! `ottla perf transactions`.
 
 use client::Target;
-use load::{Transact, Transacted, TransactionSize, Values};
+use load::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
 
 use super::arguments::PerfTransactionsArgs;
 use super::name;
@@ -16,7 +16,7 @@ pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome
         Some(age) => TransactionSize::Age(age),
         None => TransactionSize::Records(args.transaction_records as usize),
     };
-    let wanted = Transact {
+    let wanted = TransactionBenchmark {
         topics: args.topic.topics(&topic, true),
         producers: args.producers as usize,
         transactional_id: args.transactional_id.clone().unwrap_or(topic),
@@ -29,11 +29,11 @@ pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome
         duration: args.duration,
     };
     let mut interrupts = Interrupts::new()?;
-    let transacted = load::transact(target, &wanted, interrupts.next()).await?;
+    let transacted = load::run_transactions(target, &wanted, interrupts.next()).await?;
     print_as(args.common.output, &transacted, text)
 }
 
-fn text(transacted: &Transacted) -> String {
+fn text(transacted: &TransactionResults) -> String {
     let mut notes = String::new();
     if transacted.unsent > 0 {
         let unsent = grouped(transacted.unsent);

@@ -1,7 +1,7 @@
 //! Reads the current state of topics and applies the planned changes.
 
 use client::{ClientError, Cluster};
-use declared::{Change, Declared, Existing, PARTITIONS};
+use declared::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 
@@ -10,7 +10,7 @@ use crate::admin::topics::{self, BROKERS_DEFAULT};
 use crate::topic;
 
 /// Returns the topic's current state, or `None` if it does not exist.
-pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<Existing>, ClientError> {
+pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<ExistingTopic>, ClientError> {
     let topic = match cluster.topic(name).await {
         Ok(topic) => topic,
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => return Ok(None),
@@ -18,11 +18,19 @@ pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<Exi
     };
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
     let config = topic::configs(cluster, name).await?;
-    Ok(Some(Existing { partitions: topic.partition_count(), replicas: i16::try_from(replicas).unwrap_or(0), config }))
+    Ok(Some(ExistingTopic {
+        partitions: topic.partition_count(),
+        replicas: i16::try_from(replicas).unwrap_or(0),
+        config,
+    }))
 }
 
 /// Creates the topic. With `validate_only`, the broker only validates the request.
-pub(super) async fn create(cluster: &Cluster, declared: &Declared, validate_only: bool) -> Result<(), ClientError> {
+pub(super) async fn create(
+    cluster: &Cluster,
+    declared: &DeclaredTopic,
+    validate_only: bool,
+) -> Result<(), ClientError> {
     let config =
         |(name, value): (&String, &String)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) };
     let topic = CreatableTopic {
@@ -43,9 +51,9 @@ pub(super) async fn change(
     validate_only: bool,
 ) -> Result<(), ClientError> {
     let (partitions, settings): (Vec<&Change>, Vec<&Change>) =
-        changes.iter().partition(|change| change.what == PARTITIONS);
+        changes.iter().partition(|change| change.name == PARTITIONS);
     let settings: Vec<configs::Change> =
-        settings.into_iter().map(|change| (change.what.clone(), change.to.clone())).collect();
+        settings.into_iter().map(|change| (change.name.clone(), change.to.clone())).collect();
     // Partitions cannot be removed again, so they are added only after the configs were accepted.
     if !settings.is_empty() {
         configs::alter(cluster, Kind::Topic, name, settings, validate_only).await?;

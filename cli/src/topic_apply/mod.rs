@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::Cluster;
-use declared::{Change, Declared, Found, Plan, Source};
+use declared::{Change, DeclaredTopic, ParsedTopic, Plan, Source};
 use serde::Serialize;
 
 use crate::arguments::{Format, OutputArgs};
@@ -75,7 +75,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
 
 /// Returns the valid topic declarations and the results for the invalid ones. Prints a notice for each skipped
 /// resource.
-fn declarations(args: &TopicApplyArgs) -> Result<(Vec<Declared>, Vec<Applied>), Failure> {
+fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<Applied>), Failure> {
     let mut topics = Vec::new();
     let mut failed = Vec::new();
     let mut sources = Vec::new();
@@ -84,9 +84,9 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<Declared>, Vec<Applied>), 
     }
     for found in declared::read(&sources) {
         match found {
-            Found::Topic(topic) => topics.push(topic),
-            Found::Skipped { what, place } => eprintln!("ottla: skipped {what} ({place})"),
-            Found::Bad { what, place, reason } => {
+            ParsedTopic::Topic(topic) => topics.push(topic),
+            ParsedTopic::Skipped { description: what, location: place } => eprintln!("ottla: skipped {what} ({place})"),
+            ParsedTopic::Invalid { description: what, location: place, reason } => {
                 let (result, source) = (Verdict::Failed, place.to_string());
                 let done = Applied { topic: what, source, result, changes: Vec::new(), error: Some(reason) };
                 if args.output.output == Format::Table {
@@ -109,12 +109,12 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Source>, Failure> {
     sources.map_err(|error| Failure::Input(error.to_string()))
 }
 
-async fn apply(cluster: &Cluster, topic: &Declared, dry_run: bool) -> Applied {
+async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Applied {
     let (result, changes, error) = match carry_out::existing(cluster, &topic.name).await {
         Err(error) => (Verdict::Failed, Vec::new(), Some(Failure::from(error))),
         Ok(existing) => match declared::plan(topic, existing.as_ref()) {
-            Plan::Nothing => (Verdict::Unchanged, Vec::new(), None),
-            Plan::Refuse(reason) => (Verdict::Failed, Vec::new(), Some(Failure::Input(reason))),
+            Plan::Unchanged => (Verdict::Unchanged, Vec::new(), None),
+            Plan::Reject(reason) => (Verdict::Failed, Vec::new(), Some(Failure::Input(reason))),
             Plan::Create => {
                 let error = carry_out::create(cluster, topic, dry_run).await.err().map(Failure::from);
                 (Verdict::Created, contents(topic), error)
@@ -128,18 +128,18 @@ async fn apply(cluster: &Cluster, topic: &Declared, dry_run: bool) -> Applied {
     let result = if error.is_some() { Verdict::Failed } else { result };
     let changes = if error.is_some() { Vec::new() } else { changes };
     let error = error.map(|failure| failure.with_cure());
-    Applied { topic: topic.name.clone(), source: topic.place.to_string(), result, changes, error }
+    Applied { topic: topic.name.clone(), source: topic.location.to_string(), result, changes, error }
 }
 
 /// Lists a new topic's declared settings as changes.
-fn contents(topic: &Declared) -> Vec<Change> {
+fn contents(topic: &DeclaredTopic) -> Vec<Change> {
     let numbers = [
         (declared::PARTITIONS, topic.partitions.map(|count| count.to_string())),
         ("replicas", topic.replicas.map(|count| count.to_string())),
     ];
     let numbers = numbers.into_iter().filter_map(|(what, to)| to.map(|to| (what.to_string(), to)));
     let settings = topic.config.iter().map(|(name, value)| (name.clone(), value.clone()));
-    numbers.chain(settings).map(|(what, to)| Change { what, from: None, to: Some(to) }).collect()
+    numbers.chain(settings).map(|(what, to)| Change { name: what, from: None, to: Some(to) }).collect()
 }
 
 /// Prints a topic's result on one line, followed by a diff in a dry run.
@@ -167,5 +167,5 @@ fn difference(changes: &[Change]) -> String {
     let line = |sign: char, what: &str, value: &Option<String>| {
         value.as_ref().map_or_else(String::new, |value| format!("  {sign} {what}: {value}\n"))
     };
-    changes.iter().map(|c| line('-', &c.what, &c.from) + &line('+', &c.what, &c.to)).collect()
+    changes.iter().map(|c| line('-', &c.name, &c.from) + &line('+', &c.name, &c.to)).collect()
 }

@@ -198,7 +198,7 @@ fn begin(search: Search, spans: BTreeMap<i32, Range<i64>>) -> Response {
         Form::Csv => Response::stream(CSV, receiver).with("Content-Disposition", file("csv")),
     };
     crate::panics::spawn(async move {
-        if form == Form::Csv && lines.send(csv::HEAD.into()).await.is_err() {
+        if form == Form::Csv && lines.send(csv::HEADER_ROW.into()).await.is_err() {
             return;
         }
         let searched = tokio::select! {

@@ -75,7 +75,7 @@ struct Decoded {
 
 impl<'d> Decoder<'d> {
     pub(super) fn new(topic: &str, schemas: Option<ReadableSchemas<'d>>, max_bytes: usize) -> Decoder<'d> {
-        Decoder { coordinator: Coordinator::of_topic(topic), schemas, max_bytes }
+        Decoder { coordinator: Coordinator::for_topic(topic), schemas, max_bytes }
     }
 
     /// Decodes a record's key and value. `None` means null.

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use protocol::records::{ControlType, Record};
 use readable::csv::{Cell, Row};
-use readable::{Filter, Sought};
+use readable::{Filter, FilterInput};
 use serde_json::{Value, json};
 
 use super::payload::{Decoder, Payload, Text, View};
@@ -123,7 +123,7 @@ impl Wanted {
         }
         let Some(filter) = &self.filter else { return true };
         let headers: Vec<_> = found.headers().collect();
-        let sought = Sought {
+        let sought = FilterInput {
             key: found.key.as_ref().map(Payload::part),
             value: found.value.as_ref().map(Payload::part),
             headers: headers

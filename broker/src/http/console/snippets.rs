@@ -2,7 +2,7 @@
 
 use protocol::ErrorCode;
 use serde_json::{Value, json};
-use snippets::{Access, Login, Snippet};
+use snippets::{ClientAuthn, ConnectionSettings, Snippet};
 use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
 
 use super::Problem;
@@ -42,15 +42,21 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
             // Users from a listener's JAAS config can authenticate there only with PLAIN.
             let is_of_plain = user.is_some_and(|user| sasl.plain_users.contains_key(user));
             let names = sasl.mechanisms.iter().map(|mechanism| mechanism.name());
-            let mechanism = if is_of_plain { Some("PLAIN") } else { snippets::mechanism(names) };
-            mechanism.map(|mechanism| Login::Password { mechanism, user })
+            let mechanism = if is_of_plain { Some("PLAIN") } else { snippets::strongest_mechanism(names) };
+            mechanism.map(|mechanism| ClientAuthn::Password { mechanism, user })
         }
-        None if tls.as_ref().is_some_and(|tls| tls.requires_client_certificate()) => Some(Login::Certificate),
-        None => Some(Login::Nothing),
+        None if tls.as_ref().is_some_and(|tls| tls.requires_client_certificate()) => Some(ClientAuthn::Certificate),
+        None => Some(ClientAuthn::None),
     };
     let snippets = login.map_or_else(Vec::new, |login| {
         let has_tls = matches!(listener.security.protocol, Ssl | SaslSsl);
-        snippets::all(&Access { brokers: &brokers, has_tls, login, authority: authority.as_deref(), topic })
+        snippets::all(&ConnectionSettings {
+            brokers: &brokers,
+            has_tls,
+            authn: login,
+            ca_pem: authority.as_deref(),
+            topic,
+        })
     });
     let told = |Snippet { name, title, file, text }: Snippet| json!({ "name": name, "title": title, "file": file, "text": text });
     let listeners = config.listeners.iter().map(|listener| {
@@ -60,9 +66,9 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
         "listener": listener.name,
         "listeners": listeners.collect::<Vec<_>>(),
         "login": login.map(|login| match login {
-            Login::Nothing => "none",
-            Login::Password { .. } => "password",
-            Login::Certificate => "certificate",
+            ClientAuthn::None => "none",
+            ClientAuthn::Password { .. } => "password",
+            ClientAuthn::Certificate => "certificate",
         }),
         "authority": authority,
         "snippets": snippets.into_iter().map(told).collect::<Vec<_>>(),

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 use serde_json::{Number, Value};
 
-use crate::filter::{Condition, Filter, Operator, PartName, Place, Step};
+use crate::filter::{Filter, Operator, PartName, Predicate, Selector, Step};
 use crate::json_text;
 
 /// The maximum path length for large JSON, where each step scans the text. The tree parser has the same depth limit.
@@ -26,7 +26,7 @@ pub struct Part<'a> {
 
 /// A record to test against a filter.
 #[derive(Debug)]
-pub struct Sought<'a> {
+pub struct FilterInput<'a> {
     /// `None` for a null key.
     pub key: Option<Part<'a>>,
     /// `None` for a null value.
@@ -36,7 +36,7 @@ pub struct Sought<'a> {
 }
 
 /// A value selected by a path.
-enum Seen<'s, 'a> {
+enum Selected<'s, 'a> {
     Part(&'s Part<'a>),
     Json(&'s Value),
     /// An array or an object that is too large for a tree.
@@ -59,7 +59,7 @@ impl<'a> Part<'a> {
     }
 
     /// Returns the text, without the quotes that JSON serializers put around a string.
-    fn words(&self) -> &str {
+    fn unquoted_text(&self) -> &str {
         let written = self.decoded.unwrap_or_else(|| self.text());
         let quoted = if written.starts_with('"') { self.json() } else { None };
         quoted.and_then(Value::as_str).unwrap_or(written)
@@ -74,86 +74,88 @@ impl<'a> Part<'a> {
         self.json.get_or_init(|| serde_json::from_slice(small()?).ok()).as_ref()
     }
 
-    fn any_at(&self, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
+    fn any_at(&self, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
         match self.json() {
-            Some(json) => any_in(json, path, is_so),
+            Some(json) => any_in(json, path, test),
             None if path.len() > LARGE_STEPS_MAX || !json_text::is_large(self.json_bytes()) => false,
-            None => json_text::validated(self.json_bytes()).is_some_and(|json| any_in_text(json, path, is_so)),
+            None => json_text::validated(self.json_bytes()).is_some_and(|json| any_in_text(json, path, test)),
         }
     }
 }
 
-impl Sought<'_> {
+impl FilterInput<'_> {
     /// Whether the key, the value or a header value contains `text`.
     pub fn contains(&self, text: &str) -> bool {
         let headers = self.headers.iter().filter_map(|(_, value)| value.as_ref());
         self.key.iter().chain(&self.value).chain(headers).any(|part| part.contains(text))
     }
 
-    /// Whether any value selected by `place` satisfies `is_so`.
-    fn any(&self, place: &Place, is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
-        let of_part = |part: &Option<Part<'_>>| match part {
-            None => place.path.is_empty() && is_so(Seen::Json(&Value::Null)),
-            Some(part) if place.path.is_empty() => is_so(Seen::Part(part)),
-            Some(part) => part.any_at(&place.path, is_so),
+    /// Whether any value selected by `selector` satisfies `test`.
+    fn any(&self, selector: &Selector, test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
+        let test_part = |part: &Option<Part<'_>>| match part {
+            None => selector.path.is_empty() && test(Selected::Json(&Value::Null)),
+            Some(part) if selector.path.is_empty() => test(Selected::Part(part)),
+            Some(part) => part.any_at(&selector.path, test),
         };
-        match &place.part {
-            PartName::Key => of_part(&self.key),
-            PartName::Value => of_part(&self.value),
-            PartName::Header(None) => self.headers.iter().any(|(_, value)| of_part(value)),
-            PartName::Header(Some(name)) => self.headers.iter().any(|(other, value)| other == name && of_part(value)),
+        match &selector.part {
+            PartName::Key => test_part(&self.key),
+            PartName::Value => test_part(&self.value),
+            PartName::Header(None) => self.headers.iter().any(|(_, value)| test_part(value)),
+            PartName::Header(Some(name)) => self.headers.iter().any(|(other, value)| other == name && test_part(value)),
         }
     }
 }
 
-fn any_in(json: &Value, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
-    let Some((step, rest)) = path.split_first() else { return is_so(Seen::Json(json)) };
+fn any_in(json: &Value, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
+    let Some((step, rest)) = path.split_first() else { return test(Selected::Json(json)) };
     match (step, json) {
-        (Step::Name(name), Value::Object(fields)) => fields.get(name).is_some_and(|json| any_in(json, rest, is_so)),
-        (Step::Index(index), Value::Array(items)) => items.get(*index).is_some_and(|json| any_in(json, rest, is_so)),
-        (Step::Each, Value::Array(items)) => items.iter().any(|json| any_in(json, rest, is_so)),
-        (Step::Each, Value::Object(fields)) => fields.values().any(|json| any_in(json, rest, is_so)),
+        (Step::Name(name), Value::Object(fields)) => fields.get(name).is_some_and(|json| any_in(json, rest, test)),
+        (Step::Index(index), Value::Array(items)) => items.get(*index).is_some_and(|json| any_in(json, rest, test)),
+        (Step::Wildcard, Value::Array(items)) => items.iter().any(|json| any_in(json, rest, test)),
+        (Step::Wildcard, Value::Object(fields)) => fields.values().any(|json| any_in(json, rest, test)),
         _ => false,
     }
 }
 
 /// Like [`any_in`], but on valid JSON text. Only sufficiently small parts are parsed into trees.
-fn any_in_text(json: &str, path: &[Step], is_so: &dyn Fn(Seen<'_, '_>) -> bool) -> bool {
+fn any_in_text(json: &str, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
     if !json_text::is_large(json.as_bytes()) {
-        return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, is_so));
+        return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, test));
     }
-    let Some((step, rest)) = path.split_first() else { return is_so(Seen::Large(json)) };
-    let below = |child: json_text::Child<'_>| any_in_text(child.value, rest, is_so);
+    let Some((step, rest)) = path.split_first() else { return test(Selected::Large(json)) };
+    let below = |child: json_text::Child<'_>| any_in_text(child.value, rest, test);
     let mut children = json_text::children(json);
     match step {
         Step::Name(name) => children.filter(|child| child.has_name(name)).last().is_some_and(below),
         Step::Index(index) => json.starts_with('[') && children.nth(*index).is_some_and(below),
-        Step::Each => children.any(below),
+        Step::Wildcard => children.any(below),
     }
 }
 
 impl Filter {
     /// Whether the record satisfies the filter.
-    pub fn matches(&self, record: &Sought<'_>) -> bool {
-        self.0.holds(record)
+    pub fn matches(&self, record: &FilterInput<'_>) -> bool {
+        self.0.evaluate(record)
     }
 }
 
-impl Condition {
-    fn holds(&self, record: &Sought<'_>) -> bool {
+impl Predicate {
+    fn evaluate(&self, record: &FilterInput<'_>) -> bool {
         match self {
-            Condition::All(conditions) => conditions.iter().all(|condition| condition.holds(record)),
-            Condition::Any(conditions) => conditions.iter().any(|condition| condition.holds(record)),
-            Condition::Not(condition) => !condition.holds(record),
-            Condition::Exists(place) => record.any(place, &|seen| !matches!(seen, Seen::Json(Value::Null))),
-            Condition::Compares(place, operator, literal) => {
-                record.any(place, &|seen| seen.compares(*operator, literal))
+            Predicate::All(predicates) => predicates.iter().all(|predicate| predicate.evaluate(record)),
+            Predicate::Any(predicates) => predicates.iter().any(|predicate| predicate.evaluate(record)),
+            Predicate::Not(predicate) => !predicate.evaluate(record),
+            Predicate::Exists(selector) => {
+                record.any(selector, &|selected| !matches!(selected, Selected::Json(Value::Null)))
+            }
+            Predicate::Compares(selector, operator, literal) => {
+                record.any(selector, &|selected| selected.compares(*operator, literal))
             }
         }
     }
 }
 
-impl Seen<'_, '_> {
+impl Selected<'_, '_> {
     fn compares(&self, operator: Operator, literal: &Value) -> bool {
         match operator {
             Operator::Contains => literal.as_str().is_some_and(|text| self.contains(text)),
@@ -167,31 +169,31 @@ impl Seen<'_, '_> {
 
     fn contains(&self, text: &str) -> bool {
         match self {
-            Seen::Part(part) => part.contains(text),
-            Seen::Json(Value::String(found)) => found.contains(text),
-            Seen::Large(json) => json.contains(text),
-            Seen::Json(json) => json.to_string().contains(text),
+            Selected::Part(part) => part.contains(text),
+            Selected::Json(Value::String(found)) => found.contains(text),
+            Selected::Large(json) => json.contains(text),
+            Selected::Json(json) => json.to_string().contains(text),
         }
     }
 
     /// Compares the value with a literal. Returns `None` if they are not comparable.
     fn order(&self, literal: &Value) -> Option<Ordering> {
         match (self, literal) {
-            (Seen::Json(json), _) => order(json, literal),
-            (Seen::Large(_), _) => None,
-            (Seen::Part(part), Value::String(text)) => Some(part.words().cmp(text)),
-            (Seen::Part(part), _) => part.json().and_then(|json| order(json, literal)),
+            (Selected::Json(json), _) => order(json, literal),
+            (Selected::Large(_), _) => None,
+            (Selected::Part(part), Value::String(text)) => Some(part.unquoted_text().cmp(text)),
+            (Selected::Part(part), _) => part.json().and_then(|json| order(json, literal)),
         }
     }
 }
 
 fn order(json: &Value, literal: &Value) -> Option<Ordering> {
     match (json, literal) {
-        (Value::Number(a), Value::Number(b)) => order_of_numbers(a, b),
+        (Value::Number(a), Value::Number(b)) => compare_numbers(a, b),
         (Value::String(a), Value::String(b)) => Some(a.cmp(b)),
         // Protobuf's JSON quotes 64-bit integers, and Avro dates and times are numbers that are displayed as text.
         (Value::String(a), Value::Number(b)) => {
-            order_of_numbers(&a.parse().ok().or_else(|| stored_time(a).map(Number::from))?, b)
+            compare_numbers(&a.parse().ok().or_else(|| stored_time(a).map(Number::from))?, b)
         }
         (a, b) => (a == b).then_some(Ordering::Equal),
     }
@@ -212,7 +214,7 @@ fn stored_time(text: &str) -> Option<i64> {
 }
 
 /// Integers are compared exactly, because ids can exceed the precision of a float.
-fn order_of_numbers(a: &Number, b: &Number) -> Option<Ordering> {
+fn compare_numbers(a: &Number, b: &Number) -> Option<Ordering> {
     match (a.as_i128(), b.as_i128()) {
         (Some(a), Some(b)) => Some(a.cmp(&b)),
         _ => a.as_f64()?.partial_cmp(&b.as_f64()?),
@@ -225,26 +227,26 @@ mod tests {
 
     const VALUE: &str = r#"{"customer":{"id":9007199254740993,"name":"Ada \"A\""},"total":17.0,"items":[{"sku":"A"},{"sku":"B"}],"gone":null}"#;
 
-    fn finds(filter: &str, key: Option<&str>, value: Option<&str>) -> bool {
+    fn is_match(filter: &str, key: Option<&str>, value: Option<&str>) -> bool {
         let part = |text: Option<&'static str>| text.map(|text| Part::new(text.as_bytes(), None));
         let headers =
             vec![("trace".into(), part(Some("abc"))), ("trace".into(), part(Some("7"))), ("none".into(), None)];
         let key = key.map(|text| Part::new(text.as_bytes(), None));
         let value = value.map(|text| Part::new(text.as_bytes(), None));
-        Filter::parse(filter).unwrap().matches(&Sought { key, value, headers })
+        Filter::parse(filter).unwrap().matches(&FilterInput { key, value, headers })
     }
 
     #[test]
     fn avro_dates_and_times_compare_with_text_and_with_their_stored_numbers() {
         let value = r#"{"day":"1970-01-03","at":"2023-11-14T22:13:20.001Z","local":"1969-12-31T23:59:59.999999","time":"00:01:00.500"}"#;
         for filter in ["$.day == 2", "$.at == 1700000000001", "$.at > '2023-11'", "$.local == -1", "$.time == 60500"] {
-            assert!(finds(filter, None, Some(value)), "{filter}");
+            assert!(is_match(filter, None, Some(value)), "{filter}");
         }
-        assert!(!finds("$.at > 1700000000001", None, Some(value)));
+        assert!(!is_match("$.at > 1700000000001", None, Some(value)));
     }
 
     #[test]
-    fn records_are_found_by_what_is_in_them() {
+    fn filters_match_on_key_value_and_headers() {
         for filter in [
             "$.customer.id == 9007199254740993",
             "$.customer.id != 9007199254740992",
@@ -259,7 +261,7 @@ mod tests {
             "headers[*] == 7 && !(headers.* contains 'x')",
             "$.customer.name == 5 || key",
         ] {
-            assert!(finds(filter, Some("k1"), Some(VALUE)), "{filter}");
+            assert!(is_match(filter, Some("k1"), Some(VALUE)), "{filter}");
         }
         for filter in [
             "$.customer.id == 9007199254740992",
@@ -271,7 +273,7 @@ mod tests {
             "key.a == 1",
             "headers.trace == 'ab'",
         ] {
-            assert!(!finds(filter, Some("k1"), Some(VALUE)), "{filter}");
+            assert!(!is_match(filter, Some("k1"), Some(VALUE)), "{filter}");
         }
     }
 
@@ -282,40 +284,40 @@ mod tests {
             format!(r#" {{"id": 6, "items": [ {items} {{"n": 2, "s": "a,]"}} ], "i\u0064": 7, "none": null}} "#);
         assert!(json_text::is_large(value.as_bytes()));
         for filter in ["value.id == 7", "value.items[*].n == 2", r#"value.items[20000].s == "a,]""#, "value.items"] {
-            assert!(finds(filter, None, Some(&value)), "{filter}");
+            assert!(is_match(filter, None, Some(&value)), "{filter}");
         }
         for filter in ["value.id == 6", "value.items[*].n == 3", "value.items[20001]", "value[0]", "value.none"] {
-            assert!(!finds(filter, None, Some(&value)), "{filter}");
+            assert!(!is_match(filter, None, Some(&value)), "{filter}");
         }
-        assert!(!finds("value.id == 7", None, Some(&format!("{value}x"))));
+        assert!(!is_match("value.id == 7", None, Some(&format!("{value}x"))));
     }
 
     #[test]
-    fn keys_are_texts_or_json_and_null_deletes() {
-        assert!(finds("key == '17' && key == 17 && $ == null && !$", Some("17"), None));
-        assert!(finds("key == 'k1'", Some("\"k1\""), None), "as serializers of JSON write it");
-        assert!(!finds("key == null || key == ''", Some("null?"), None));
-        assert!(finds("key == null && !key", None, None));
+    fn keys_match_as_text_or_json_and_tombstones_as_null() {
+        assert!(is_match("key == '17' && key == 17 && $ == null && !$", Some("17"), None));
+        assert!(is_match("key == 'k1'", Some("\"k1\""), None), "as serializers of JSON write it");
+        assert!(!is_match("key == null || key == ''", Some("null?"), None));
+        assert!(is_match("key == null && !key", None, None));
     }
 
     #[test]
-    fn what_a_schema_makes_of_bytes_counts_and_what_stands_there_too() {
+    fn both_decoded_json_and_raw_bytes_are_searched() {
         let value = Part::new(b"\0\0\0\0\x01\x0eAda", Some(r#"{"id":7,"name":"Ada"}"#));
-        let record = Sought { key: None, value: Some(value), headers: Vec::new() };
+        let record = FilterInput { key: None, value: Some(value), headers: Vec::new() };
         assert!(Filter::parse("$.id == 7 && $.name == 'Ada'").unwrap().matches(&record));
         assert!(record.contains("\"name\"") && record.contains("Ada") && !record.contains("Bob"));
     }
 
     #[test]
-    fn what_schemas_have_written_is_compared_as_they_read_it() {
-        let finds = |filter: &str| {
+    fn schema_encoded_values_are_compared_after_decoding() {
+        let is_match = |filter: &str| {
             let key = Some(Part::new(b"\0\0\0\0\x01\x04k1", Some("\"k1\"")));
             let value = Some(Part::new(b"\0\0\0\0\x02\0\x08\x07", Some(r#"{"id":"9007199254740993"}"#)));
-            Filter::parse(filter).unwrap().matches(&Sought { key, value, headers: Vec::new() })
+            Filter::parse(filter).unwrap().matches(&FilterInput { key, value, headers: Vec::new() })
         };
         for filter in ["key == 'k1'", "!(key != 'k1')", "$.id == 9007199254740993", "$.id > 9007199254740992"] {
-            assert!(finds(filter), "{filter}");
+            assert!(is_match(filter), "{filter}");
         }
-        assert!(!finds("$.id == 9007199254740992"));
+        assert!(!is_match("$.id == 9007199254740992"));
     }
 }

@@ -7,17 +7,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use hdrhistogram::Histogram;
 
 use crate::clock::Clock;
-use crate::schedule::Due;
+use crate::schedule::DueBatch;
 
 /// The number of counter shards: enough to avoid lock contention, without a histogram for each of up to 10,000
 /// connections.
 const SHARDS: usize = 16;
 /// Latencies are recorded in microseconds, with three significant digits.
-const DIGITS: u8 = 3;
+const SIGNIFICANT_DIGITS: u8 = 3;
 const NANOS_PER_MICRO: u64 = 1000;
 
 /// The statistics of the producers or of the consumers.
-pub(crate) struct Tally {
+pub(crate) struct StatsCollector {
     clock: Arc<Clock>,
     shards: Vec<Mutex<Shard>>,
     /// The running totals of records and bytes, including the warm-up.
@@ -39,7 +39,7 @@ pub(crate) struct Counts {
     /// The number of failed records or fetches, by reason.
     pub(crate) errors: BTreeMap<String, u64>,
     /// The records resent to a new leader. Their final outcome is counted as well.
-    pub(crate) moved: u64,
+    pub(crate) retried: u64,
     /// For producers, the time from a record's due time to its acknowledgement. For consumers, the fetch round-trip
     /// time.
     pub(crate) latency: Histogram<u64>,
@@ -51,13 +51,13 @@ pub(crate) struct Counts {
 
 impl Default for Counts {
     fn default() -> Counts {
-        let empty = || Histogram::new(DIGITS).expect("three digits are possible");
+        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three digits are possible");
         Counts {
             records: 0,
             bytes: 0,
             requests: 0,
             errors: BTreeMap::new(),
-            moved: 0,
+            retried: 0,
             latency: empty(),
             end_to_end: empty(),
             last_ns: 0,
@@ -74,7 +74,7 @@ impl Counts {
         self.records += other.records;
         self.bytes += other.bytes;
         self.requests += other.requests;
-        self.moved += other.moved;
+        self.retried += other.retried;
         self.last_ns = self.last_ns.max(other.last_ns);
         for (reason, count) in &other.errors {
             *self.errors.entry(reason.clone()).or_default() += count;
@@ -85,15 +85,20 @@ impl Counts {
     }
 }
 
-impl Tally {
-    pub(crate) fn new(clock: &Arc<Clock>) -> Arc<Tally> {
+impl StatsCollector {
+    pub(crate) fn new(clock: &Arc<Clock>) -> Arc<StatsCollector> {
         let shards = (0..SHARDS).map(|_| Mutex::default()).collect();
-        Arc::new(Tally { clock: Arc::clone(clock), shards, records: AtomicU64::new(0), bytes: AtomicU64::new(0) })
+        Arc::new(StatsCollector {
+            clock: Arc::clone(clock),
+            shards,
+            records: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
+        })
     }
 
     /// Returns the meter for the connection with this number.
-    pub(crate) fn meter(self: &Arc<Tally>, number: usize) -> Meter {
-        Meter { tally: Arc::clone(self), shard: number % SHARDS }
+    pub(crate) fn meter(self: &Arc<StatsCollector>, number: usize) -> Meter {
+        Meter { stats: Arc::clone(self), shard: number % SHARDS }
     }
 
     /// Returns the total number of records so far.
@@ -124,44 +129,44 @@ fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
 
 /// The result of a fetch.
 #[derive(Clone, Copy)]
-pub(crate) struct Fetched<'a> {
+pub(crate) struct FetchSample<'a> {
     /// When the request was sent, if known.
     pub(crate) sent: Option<u64>,
     pub(crate) records: u64,
     pub(crate) bytes: u64,
     /// The due times of the records that carry one.
-    pub(crate) times: &'a [u64],
+    pub(crate) due_times: &'a [u64],
 }
 
 /// A connection's handle for recording statistics.
 #[derive(Clone)]
 pub(crate) struct Meter {
-    tally: Arc<Tally>,
+    stats: Arc<StatsCollector>,
     shard: usize,
 }
 
 impl Meter {
     /// Counts a batch that was produced successfully.
-    pub(crate) fn written(&self, due: &Due, bytes: u64, now: u64) {
+    pub(crate) fn record_produced(&self, due: &DueBatch, bytes: u64, now: u64) {
         self.add_total(u64::from(due.count), bytes);
-        self.with(due.counts, |counts| {
+        self.with_counts(due.is_measured, |counts| {
             counts.records += u64::from(due.count);
             counts.bytes += bytes;
             counts.requests += 1;
             counts.last_ns = counts.last_ns.max(now);
             if due.step_ns == 0.0 {
-                let _ = counts.latency.record_n(micros(due.first_ns, now), u64::from(due.count));
+                let _ = counts.latency.record_n(micros_between(due.first_ns, now), u64::from(due.count));
             } else {
                 for time in due.times() {
-                    let _ = counts.latency.record(micros(time, now));
+                    let _ = counts.latency.record(micros_between(time, now));
                 }
             }
         });
     }
 
     /// Counts a batch that failed.
-    pub(crate) fn refused(&self, due: &Due, reason: &str, now: u64) {
-        self.with(due.counts, |counts| {
+    pub(crate) fn record_failed(&self, due: &DueBatch, reason: &str, now: u64) {
+        self.with_counts(due.is_measured, |counts| {
             counts.requests += 1;
             counts.last_ns = counts.last_ns.max(now);
             *counts.errors.entry(reason.to_owned()).or_default() += u64::from(due.count);
@@ -169,25 +174,25 @@ impl Meter {
     }
 
     /// Counts a batch that is resent because of a leader change.
-    pub(crate) fn moved(&self, due: &Due) {
-        self.with(due.counts, |counts| counts.moved += u64::from(due.count));
+    pub(crate) fn record_retried(&self, due: &DueBatch) {
+        self.with_counts(due.is_measured, |counts| counts.retried += u64::from(due.count));
     }
 
     /// Counts a fetch. A record with a due time is measured if it was due after the warm-up. Other records are
     /// measured if they arrive after the warm-up.
-    pub(crate) fn fetched(&self, fetch: &Fetched<'_>, now: u64) {
-        let Fetched { sent, records, bytes, times } = *fetch;
+    pub(crate) fn record_fetch(&self, fetch: &FetchSample<'_>, now: u64) {
+        let FetchSample { sent, records, bytes, due_times } = *fetch;
         self.add_total(records, bytes);
-        let clock = &self.tally.clock;
-        let is_late = clock.counts(now);
-        let counted = match times {
-            [] if is_late => records,
+        let clock = &self.stats.clock;
+        let is_past_warmup = clock.is_measured(now);
+        let counted = match due_times {
+            [] if is_past_warmup => records,
             [] => 0,
-            times => times.iter().filter(|time| clock.counts(**time)).count() as u64,
+            due_times => due_times.iter().filter(|time| clock.is_measured(**time)).count() as u64,
         };
         let counted_bytes =
             (u128::from(bytes) * u128::from(counted)).checked_div(u128::from(records)).unwrap_or(0) as u64;
-        let mut shard = lock(&self.tally.shards[self.shard]);
+        let mut shard = lock(&self.stats.shards[self.shard]);
         let Shard { warmup, measured } = &mut *shard;
         warmup.records += records - counted;
         warmup.bytes += bytes - counted_bytes;
@@ -196,33 +201,35 @@ impl Meter {
         if counted > 0 {
             measured.last_ns = measured.last_ns.max(now);
         }
-        for time in times.iter().filter(|time| clock.counts(**time)) {
-            let _ = measured.end_to_end.record(micros(*time, now));
+        for time in due_times.iter().filter(|time| clock.is_measured(**time)) {
+            let _ = measured.end_to_end.record(micros_between(*time, now));
         }
-        let answered = if is_late { measured } else { warmup };
-        answered.requests += 1;
+        let request_counts = if is_past_warmup { measured } else { warmup };
+        request_counts.requests += 1;
         if let Some(sent) = sent {
-            let _ = answered.latency.record(micros(sent, now));
+            let _ = request_counts.latency.record(micros_between(sent, now));
         }
     }
 
     /// Counts a failed fetch or a partition error in a fetch.
-    pub(crate) fn fetch_failed(&self, reason: &str, now: u64) {
-        self.with(self.tally.clock.counts(now), |counts| *counts.errors.entry(reason.to_owned()).or_default() += 1);
+    pub(crate) fn record_fetch_error(&self, reason: &str, now: u64) {
+        self.with_counts(self.stats.clock.is_measured(now), |counts| {
+            *counts.errors.entry(reason.to_owned()).or_default() += 1
+        });
     }
 
     fn add_total(&self, records: u64, bytes: u64) {
-        self.tally.records.fetch_add(records, Ordering::Relaxed);
-        self.tally.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.stats.records.fetch_add(records, Ordering::Relaxed);
+        self.stats.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    fn with(&self, counts: bool, work: impl FnOnce(&mut Counts)) {
-        let mut shard = lock(&self.tally.shards[self.shard]);
-        work(if counts { &mut shard.measured } else { &mut shard.warmup });
+    fn with_counts(&self, is_measured: bool, work: impl FnOnce(&mut Counts)) {
+        let mut shard = lock(&self.stats.shards[self.shard]);
+        work(if is_measured { &mut shard.measured } else { &mut shard.warmup });
     }
 }
 
-fn micros(from: u64, to: u64) -> u64 {
+fn micros_between(from: u64, to: u64) -> u64 {
     to.saturating_sub(from) / NANOS_PER_MICRO
 }
 
@@ -231,19 +238,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_refused_is_no_success_and_the_warm_up_does_not_count() {
+    fn failed_and_warm_up_records_are_not_measured() {
         let clock = Arc::new(Clock::new());
-        let tally = Tally::new(&clock);
-        let meter = tally.meter(17);
-        let due = |counts| Due { first_ns: 0, step_ns: 1e6, count: 3, counts };
-        meter.written(&due(false), 30, 5_000_000);
-        meter.written(&due(true), 30, 5_000_000);
-        meter.refused(&due(true), "MESSAGE_TOO_LARGE", 6_000_000);
-        let (warmup, measured) = tally.drain();
+        let stats = StatsCollector::new(&clock);
+        let meter = stats.meter(17);
+        let due = |counts| DueBatch { first_ns: 0, step_ns: 1e6, count: 3, is_measured: counts };
+        meter.record_produced(&due(false), 30, 5_000_000);
+        meter.record_produced(&due(true), 30, 5_000_000);
+        meter.record_failed(&due(true), "MESSAGE_TOO_LARGE", 6_000_000);
+        let (warmup, measured) = stats.drain();
         assert_eq!((warmup.records, measured.records, measured.requests), (3, 3, 2));
         assert_eq!((measured.error_count(), measured.errors["MESSAGE_TOO_LARGE"]), (3, 3));
         // The records were due at 0, 1 and 2 ms, and written at 5 ms.
         assert_eq!((measured.latency.min(), measured.latency.max(), measured.latency.len()), (3000, 5003, 3));
-        assert_eq!((tally.records(), tally.bytes(), tally.drain().1.records), (6, 60, 0));
+        assert_eq!((stats.records(), stats.bytes(), stats.drain().1.records), (6, 60, 0));
     }
 }

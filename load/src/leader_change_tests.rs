@@ -22,45 +22,47 @@ use protocol::messages::{
 use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Decoder;
 
-use crate::workload::{Consume, Fetching, Length, Produce, Start, Topics, Values, Workload};
+use crate::workload::{
+    ConsumerSettings, FetchSettings, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
+};
 use crate::{Progress, run};
 
 const PARTITIONS: i32 = 3;
 /// The partition whose leader changes, and the number of requests that the first broker serves before the change.
-const MOVING: i32 = 1;
-const REQUESTS_BEFORE: usize = 40;
+const MOVING_PARTITION: i32 = 1;
+const REQUESTS_BEFORE_MOVE: usize = 40;
 const RECORDS: u64 = 600;
 /// The number of records per partition in the consume test.
 const BACKLOG: i64 = 200;
 
-/// Two mock brokers with one topic. The first leads all partitions until it has served `REQUESTS_BEFORE` requests. The
+/// Two mock brokers with one topic. The first leads all partitions until it has served `REQUESTS_BEFORE_MOVE` requests. The
 /// second then takes over one partition.
-struct Pair {
+struct MockCluster {
     addresses: [SocketAddr; 2],
     served: Mutex<[usize; 2]>,
 }
 
-impl Pair {
-    fn start() -> Arc<Pair> {
+impl MockCluster {
+    fn start() -> Arc<MockCluster> {
         let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let addresses = [0, 1].map(|broker: usize| listeners[broker].local_addr().unwrap());
-        let pair = Arc::new(Pair { addresses, served: Mutex::default() });
+        let cluster = Arc::new(MockCluster { addresses, served: Mutex::default() });
         for (broker, listener) in listeners.into_iter().enumerate() {
-            let pair = Arc::clone(&pair);
+            let cluster = Arc::clone(&cluster);
             std::thread::spawn(move || {
                 for stream in listener.incoming() {
-                    let pair = Arc::clone(&pair);
-                    std::thread::spawn(move || while pair.serve(broker, stream.as_ref().unwrap()).is_some() {});
+                    let cluster = Arc::clone(&cluster);
+                    std::thread::spawn(move || while cluster.serve(broker, stream.as_ref().unwrap()).is_some() {});
                 }
             });
         }
-        pair
+        cluster
     }
 
     /// Returns a partition's leader, which depends on the number of Produce and Fetch requests served.
     fn leader(&self, partition: i32) -> usize {
-        let has_moved = self.served.lock().unwrap()[0] >= REQUESTS_BEFORE;
-        usize::from(partition == MOVING && has_moved)
+        let has_moved = self.served.lock().unwrap()[0] >= REQUESTS_BEFORE_MOVE;
+        usize::from(partition == MOVING_PARTITION && has_moved)
     }
 
     fn code(&self, broker: usize, partition: i32) -> ErrorCode {
@@ -74,7 +76,7 @@ impl Pair {
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
         stream.read_exact(&mut frame).ok()?;
         let (header, body) = RequestHeader::decode(Bytes::from(frame)).unwrap();
-        let answer = match header.api_key {
+        let response = match header.api_key {
             ApiVersionsRequest::KEY => encode::<ApiVersionsRequest>(&header, &versions()),
             MetadataRequest::KEY => encode::<MetadataRequest>(&header, &self.metadata()),
             ListOffsetsRequest::KEY => encode::<ListOffsetsRequest>(&header, &list_offsets(&decode(&header, body))),
@@ -82,7 +84,7 @@ impl Pair {
             FetchRequest::KEY => encode::<FetchRequest>(&header, &self.fetch(broker, &decode(&header, body))),
             other => panic!("nobody asks for {other}"),
         };
-        stream.write_all(&answer).ok()
+        stream.write_all(&response).ok()
     }
 
     fn metadata(&self) -> MetadataResponse {
@@ -150,9 +152,9 @@ fn versions() -> ApiVersionsResponse {
 
 fn list_offsets(request: &ListOffsetsRequest) -> ListOffsetsResponse {
     const EARLIEST: i64 = -2;
-    let partition = |asked: &protocol::messages::list_offsets::ListOffsetsPartition| ListOffsetsPartitionResponse {
-        partition_index: asked.partition_index,
-        offset: if asked.timestamp == EARLIEST { 0 } else { BACKLOG },
+    let partition = |requested: &protocol::messages::list_offsets::ListOffsetsPartition| ListOffsetsPartitionResponse {
+        partition_index: requested.partition_index,
+        offset: if requested.timestamp == EARLIEST { 0 } else { BACKLOG },
         ..Default::default()
     };
     let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
@@ -172,15 +174,15 @@ fn encode<R: Request>(header: &RequestHeader, response: &R::Response) -> Vec<u8>
     encode_response(R::KEY, version, header.correlation_id, response).concat()
 }
 
-fn workload(produce: Option<Produce>, consume: Option<Consume>, length: Length) -> Workload {
+fn workload(produce: Option<ProducerSettings>, consume: Option<ConsumerSettings>, length: RunLength) -> Workload {
     let topics = Topics { names: vec!["t".into()], create: None, keep: true };
     Workload { topics, produce, consume, warmup: Duration::ZERO, length }
 }
 
 #[tokio::test]
-async fn what_the_old_leader_refuses_is_written_to_the_new_one() {
-    let pair = Pair::start();
-    let produce = Produce {
+async fn records_rejected_by_old_leader_are_resent_to_new_leader() {
+    let cluster = MockCluster::start();
+    let produce = ProducerSettings {
         connections: 1,
         values: Values::random(100, 1.0),
         keys: 0,
@@ -194,35 +196,35 @@ async fn what_the_old_leader_refuses_is_written_to_the_new_one() {
         in_flight: 5,
         pre_encoded: true,
     };
-    let workload = workload(Some(produce), None, Length::Records(RECORDS));
+    let workload = workload(Some(produce), None, RunLength::Records(RECORDS));
     let mut report = |_: &Progress| ();
     let never = std::future::pending();
-    let summary = run(&pair.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
+    let summary = run(&cluster.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
     let side = summary.produced.unwrap();
     assert_eq!((side.records, side.error_count()), (RECORDS, 0), "{:?}", side.errors);
-    let served = *pair.served.lock().unwrap();
+    let served = *cluster.served.lock().unwrap();
     assert!(side.moved > 0 && served[1] > 100, "{} moved, {served:?} served", side.moved);
     // The latency of the rejected records includes the wait for the new leader.
     assert!(side.latency.max > 50.0, "{:?}", side.latency);
 }
 
 #[tokio::test]
-async fn what_the_old_leader_no_longer_has_is_read_from_the_new_one() {
-    let pair = Pair::start();
-    let consume = Consume {
+async fn consumer_follows_partition_to_new_leader() {
+    let cluster = MockCluster::start();
+    let consume = ConsumerSettings {
         groups: 1,
         consumers: 1,
-        start: Start::Earliest,
-        joined: false,
-        fetching: Fetching::default(),
-        after_bytes: 0,
+        start: StartPosition::Earliest,
+        joins_group: false,
+        fetching: FetchSettings::default(),
+        backlog_bytes: 0,
         repeats: false,
     };
-    let workload = workload(None, Some(consume), Length::Everything);
+    let workload = workload(None, Some(consume), RunLength::Everything);
     let mut report = |_: &Progress| ();
     let never = std::future::pending();
-    let summary = run(&pair.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
+    let summary = run(&cluster.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
     let side = summary.consumed.unwrap();
     assert_eq!((side.records, side.error_count()), (3 * BACKLOG as u64, 0), "{:?}", side.errors);
-    assert!(pair.served.lock().unwrap()[1] > 100);
+    assert!(cluster.served.lock().unwrap()[1] > 100);
 }

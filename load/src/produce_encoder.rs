@@ -11,23 +11,23 @@ use protocol::records::{BatchBuilder, Codec, patch};
 use protocol::wire::Records;
 
 use crate::CLIENT_ID;
-use crate::payload::{Keys, Payloads};
-use crate::schedule::Due;
+use crate::payload::{Keys, ValuePool};
+use crate::schedule::DueBatch;
 
 /// The broker-side timeout of a Produce request, as in Kafka's producer.
 const TIMEOUT_MS: i32 = 30_000;
 /// The position of the correlation ID in a frame, after the length, API key and API version.
-const CORRELATION_AT: usize = 8;
+const CORRELATION_ID_POSITION: usize = 8;
 
 /// The producer ID and epoch of an idempotent producer (KIP-98).
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Identity {
+pub(crate) struct ProducerIdAndEpoch {
     pub(crate) producer_id: i64,
     pub(crate) epoch: i16,
 }
 
 /// The settings shared by all requests on a connection.
-pub(crate) struct Form {
+pub(crate) struct ProduceSettings {
     pub(crate) topic: Arc<TopicMetadata>,
     pub(crate) version: i16,
     pub(crate) acks: i16,
@@ -37,12 +37,12 @@ pub(crate) struct Form {
 
 /// A connection's request encoder. One buffer is enough, because the next request is encoded only after the previous
 /// one has been written.
-pub(crate) struct Frames {
-    form: Form,
+pub(crate) struct ProduceEncoder {
+    settings: ProduceSettings,
     partitions: Vec<i32>,
-    payloads: Payloads,
+    payloads: ValuePool,
     keys: Option<Keys>,
-    identity: Option<Identity>,
+    producer: Option<ProducerIdAndEpoch>,
     /// The next sequence number of each partition.
     sequences: Vec<i32>,
     frame: Vec<u8>,
@@ -55,17 +55,31 @@ struct Template {
     count: u32,
     partition_at: usize,
     batch_at: usize,
-    stamps: Vec<usize>,
+    due_time_positions: Vec<usize>,
 }
 
-impl Frames {
-    pub(crate) fn new(form: Form, partitions: Vec<i32>, payloads: Payloads, keys: Option<Keys>) -> Frames {
+impl ProduceEncoder {
+    pub(crate) fn new(
+        settings: ProduceSettings,
+        partitions: Vec<i32>,
+        payloads: ValuePool,
+        keys: Option<Keys>,
+    ) -> ProduceEncoder {
         let sequences = vec![0; partitions.len()];
-        Frames { form, partitions, payloads, keys, identity: None, sequences, frame: Vec::new(), template: None }
+        ProduceEncoder {
+            settings,
+            partitions,
+            payloads,
+            keys,
+            producer: None,
+            sequences,
+            frame: Vec::new(),
+            template: None,
+        }
     }
 
     pub(crate) fn topic(&self) -> &str {
-        &self.form.topic.name
+        &self.settings.topic.name
     }
 
     pub(crate) fn partitions(&self) -> &[i32] {
@@ -73,32 +87,32 @@ impl Frames {
     }
 
     pub(crate) fn version(&self) -> i16 {
-        self.form.version
+        self.settings.version
     }
 
     /// Returns whether requests get responses, which is the case unless `acks=0`.
-    pub(crate) fn is_answered(&self) -> bool {
-        self.form.acks != 0
+    pub(crate) fn expects_response(&self) -> bool {
+        self.settings.acks != 0
     }
 
     /// Sets the producer ID and epoch, and restarts the sequence numbers at 0.
-    pub(crate) fn identify(&mut self, identity: Identity) {
-        self.identity = Some(identity);
+    pub(crate) fn set_producer_id(&mut self, producer: ProducerIdAndEpoch) {
+        self.producer = Some(producer);
         self.sequences.fill(0);
         self.template = None;
     }
 
-    /// Encodes a request with the `due` records for the partition at index `place`.
-    pub(crate) fn make(&mut self, place: usize, due: &Due, correlation_id: i32) {
-        let sequence = self.sequences[place];
+    /// Encodes a request with the `due` records for the partition at index `partition_index`.
+    pub(crate) fn encode(&mut self, partition_index: usize, due: &DueBatch, correlation_id: i32) {
+        let sequence = self.sequences[partition_index];
         if self.template.as_ref().is_none_or(|template| template.count != due.count) {
-            self.build(place, due, sequence);
+            self.build(partition_index, due, sequence);
         } else {
-            self.patch(place, due, sequence);
+            self.patch(partition_index, due, sequence);
         }
-        self.frame[CORRELATION_AT..CORRELATION_AT + 4].copy_from_slice(&correlation_id.to_be_bytes());
-        if self.identity.is_some() {
-            self.sequences[place] = sequence_after(sequence, due.count);
+        self.frame[CORRELATION_ID_POSITION..CORRELATION_ID_POSITION + 4].copy_from_slice(&correlation_id.to_be_bytes());
+        if self.producer.is_some() {
+            self.sequences[partition_index] = sequence_after(sequence, due.count);
         }
     }
 
@@ -106,28 +120,29 @@ impl Frames {
         &self.frame
     }
 
-    fn build(&mut self, place: usize, due: &Due, sequence: i32) {
-        let mut builder = BatchBuilder::new(0).codec(self.form.codec, None);
-        if let Some(identity) = self.identity {
-            builder = builder.producer(identity.producer_id, identity.epoch, sequence);
+    fn build(&mut self, partition_index: usize, due: &DueBatch, sequence: i32) {
+        let mut builder = BatchBuilder::new(0).codec(self.settings.codec, None);
+        if let Some(producer) = self.producer {
+            builder = builder.producer(producer.producer_id, producer.epoch, sequence);
         }
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
         for time in due.times() {
-            let key = self.keys.as_mut().and_then(|keys| keys.next(place));
+            let key = self.keys.as_mut().and_then(|keys| keys.next(partition_index));
             builder.append(timestamp_ms, key, Some(self.payloads.next(time)), &[]);
         }
         let batch = builder.build().freeze();
-        self.write_frame(place, batch.clone());
-        self.template = self.form.is_pre_encoded.then(|| self.template(due.count, &batch));
+        self.write_frame(partition_index, batch.clone());
+        self.template = self.settings.is_pre_encoded.then(|| self.template(due.count, &batch));
     }
 
-    fn write_frame(&mut self, place: usize, batch: Bytes) {
-        let data = PartitionProduceData { index: self.partitions[place], records: Some(Records::from(batch)) };
-        let topic = &self.form.topic;
+    fn write_frame(&mut self, partition_index: usize, batch: Bytes) {
+        let data =
+            PartitionProduceData { index: self.partitions[partition_index], records: Some(Records::from(batch)) };
+        let topic = &self.settings.topic;
         let request = ProduceRequest {
             transactional_id: None,
-            acks: self.form.acks,
+            acks: self.settings.acks,
             timeout_ms: TIMEOUT_MS,
             topic_data: vec![TopicProduceData {
                 name: topic.name.to_string(),
@@ -136,7 +151,7 @@ impl Frames {
             }],
         };
         self.frame.clear();
-        for chunk in encode_request(&request, self.form.version, 0, Some(CLIENT_ID)) {
+        for chunk in encode_request(&request, self.settings.version, 0, Some(CLIENT_ID)) {
             self.frame.extend_from_slice(&chunk);
         }
     }
@@ -147,27 +162,27 @@ impl Frames {
         let end = ends.into_iter().find(|end| self.frame[..*end].ends_with(batch)).expect("the batch is in its frame");
         let batch_at = end - batch.len();
         let size_bytes = if ends[0] == end { 4 } else { uvarint_bytes(batch.len() + 1) };
-        let mut stamps = Vec::new();
-        if let Some(mark) = self.payloads.mark() {
-            let found = self.frame.windows(mark.len()).enumerate().filter(|(_, window)| *window == mark);
-            stamps.extend(found.map(|(at, _)| at + mark.len()));
+        let mut due_time_positions = Vec::new();
+        if let Some(run_marker) = self.payloads.run_marker() {
+            let found = self.frame.windows(run_marker.len()).enumerate().filter(|(_, window)| *window == run_marker);
+            due_time_positions.extend(found.map(|(at, _)| at + run_marker.len()));
         }
-        Template { count, partition_at: batch_at - size_bytes - 4, batch_at, stamps }
+        Template { count, partition_at: batch_at - size_bytes - 4, batch_at, due_time_positions }
     }
 
-    fn patch(&mut self, place: usize, due: &Due, sequence: i32) {
+    fn patch(&mut self, partition_index: usize, due: &DueBatch, sequence: i32) {
         let Some(template) = &self.template else { return };
         let frame = &mut self.frame;
         let at = template.partition_at;
-        frame[at..at + 4].copy_from_slice(&self.partitions[place].to_be_bytes());
-        for (at, time) in template.stamps.iter().zip(due.times()) {
+        frame[at..at + 4].copy_from_slice(&self.partitions[partition_index].to_be_bytes());
+        for (at, time) in template.due_time_positions.iter().zip(due.times()) {
             frame[*at..at + 8].copy_from_slice(&time.to_be_bytes());
         }
-        let is_numbered = self.identity.is_some();
-        if is_numbered {
+        let is_idempotent = self.producer.is_some();
+        if is_idempotent {
             patch::set_base_sequence(&mut frame[template.batch_at..], sequence);
         }
-        if is_numbered || !template.stamps.is_empty() {
+        if is_idempotent || !template.due_time_positions.is_empty() {
             patch::renew_crc(&mut frame[template.batch_at..]);
         }
     }
@@ -192,21 +207,21 @@ mod tests {
     use protocol::wire::Decoder;
 
     use super::*;
-    use crate::payload::due_of;
+    use crate::payload::parse_due_time;
     use crate::workload::Values;
 
-    const MARK: [u8; 8] = *b"this-run";
+    const RUN_MARKER: [u8; 8] = *b"this-run";
 
-    fn frames(version: i16, codec: Codec, is_pre_encoded: bool, mark: Option<[u8; 8]>) -> Frames {
+    fn encoder(version: i16, codec: Codec, is_pre_encoded: bool, run_marker: Option<[u8; 8]>) -> ProduceEncoder {
         let topic =
             TopicMetadata { name: "t".into(), id: protocol::Uuid::ZERO, is_internal: false, partitions: vec![] };
-        let form = Form { topic: Arc::new(topic), version, acks: 1, codec, is_pre_encoded };
+        let settings = ProduceSettings { topic: Arc::new(topic), version, acks: 1, codec, is_pre_encoded };
         let values = Values::random(100, 1.0);
-        Frames::new(form, vec![0, 7, 300], Payloads::new(&values, 1, mark), None)
+        ProduceEncoder::new(settings, vec![0, 7, 300], ValuePool::new(&values, 1, run_marker), None)
     }
 
-    fn due(first_ns: u64, count: u32) -> Due {
-        Due { first_ns, step_ns: 10.0, count, counts: true }
+    fn due(first_ns: u64, count: u32) -> DueBatch {
+        DueBatch { first_ns, step_ns: 10.0, count, is_measured: true }
     }
 
     /// Decodes a frame into its correlation ID, partition, base sequence and values.
@@ -226,39 +241,42 @@ mod tests {
     }
 
     #[test]
-    fn a_patched_request_says_what_a_new_one_would() {
+    fn patched_request_equals_a_newly_encoded_one() {
         for version in [3, 8, 9, 12, 13] {
             for is_pre_encoded in [false, true] {
-                let mut frames = frames(version, Codec::None, is_pre_encoded, Some(MARK));
-                frames.identify(Identity { producer_id: 5, epoch: 1 });
+                let mut encoder = encoder(version, Codec::None, is_pre_encoded, Some(RUN_MARKER));
+                encoder.set_producer_id(ProducerIdAndEpoch { producer_id: 5, epoch: 1 });
                 // Change the record count, then return to the original count.
                 let wanted = [(0, 3), (2, 3), (1, 3), (2, 1), (2, 1), (0, 3)];
                 let mut next = [0; 3];
-                for (correlation_id, (place, count)) in (40..).zip(wanted) {
-                    frames.make(place, &due(1000 * correlation_id as u64, count), correlation_id);
-                    let (id, partition, sequence, values) = read(frames.bytes(), version);
-                    assert_eq!((id, partition, sequence), (correlation_id, [0, 7, 300][place], next[place]));
-                    let times: Vec<_> = values.iter().map(|value| due_of(value, MARK).unwrap()).collect();
+                for (correlation_id, (partition_index, count)) in (40..).zip(wanted) {
+                    encoder.encode(partition_index, &due(1000 * correlation_id as u64, count), correlation_id);
+                    let (id, partition, sequence, values) = read(encoder.bytes(), version);
+                    assert_eq!(
+                        (id, partition, sequence),
+                        (correlation_id, [0, 7, 300][partition_index], next[partition_index])
+                    );
+                    let times: Vec<_> = values.iter().map(|value| parse_due_time(value, RUN_MARKER).unwrap()).collect();
                     let expected: Vec<_> = due(1000 * correlation_id as u64, count).times().collect();
                     assert_eq!((times, values[0].len()), (expected, 100), "version {version}");
-                    next[place] += count as i32;
+                    next[partition_index] += count as i32;
                 }
             }
         }
     }
 
     #[test]
-    fn a_compressed_batch_is_sent_again_as_it_is() {
-        let mut frames = frames(13, Codec::Zstd, true, None);
-        frames.make(0, &due(0, 50), 1);
-        let (_, _, _, first) = read(frames.bytes(), 13);
-        frames.make(1, &due(0, 50), 2);
-        let (id, partition, _, second) = read(frames.bytes(), 13);
+    fn compressed_batch_is_resent_unchanged() {
+        let mut encoder = encoder(13, Codec::Zstd, true, None);
+        encoder.encode(0, &due(0, 50), 1);
+        let (_, _, _, first) = read(encoder.bytes(), 13);
+        encoder.encode(1, &due(0, 50), 2);
+        let (id, partition, _, second) = read(encoder.bytes(), 13);
         assert_eq!((id, partition, first == second), (2, 7, true));
     }
 
     #[test]
-    fn sizes_of_numbers() {
+    fn uvarint_sizes_and_sequence_wraparound() {
         assert_eq!([0, 127, 128, 16_383, 16_384, 2_097_152].map(uvarint_bytes), [1, 1, 2, 2, 3, 4]);
         assert_eq!(sequence_after(i32::MAX, 1), 0);
     }
