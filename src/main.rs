@@ -32,9 +32,9 @@ fn main() -> ExitCode {
     broker::abort_on_panic();
     broker::set_allocator_purge(purge_allocator);
     match cli::parse() {
-        Invocation::Broker { config, set } => broker::run(ConfigInput::of_process(set, config)),
+        Invocation::Broker { config, set } => broker::run(ConfigInput::from_process(set, config)),
         Invocation::Healthcheck { address, config } => {
-            broker::healthcheck(address.as_deref(), &ConfigInput::of_process(Vec::new(), config))
+            broker::healthcheck(address.as_deref(), &ConfigInput::from_process(Vec::new(), config))
         }
         Invocation::Tool(tool) => cli::run(tool, broker_settings),
         Invocation::Face(call) => cli::run_face(&call, broker_settings),
@@ -54,5 +54,5 @@ fn purge_allocator() {
 
 /// Loads the broker's settings for the tools that need them.
 fn broker_settings(file: Option<PathBuf>) -> Result<BTreeMap<String, String>, String> {
-    ConfigInput::of_process(Vec::new(), file).settings().map_err(|error| error.to_string())
+    ConfigInput::from_process(Vec::new(), file).settings().map_err(|error| error.to_string())
 }

@@ -46,13 +46,17 @@ fn requests(criterion: &mut Criterion) {
 
     let mut group = criterion.benchmark_group("request");
     let versions = encode(&ApiVersionsRequest::default(), 0);
-    group.bench_function("ApiVersions", |bencher| bencher.iter(|| client.ask(&versions)));
-    let one = produce(0, 1);
-    group.bench_function(BenchmarkId::new("Produce", "1 KB, acks=1"), |bencher| bencher.iter(|| client.ask(&one)));
+    group.bench_function("ApiVersions", |bencher| bencher.iter(|| client.round_trip(&versions)));
+    let produce_request = produce(0, 1);
+    group.bench_function(BenchmarkId::new("Produce", "1 KB, acks=1"), |bencher| {
+        bencher.iter(|| client.round_trip(&produce_request))
+    });
     // The batch gets its own partition, so it stays at the end of the log.
-    client.ask(&produce(1, 1));
+    client.round_trip(&produce(1, 1));
     let fetch = fetch(1);
-    group.bench_function(BenchmarkId::new("Fetch", "1 KB at the end"), |bencher| bencher.iter(|| client.ask(&fetch)));
+    group.bench_function(BenchmarkId::new("Fetch", "1 KB at the end"), |bencher| {
+        bencher.iter(|| client.round_trip(&fetch))
+    });
     group.finish();
     runtime.block_on(running.stop()).unwrap();
 }
@@ -88,29 +92,29 @@ fn fetch(partition: i32) -> Bytes {
 
 struct Client {
     stream: TcpStream,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl Client {
     fn connect(address: SocketAddr) -> Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
-        Client { stream, answer: vec![0; 1 << 20] }
+        Client { stream, response: vec![0; 1 << 20] }
     }
 
     /// Sends a request, waits for the response and returns its size in bytes.
-    fn ask(&mut self, request: &[u8]) -> usize {
+    fn round_trip(&mut self, request: &[u8]) -> usize {
         self.stream.write_all(request).unwrap();
         let mut size = [0; 4];
         self.stream.read_exact(&mut size).unwrap();
         let size = u32::from_be_bytes(size) as usize;
-        self.stream.read_exact(&mut self.answer[..size]).unwrap();
+        self.stream.read_exact(&mut self.response[..size]).unwrap();
         size
     }
 
     fn call<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
-        let size = self.ask(&encode(request, version));
-        let mut decoder = Decoder::new(Bytes::copy_from_slice(&self.answer[..size]));
+        let size = self.round_trip(&encode(request, version));
+        let mut decoder = Decoder::new(Bytes::copy_from_slice(&self.response[..size]));
         skip_response_header(R::KEY, version, &mut decoder).unwrap();
         R::Response::decode(&mut decoder, version).unwrap()
     }

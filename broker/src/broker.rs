@@ -5,59 +5,61 @@ use std::sync::Arc;
 use arc_swap::Guard;
 use state::cluster::Image;
 
-use crate::access::Access;
+use crate::authn::Authenticators;
+use crate::authz::AccessControl;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
 use crate::conversion::Conversions;
-use crate::coordinator::{Groups, Transactions};
+use crate::coordinator::{GroupCoordinators, TransactionCoordinators};
 use crate::fetch_session::SessionCache;
-use crate::login::Logins;
 use crate::memory::{ByteBudget, Memory};
 use crate::partition::Partitions;
-use crate::quota::{Connections, Quotas};
+use crate::quota::{ConnectionLimiter, Quotas};
 use crate::replication::FollowerSessions;
 use crate::schema_registry::SchemaRegistry;
 use crate::telemetry::Telemetry;
 
 /// Unauthenticated clients get an additional budget: the request budget divided by this, capped at
-/// `STRANGERS_MAX_BYTES`.
-const STRANGERS_SHARE: usize = 16;
-const STRANGERS_MAX_BYTES: usize = 16 << 20;
+/// `UNAUTHENTICATED_BUDGET_MAX_BYTES`.
+const UNAUTHENTICATED_BUDGET_DIVISOR: usize = 16;
+const UNAUTHENTICATED_BUDGET_MAX_BYTES: usize = 16 << 20;
 
 /// The state shared by request handlers and HTTP endpoints.
 pub(crate) struct Broker {
     clock: Clock,
     cluster: Arc<Cluster>,
-    groups: Arc<Groups>,
-    transactions: Arc<Transactions>,
+    groups: Arc<GroupCoordinators>,
+    transactions: Arc<TransactionCoordinators>,
     schema_registry: SchemaRegistry,
-    sessions: SessionCache,
-    followers: FollowerSessions,
+    fetch_sessions: SessionCache,
+    follower_sessions: FollowerSessions,
     conversions: Conversions,
-    connections: Connections,
-    logins: Arc<Logins>,
-    stranger_budget: Arc<ByteBudget>,
+    connections: ConnectionLimiter,
+    authn: Arc<Authenticators>,
+    unauthenticated_budget: Arc<ByteBudget>,
 }
 
 impl Broker {
     /// `session_seed` seeds the ids of follower fetch sessions.
-    pub(crate) fn new(cluster: Arc<Cluster>, logins: Arc<Logins>, session_seed: u32) -> Broker {
+    pub(crate) fn new(cluster: Arc<Cluster>, authn: Arc<Authenticators>, session_seed: u32) -> Broker {
         let clock = *cluster.partitions().clock();
         let config = Arc::clone(&cluster.config());
-        let groups = Groups::new(Arc::clone(&cluster), clock);
+        let groups = GroupCoordinators::new(Arc::clone(&cluster), clock);
         Broker {
             clock,
-            transactions: Transactions::new(Arc::clone(&cluster), Arc::clone(&groups), clock),
+            transactions: TransactionCoordinators::new(Arc::clone(&cluster), Arc::clone(&groups), clock),
             schema_registry: SchemaRegistry::new(Arc::clone(&cluster), Arc::clone(&groups)),
             groups,
             cluster,
-            sessions: SessionCache::new(config.fetch_session_slots, config.limits.shares.fetch_session_bytes),
-            followers: FollowerSessions::new(session_seed),
+            fetch_sessions: SessionCache::new(config.fetch_session_slots, config.limits.shares.fetch_session_bytes),
+            follower_sessions: FollowerSessions::new(session_seed),
             conversions: Conversions::new(&config.limits),
-            connections: Connections::default(),
-            logins,
-            stranger_budget: ByteBudget::new((config.limits.request_bytes / STRANGERS_SHARE).min(STRANGERS_MAX_BYTES)),
+            connections: ConnectionLimiter::default(),
+            authn,
+            unauthenticated_budget: ByteBudget::new(
+                (config.limits.request_bytes / UNAUTHENTICATED_BUDGET_DIVISOR).min(UNAUTHENTICATED_BUDGET_MAX_BYTES),
+            ),
         }
     }
 
@@ -87,11 +89,11 @@ impl Broker {
         self.cluster.partitions()
     }
 
-    pub(crate) fn groups(&self) -> &Arc<Groups> {
+    pub(crate) fn groups(&self) -> &Arc<GroupCoordinators> {
         &self.groups
     }
 
-    pub(crate) fn transactions(&self) -> &Arc<Transactions> {
+    pub(crate) fn transactions(&self) -> &Arc<TransactionCoordinators> {
         &self.transactions
     }
 
@@ -99,13 +101,13 @@ impl Broker {
         &self.schema_registry
     }
 
-    pub(crate) fn sessions(&self) -> &SessionCache {
-        &self.sessions
+    pub(crate) fn fetch_sessions(&self) -> &SessionCache {
+        &self.fetch_sessions
     }
 
     /// The fetch sessions of followers.
-    pub(crate) fn followers(&self) -> &FollowerSessions {
-        &self.followers
+    pub(crate) fn follower_sessions(&self) -> &FollowerSessions {
+        &self.follower_sessions
     }
 
     pub(crate) fn memory(&self) -> &Arc<Memory> {
@@ -117,25 +119,25 @@ impl Broker {
     }
 
     /// The request budget of unauthenticated clients. It is separate so that they cannot delay other clients.
-    pub(crate) fn stranger_budget(&self) -> &Arc<ByteBudget> {
-        &self.stranger_budget
+    pub(crate) fn unauthenticated_budget(&self) -> &Arc<ByteBudget> {
+        &self.unauthenticated_budget
     }
 
     pub(crate) fn conversions(&self) -> &Conversions {
         &self.conversions
     }
 
-    pub(crate) fn connections(&self) -> &Connections {
+    pub(crate) fn connections(&self) -> &ConnectionLimiter {
         &self.connections
     }
 
     /// Client authentication.
-    pub(crate) fn logins(&self) -> &Arc<Logins> {
-        &self.logins
+    pub(crate) fn authn(&self) -> &Arc<Authenticators> {
+        &self.authn
     }
 
     /// Authorization.
-    pub(crate) fn access(&self) -> &Access {
+    pub(crate) fn authorizer(&self) -> &AccessControl {
         self.cluster.access()
     }
 

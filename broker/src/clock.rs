@@ -6,7 +6,7 @@ use state::machine::Now;
 use tokio::time::{Duration, Instant};
 
 /// The largest forward jump between two readings that is trusted immediately.
-const GAIN_MAX_MS: i64 = 10 * 60 * 1000;
+const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
 /// How long a larger jump must persist before expiry uses the new time. An operator may still correct the clock.
 const PROBATION_MS: u64 = 60 * 60 * 1000;
 
@@ -41,39 +41,39 @@ impl Clock {
 /// The wall-clock time used for expiry. A forward jump could delete all data at once, so a jump is trusted only after
 /// it has persisted for `PROBATION_MS`.
 #[derive(Debug)]
-pub(crate) struct Age {
+pub(crate) struct ExpiryClock {
     /// The trusted offset of the wall clock from the monotonic clock.
-    ahead_ms: i64,
+    wall_offset_ms: i64,
     /// The monotonic time at which the current untrusted jump was first seen.
-    doubted_since_ms: Option<u64>,
+    untrusted_since_ms: Option<u64>,
 }
 
-impl Age {
+impl ExpiryClock {
     /// Assumes that the wall clock was correct at startup.
-    pub(crate) fn new(clock: &Clock) -> Age {
-        Age { ahead_ms: clock.origin_wall_ms, doubted_since_ms: None }
+    pub(crate) fn new(clock: &Clock) -> ExpiryClock {
+        ExpiryClock { wall_offset_ms: clock.origin_wall_ms, untrusted_since_ms: None }
     }
 
     /// Returns the time to use for expiry when the clock reads `now`.
     pub(crate) fn at(&mut self, now: Now) -> Now {
-        let gain_ms = ahead_ms(now).saturating_sub(self.ahead_ms);
-        if gain_ms > GAIN_MAX_MS {
-            let since_ms = *self.doubted_since_ms.get_or_insert(now.monotonic_ms);
+        let jump_ms = wall_offset_ms(now).saturating_sub(self.wall_offset_ms);
+        if jump_ms > TRUSTED_JUMP_MAX_MS {
+            let since_ms = *self.untrusted_since_ms.get_or_insert(now.monotonic_ms);
             if now.monotonic_ms.saturating_sub(since_ms) < PROBATION_MS {
-                return Now { wall_ms: now.wall_ms - gain_ms, ..now };
+                return Now { wall_ms: now.wall_ms - jump_ms, ..now };
             }
         }
-        (self.ahead_ms, self.doubted_since_ms) = (ahead_ms(now), None);
+        (self.wall_offset_ms, self.untrusted_since_ms) = (wall_offset_ms(now), None);
         now
     }
 
     /// Whether the clock has jumped forward and is not trusted yet.
-    pub(crate) fn is_doubted(&self) -> bool {
-        self.doubted_since_ms.is_some()
+    pub(crate) fn has_untrusted_jump(&self) -> bool {
+        self.untrusted_since_ms.is_some()
     }
 }
 
-fn ahead_ms(now: Now) -> i64 {
+fn wall_offset_ms(now: Now) -> i64 {
     now.wall_ms.saturating_sub_unsigned(now.monotonic_ms)
 }
 
@@ -87,12 +87,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_jumps_ahead_is_believed_after_an_hour() {
+    fn forward_clock_jump_is_trusted_after_an_hour() {
         const DAY_MS: i64 = 24 * 60 * 60 * 1000;
         let real = |monotonic_ms: u64| 1000 * DAY_MS + monotonic_ms as i64;
-        let mut age = Age::new(&Clock { origin: Instant::now(), origin_wall_ms: real(0) });
-        let mut at = |monotonic_ms: u64, wrong_ms: i64| {
-            age.at(Now { monotonic_ms, wall_ms: real(monotonic_ms) + wrong_ms }).wall_ms - real(monotonic_ms)
+        let mut expiry_clock = ExpiryClock::new(&Clock { origin: Instant::now(), origin_wall_ms: real(0) });
+        let mut at = |monotonic_ms: u64, skew_ms: i64| {
+            expiry_clock.at(Now { monotonic_ms, wall_ms: real(monotonic_ms) + skew_ms }).wall_ms - real(monotonic_ms)
         };
         assert_eq!(at(1000, 500), 500, "clocks are set now and then");
         assert_eq!((at(2000, DAY_MS), at(3000, 2 * DAY_MS)), (500, 500));

@@ -11,59 +11,59 @@ use state::acl::{Operation, Resource, ResourceType};
 use state::cluster::Topic;
 use tokio::task::JoinSet;
 
-use crate::access::Caller;
+use crate::authn::{Authenticator, SaslSession};
+use crate::authz::Caller;
 use crate::broker::Broker;
-use crate::cluster::PEER_CLIENT_ID;
+use crate::cluster::PEER_CLIENT_ID_PREFIX;
 use crate::config::Listener;
-use crate::instruments::{ClientLatency, Connected};
-use crate::login::{Door, Session};
+use crate::instruments::{ClientLatency, OpenConnectionGuard};
 use crate::principal::Principal;
-use crate::quota::{Account, Client, Mute};
+use crate::quota::{Mute, QuotaAccount, QuotaClient};
 use crate::telemetry;
 
 /// The longest client id, software name or software version that a connection keeps.
-const KEPT_NAME_MAX_BYTES: usize = 512;
+const CLIENT_NAME_MAX_BYTES: usize = 512;
 
 /// A type-erased deferred response.
-type Waits<R> = Pin<Box<dyn Future<Output = R> + Send>>;
+type ResponseFuture<R> = Pin<Box<dyn Future<Output = R> + Send>>;
 
 /// The outcome of a handler that may defer its response.
-pub(crate) enum Later<R, W = Waits<R>> {
+pub(crate) enum HandlerOutcome<R, W = ResponseFuture<R>> {
     /// Respond immediately.
-    Now(R),
+    Respond(R),
     /// The request's effects are ordered; the response follows when the future resolves.
-    Wait(W),
+    Deferred(W),
     /// Respond and close the connection, because authentication failed.
-    Last(R),
+    RespondAndClose(R),
     /// Send no response (Produce with acks=0).
-    Silent,
+    NoResponse,
     /// Close the connection. This is the only way to report a failure to a client that expects no response.
     Close,
 }
 
-impl<R> Later<R> {
+impl<R> HandlerOutcome<R> {
     /// Defers the response until `future` resolves.
-    pub(crate) fn wait(future: impl Future<Output = R> + Send + 'static) -> Later<R> {
-        Later::Wait(Box::pin(future))
+    pub(crate) fn defer(future: impl Future<Output = R> + Send + 'static) -> HandlerOutcome<R> {
+        HandlerOutcome::Deferred(Box::pin(future))
     }
 }
 
-impl<R: Default + Send + 'static> Later<R> {
-    /// Like `wait`, but starts `work` now, regardless of earlier pending responses. Closing the connection cancels it.
-    pub(crate) fn begin(work: impl Future<Output = R> + Send + 'static) -> Later<R> {
-        let mut begun = JoinSet::new();
-        begun.spawn(work);
+impl<R: Default + Send + 'static> HandlerOutcome<R> {
+    /// Like `defer`, but starts `work` now, regardless of earlier pending responses. Closing the connection cancels it.
+    pub(crate) fn spawn(work: impl Future<Output = R> + Send + 'static) -> HandlerOutcome<R> {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(work);
         // The panic hook has already reported any panic.
-        Later::wait(async move { begun.join_next().await.and_then(Result::ok).unwrap_or_default() })
+        HandlerOutcome::defer(async move { tasks.join_next().await.and_then(Result::ok).unwrap_or_default() })
     }
 }
 
 /// The result of a handler that usually completes synchronously.
-pub(crate) enum Handled<R, F> {
+pub(crate) enum HandlerStart<R, F> {
     /// The request's effects are ordered.
-    Known(Later<R>),
+    Ready(HandlerOutcome<R>),
     /// The request's effects are ordered once the future resolves.
-    Going(F),
+    Pending(F),
 }
 
 /// The state of a client connection.
@@ -77,72 +77,72 @@ pub(crate) struct ConnectionInfo {
     /// The TLS SNI name, if the client sent one.
     server_name: OnceLock<String>,
     /// The listener's authenticator.
-    pub(crate) door: Arc<Door>,
+    pub(crate) authenticator: Arc<Authenticator>,
     /// The SASL session; `None` if the listener does not require SASL.
-    pub(crate) session: Option<Box<Session>>,
+    pub(crate) session: Option<Box<SaslSession>>,
     /// The client software name and version from ApiVersions (KIP-511).
     software: OnceLock<(String, String)>,
     /// Counts this connection in the listener's metrics.
-    pub(crate) counted: Connected,
+    pub(crate) metrics: OpenConnectionGuard,
     /// The first client id seen on this connection. Clients rarely change it.
     pub(crate) client_id: OnceLock<Arc<str>>,
     /// Produce latency metrics, set on the first Produce request.
-    pub(crate) producer: OnceLock<Arc<ClientLatency>>,
+    pub(crate) produce_latency: OnceLock<Arc<ClientLatency>>,
     /// The deadline until which the connection is throttled.
-    pub(crate) mute: Arc<Mute>,
+    pub(crate) throttle: Arc<Mute>,
     /// The first client instance id seen in a telemetry request (KIP-714).
     client_instance_id: OnceLock<Uuid>,
 }
 
 impl ConnectionInfo {
     /// Creates the state of a newly accepted connection.
-    pub(crate) fn new(peer: SocketAddr, local: SocketAddr, door: &Arc<Door>) -> ConnectionInfo {
-        let listener = Arc::clone(door.listener());
+    pub(crate) fn new(peer: SocketAddr, local: SocketAddr, authenticator: &Arc<Authenticator>) -> ConnectionInfo {
+        let listener = Arc::clone(authenticator.listener());
         ConnectionInfo {
             peer,
             local,
-            counted: Connected::to(&listener.name),
+            metrics: OpenConnectionGuard::new(&listener.name),
             listener,
             principal: OnceLock::new(),
             server_name: OnceLock::new(),
-            door: Arc::clone(door),
-            session: door.session(peer).map(Box::new),
+            authenticator: Arc::clone(authenticator),
+            session: authenticator.session(peer).map(Box::new),
             software: OnceLock::new(),
             client_id: OnceLock::new(),
-            producer: OnceLock::new(),
-            mute: Arc::default(),
+            produce_latency: OnceLock::new(),
+            throttle: Arc::default(),
             client_instance_id: OnceLock::new(),
         }
     }
 
     pub(crate) fn principal(&self) -> &Principal {
-        self.principal.get().unwrap_or_else(|| Principal::nobody())
+        self.principal.get().unwrap_or_else(|| Principal::shared_anonymous())
     }
 
     /// Whether the client must authenticate and has not done so yet.
-    pub(crate) fn is_stranger(&self) -> bool {
-        self.session.as_ref().is_some_and(|session| !session.has_begun())
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| !session.has_authenticated())
     }
 
     /// Records the SNI name, which the client verifies against certificates.
-    pub(crate) fn came_to(&self, name: &str) {
+    pub(crate) fn set_sni_name(&self, name: &str) {
         let _ = self.server_name.set(name.to_owned());
     }
 
     /// Records the authenticated principal. It never changes for the life of the connection.
-    pub(crate) fn is_of(&self, principal: Principal) {
+    pub(crate) fn set_principal(&self, principal: Principal) {
         let _ = self.principal.set(principal);
     }
 
     /// Records the client's software name and version. Only the first call has an effect.
-    pub(crate) fn comes_from(&self, name: String, version: String) {
-        self.counted.comes_from(&name, &version);
-        let kept = |text: &str| text[..text.floor_char_boundary(KEPT_NAME_MAX_BYTES)].to_owned();
-        let _ = self.software.set((kept(&name), kept(&version)));
+    pub(crate) fn set_software(&self, name: String, version: String) {
+        self.metrics.set_software(&name, &version);
+        let truncate = |text: &str| text[..text.floor_char_boundary(CLIENT_NAME_MAX_BYTES)].to_owned();
+        let _ = self.software.set((truncate(&name), truncate(&version)));
     }
 
     /// Records the client's telemetry instance id. The instance is removed when this connection closes.
-    pub(crate) fn pushes_as(&self, client_instance_id: Uuid) {
+    pub(crate) fn set_client_instance_id(&self, client_instance_id: Uuid) {
         // A proxy may carry several instances on one connection; the others expire when idle.
         let _ = self.client_instance_id.set(client_instance_id);
     }
@@ -154,7 +154,7 @@ impl ConnectionInfo {
 }
 
 /// A partition's leader and its advertised endpoint.
-pub(crate) struct Leader {
+pub(crate) struct LeaderEndpoint {
     pub(crate) id: i32,
     pub(crate) epoch: i32,
     pub(crate) host: String,
@@ -189,7 +189,7 @@ impl Context {
         request_bytes: usize,
     ) -> Context {
         let client_id = header.client_id.unwrap_or_default();
-        if client_id.len() <= KEPT_NAME_MAX_BYTES {
+        if client_id.len() <= CLIENT_NAME_MAX_BYTES {
             connection.client_id.get_or_init(|| Arc::clone(&client_id));
         }
         Context {
@@ -211,44 +211,45 @@ impl Context {
     }
 
     /// Authorizes an operation and logs a denial.
-    pub(crate) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let access = self.broker.access();
-        access.is_open() || access.may(self.caller(), operation, resource)
+    pub(crate) fn authorize(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let authorizer = self.broker.authorizer();
+        authorizer.is_disabled() || authorizer.authorize(self.caller(), operation, resource)
     }
 
-    /// Like `may`, but does not log a denial. Used to filter listings.
-    pub(crate) fn may_see(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let access = self.broker.access();
-        access.is_open() || access.may_see(self.caller(), operation, resource)
+    /// Like `authorize`, but does not log a denial. Used to filter listings.
+    pub(crate) fn authorize_quietly(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        let authorizer = self.broker.authorizer();
+        authorizer.is_disabled() || authorizer.authorize_quietly(self.caller(), operation, resource)
     }
 
     /// Whether the client may perform `operation` on at least one resource of type `kind`.
-    pub(crate) fn may_with_any(&self, operation: Operation, kind: ResourceType) -> bool {
-        let access = self.broker.access();
-        access.is_open() || access.may_with_any(self.caller(), operation, kind)
+    pub(crate) fn authorize_by_resource_type(&self, operation: Operation, kind: ResourceType) -> bool {
+        let authorizer = self.broker.authorizer();
+        authorizer.is_disabled() || authorizer.authorize_by_resource_type(self.caller(), operation, kind)
     }
 
-    /// Returns the authorized operations as a bit field, if the client `asked` for them (KIP-430).
-    pub(crate) fn operations(&self, asked: bool, resource: Resource<'_>) -> i32 {
-        const NOT_ASKED: i32 = i32::MIN;
-        if asked { self.broker.access().operations(self.caller(), resource) } else { NOT_ASKED }
+    /// Returns the authorized operations as a bit field, if the client requested them (KIP-430).
+    pub(crate) fn authorized_operations(&self, requested: bool, resource: Resource<'_>) -> i32 {
+        const NOT_REQUESTED: i32 = i32::MIN;
+        if requested { self.broker.authorizer().operations(self.caller(), resource) } else { NOT_REQUESTED }
     }
 
     /// Returns the client's quota account, or `None` cheaply if no quotas exist. Authentication requests are exempt.
-    pub(crate) fn account(&self) -> Option<Account> {
+    pub(crate) fn quota_account(&self) -> Option<QuotaAccount> {
         let client = || {
             let user = Arc::clone(self.connection.principal().shared_name());
-            Client { user, client_id: Arc::clone(&self.client_id) }
+            QuotaClient { user, client_id: Arc::clone(&self.client_id) }
         };
-        let account = Account::of(self.broker.quotas(), client, self.broker.clock(), &self.connection.mute);
+        let quota_account =
+            QuotaAccount::if_active(self.broker.quotas(), client, self.broker.clock(), &self.connection.throttle);
         // Inter-broker requests are exempt because clients wait on them.
-        account.filter(|_| !self.connection.is_stranger() && !self.is_from_broker())
+        quota_account.filter(|_| !self.connection.is_unauthenticated() && !self.is_from_broker())
     }
 
     /// The produce latency metrics for this client id.
-    pub(crate) fn producer(&self) -> Arc<ClientLatency> {
+    pub(crate) fn produce_latency(&self) -> Arc<ClientLatency> {
         // Cached, because clients do not change their id on a connection.
-        Arc::clone(self.connection.producer.get_or_init(|| ClientLatency::of(&self.client_id)))
+        Arc::clone(self.connection.produce_latency.get_or_init(|| ClientLatency::for_client(&self.client_id)))
     }
 
     /// The client attributes that telemetry subscriptions match on.
@@ -262,25 +263,25 @@ impl Context {
     }
 
     /// Returns the current leader, for a client with a stale leader or epoch (KIP-951). `None` if there is no leader.
-    pub(crate) fn leader_of(&self, topic: &Topic, partition: i32) -> Option<Leader> {
+    pub(crate) fn current_leader(&self, topic: &Topic, partition: i32) -> Option<LeaderEndpoint> {
         let state = topic.partition(partition)?;
-        let (host, port) = self.endpoint_of(state.leader)?;
+        let (host, port) = self.advertised_endpoint(state.leader)?;
         let rack = self.broker.image().broker(state.leader).and_then(|broker| broker.rack.clone());
-        Some(Leader { id: state.leader, epoch: state.leader_epoch, host, port, rack })
+        Some(LeaderEndpoint { id: state.leader, epoch: state.leader_epoch, host, port, rack })
     }
 
     /// Whether the request comes from another broker. Any client can claim a broker's client id, so this also requires
     /// `ClusterAction`.
     pub(crate) fn is_from_broker(&self) -> bool {
-        let id = self.client_id.strip_prefix(PEER_CLIENT_ID).and_then(|id| id.parse::<i32>().ok());
+        let id = self.client_id.strip_prefix(PEER_CLIENT_ID_PREFIX).and_then(|id| id.parse::<i32>().ok());
         id.is_some_and(|id| id != self.broker.node_id() && self.broker.image().broker(id).is_some())
-            && self.may_see(Operation::ClusterAction, Resource::CLUSTER)
+            && self.authorize_quietly(Operation::ClusterAction, Resource::CLUSTER)
     }
 
-    /// Like `leader_of`, but `None` if this broker is the leader. A not-leader error that names this broker as leader
+    /// Like `current_leader`, but `None` if this broker is the leader. A not-leader error that names this broker as leader
     /// would make the client retry forever.
-    pub(crate) fn other_leader_of(&self, topic: &Topic, partition: i32) -> Option<Leader> {
-        self.leader_of(topic, partition).filter(|leader| leader.id != self.broker.node_id())
+    pub(crate) fn remote_leader(&self, topic: &Topic, partition: i32) -> Option<LeaderEndpoint> {
+        self.current_leader(topic, partition).filter(|leader| leader.id != self.broker.node_id())
     }
 
     /// Where the client connects from, as Kafka prints it: `/192.0.2.1`.
@@ -290,15 +291,16 @@ impl Context {
 
     /// Returns a broker's advertised endpoint. If this broker advertises none, returns the name or address that the
     /// client connected to.
-    pub(crate) fn endpoint_of(&self, broker_id: i32) -> Option<(String, u16)> {
+    pub(crate) fn advertised_endpoint(&self, broker_id: i32) -> Option<(String, u16)> {
         let (broker, connection) = (&self.broker, &self.connection);
         if broker_id == broker.node_id() {
             // Use the current configuration, because advertised listeners can change at runtime.
             let config = broker.config();
             let listener = config.listeners.iter().find(|listener| listener.name == connection.listener.name);
             let address = || connection.local.ip().to_canonical().to_string();
-            let came_by = || (connection.server_name.get().cloned().unwrap_or_else(address), connection.local.port());
-            return Some(listener.and_then(|listener| listener.advertised.clone()).unwrap_or_else(came_by));
+            let connected_endpoint =
+                || (connection.server_name.get().cloned().unwrap_or_else(address), connection.local.port());
+            return Some(listener.and_then(|listener| listener.advertised.clone()).unwrap_or_else(connected_endpoint));
         }
         let image = broker.image();
         let listener = image.broker(broker_id)?.listener(&connection.listener.name)?;

@@ -12,19 +12,19 @@ pub(crate) type PartitionError = ReadError;
 
 /// Why an append was rejected.
 #[derive(Debug)]
-pub(crate) enum AppendRefusal {
+pub(crate) enum AppendRejection {
     /// The remaining disk space is reserved for operations that free space.
-    NearlyFull,
+    DiskNearlyFull,
     /// The ISR is smaller than `min.insync.replicas` and the request has acks=all.
     NotEnoughReplicas,
     /// The log rejected the append.
     Log(AppendError),
 }
 
-impl AppendRefusal {
+impl AppendRejection {
     /// Whether the log has no open transaction for the records.
     pub(crate) fn is_invalid_txn_state(&self) -> bool {
-        matches!(self, AppendRefusal::Log(AppendError::InvalidTxnState { .. }))
+        matches!(self, AppendRejection::Log(AppendError::InvalidTxnState { .. }))
     }
 }
 
@@ -48,17 +48,17 @@ impl AppendFailure {
 }
 
 /// Converts a rejected append to the producer's error, and logs failures that need an operator.
-pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) -> AppendFailure {
-    let error = match refusal {
+pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejection) -> AppendFailure {
+    let error = match rejection {
         // Clients treat this as retriable: they refresh metadata and retry until there is space.
-        AppendRefusal::NearlyFull => {
+        AppendRejection::DiskNearlyFull => {
             return AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, "the broker's disk is nearly full");
         }
-        AppendRefusal::NotEnoughReplicas => {
+        AppendRejection::NotEnoughReplicas => {
             let message = "the ISR is smaller than min.insync.replicas";
             return AppendFailure::new(ErrorCode::NOT_ENOUGH_REPLICAS, message);
         }
-        AppendRefusal::Log(error) => error,
+        AppendRejection::Log(error) => error,
     };
     let code = match error {
         AppendError::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
@@ -91,9 +91,9 @@ pub(crate) fn append_failure(partition: &impl Display, refusal: &AppendRefusal) 
     }
     let records = match error {
         AppendError::InvalidRecord { records, .. } | AppendError::InvalidTimestamp { records, .. } => {
-            let one =
+            let to_record_error =
                 |record: &RecordError| (i32::try_from(record.index).unwrap_or(i32::MAX), Some(record.reason.clone()));
-            records.iter().map(one).collect()
+            records.iter().map(to_record_error).collect()
         }
         _ => Vec::new(),
     };

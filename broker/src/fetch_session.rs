@@ -13,7 +13,7 @@ use protocol::ErrorCode;
 use crate::instruments::Counter;
 use crate::memory::{ByteBudget, BytePermit};
 use crate::mutex::lock;
-use crate::partition::{TopicKey, Wanted};
+use crate::partition::{FetchTarget, TopicKey};
 
 /// The session id of a sessionless request or response.
 pub(crate) const NO_SESSION: i32 = 0;
@@ -34,89 +34,90 @@ fn cached_bytes(topic: &TopicKey) -> usize {
 
 /// The parts of a partition's fetch result that a session compares with the previous response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct PartitionSummary {
     pub(crate) high_watermark: i64,
     pub(crate) log_start_offset: i64,
     pub(crate) has_records: bool,
     /// Set for an error or a diverging epoch, which is always included in the response.
-    pub(crate) must_tell: bool,
+    pub(crate) must_include: bool,
 }
 
-struct Cached {
-    wanted: Wanted,
+struct CachedPartition {
+    target: FetchTarget,
     high_watermark: i64,
     log_start_offset: i64,
 }
 
 /// The state of one session.
-struct Session {
+struct FetchSession {
     next_epoch: i32,
     by_id: bool,
     last_used: Instant,
     /// Partitions in response order. A partition that returned data moves to the end, so that none starves.
-    ordered: BTreeMap<u64, Cached>,
-    places: BTreeMap<(TopicKey, i32), u64>,
-    next_place: u64,
+    ordered: BTreeMap<u64, CachedPartition>,
+    positions: BTreeMap<(TopicKey, i32), u64>,
+    next_position: u64,
     /// The sum of [`cached_bytes`], which `permit` covers.
     bytes: usize,
     permit: BytePermit,
 }
 
-impl Session {
-    fn new(by_id: bool, wanted: &[Wanted], permit: BytePermit) -> Session {
-        let mut session = Session {
+impl FetchSession {
+    fn new(by_id: bool, wanted: &[FetchTarget], permit: BytePermit) -> FetchSession {
+        let mut session = FetchSession {
             next_epoch: 1,
             by_id,
             last_used: Instant::now(),
             ordered: BTreeMap::new(),
-            places: BTreeMap::new(),
-            next_place: 0,
+            positions: BTreeMap::new(),
+            next_position: 0,
             bytes: 0,
             permit,
         };
-        wanted.iter().for_each(|wanted| session.want(wanted.clone()));
+        wanted.iter().for_each(|wanted| session.upsert(wanted.clone()));
         session
     }
 
-    fn want(&mut self, wanted: Wanted) {
-        let key = (wanted.topic.clone(), wanted.partition);
-        match self.places.get(&key).and_then(|place| self.ordered.get_mut(place)) {
-            Some(cached) => cached.wanted = wanted,
+    fn upsert(&mut self, target: FetchTarget) {
+        let key = (target.topic.clone(), target.partition);
+        match self.positions.get(&key).and_then(|position| self.ordered.get_mut(position)) {
+            Some(cached) => cached.target = target,
             None => {
-                self.bytes += cached_bytes(&wanted.topic);
-                self.append(key, Cached { wanted, high_watermark: -1, log_start_offset: -1 });
+                self.bytes += cached_bytes(&target.topic);
+                self.append(key, CachedPartition { target, high_watermark: -1, log_start_offset: -1 });
             }
         }
     }
 
-    fn append(&mut self, key: (TopicKey, i32), cached: Cached) {
-        self.places.insert(key, self.next_place);
-        self.ordered.insert(self.next_place, cached);
-        self.next_place += 1;
+    fn append(&mut self, key: (TopicKey, i32), cached: CachedPartition) {
+        self.positions.insert(key, self.next_position);
+        self.ordered.insert(self.next_position, cached);
+        self.next_position += 1;
     }
 
     fn forget(&mut self, topic: &TopicKey, partition: i32) {
-        if let Some(place) = self.places.remove(&(topic.clone(), partition)) {
-            self.ordered.remove(&place);
+        if let Some(position) = self.positions.remove(&(topic.clone(), partition)) {
+            self.ordered.remove(&position);
             self.bytes -= cached_bytes(topic);
         }
     }
 
     /// Records a partition's result. Returns whether the response must include the partition.
-    fn tell(&mut self, topic: &TopicKey, partition: i32, seen: Seen) -> bool {
+    fn record_result(&mut self, topic: &TopicKey, partition: i32, summary: PartitionSummary) -> bool {
         let key = (topic.clone(), partition);
-        let Some(place) = self.places.get(&key).copied() else { return true };
-        let Some(cached) = self.ordered.get_mut(&place) else { return true };
-        let changed = cached.high_watermark != seen.high_watermark || cached.log_start_offset != seen.log_start_offset;
+        let Some(position) = self.positions.get(&key).copied() else { return true };
+        let Some(cached) = self.ordered.get_mut(&position) else { return true };
+        let changed =
+            cached.high_watermark != summary.high_watermark || cached.log_start_offset != summary.log_start_offset;
         // Resetting the cached value ensures that the first result after an error is sent too.
-        cached.high_watermark = if seen.must_tell { -1 } else { seen.high_watermark };
-        cached.log_start_offset = seen.log_start_offset;
-        if seen.has_records
-            && let Some(cached) = self.ordered.remove(&place)
+        cached.high_watermark = if summary.must_include { -1 } else { summary.high_watermark };
+        cached.log_start_offset = summary.log_start_offset;
+        if summary.has_records
+            && let Some(cached) = self.ordered.remove(&position)
         {
             self.append(key, cached);
         }
-        changed || seen.has_records || seen.must_tell
+        changed || summary.has_records || summary.must_include
     }
 }
 
@@ -125,7 +126,7 @@ pub(crate) struct SessionRequest {
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
     pub(crate) by_id: bool,
-    pub(crate) wanted: Vec<Wanted>,
+    pub(crate) targets: Vec<FetchTarget>,
     pub(crate) forgotten: Vec<(TopicKey, i32)>,
 }
 
@@ -134,22 +135,23 @@ pub(crate) struct FetchPlan {
     /// The id for the response, or [`NO_SESSION`].
     pub(crate) session_id: i32,
     /// Partitions to read, in order.
-    pub(crate) wanted: Vec<Wanted>,
-    session: Option<Arc<Mutex<Session>>>,
+    pub(crate) targets: Vec<FetchTarget>,
+    session: Option<Arc<Mutex<FetchSession>>>,
     incremental: bool,
 }
 
 impl FetchPlan {
     /// Whether the response must include this partition. Call once per partition, in response order.
-    pub(crate) fn tell(&self, topic: &TopicKey, partition: i32, seen: Seen) -> bool {
-        let told = self.session.as_ref().is_none_or(|session| lock(session).tell(topic, partition, seen));
-        told || !self.incremental
+    pub(crate) fn record_result(&self, topic: &TopicKey, partition: i32, summary: PartitionSummary) -> bool {
+        let changed =
+            self.session.as_ref().is_none_or(|session| lock(session).record_result(topic, partition, summary));
+        changed || !self.incremental
     }
 }
 
 /// All sessions of this broker.
 pub(crate) struct SessionCache {
-    sessions: DashMap<i32, Arc<Mutex<Session>>>,
+    sessions: DashMap<i32, Arc<Mutex<FetchSession>>>,
     slots: usize,
     budget: Arc<ByteBudget>,
     /// The number of evicted sessions.
@@ -181,7 +183,7 @@ impl SessionCache {
         match request.epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchPlan { session_id: NO_SESSION, wanted: request.wanted, session: None, incremental: false })
+                Ok(FetchPlan { session_id: NO_SESSION, targets: request.targets, session: None, incremental: false })
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
@@ -192,7 +194,7 @@ impl SessionCache {
     }
 
     /// Returns the session id for an empty, throttled response. An existing session continues; a new one is discarded.
-    pub(crate) fn withhold(&self, plan: &FetchPlan) -> i32 {
+    pub(crate) fn throttled_session_id(&self, plan: &FetchPlan) -> i32 {
         if plan.incremental {
             return plan.session_id;
         }
@@ -202,20 +204,20 @@ impl SessionCache {
 
     fn create(&self, request: SessionRequest) -> FetchPlan {
         let (now, mut permit) = (Instant::now(), BytePermit::empty(Arc::clone(&self.budget)));
-        let bytes = request.wanted.iter().map(|wanted| cached_bytes(&wanted.topic)).sum();
-        let mut has_room = !request.wanted.is_empty() && self.make_room(now);
-        while has_room && !permit.try_grow_to(bytes) {
-            has_room = self.evict_idle(now);
+        let bytes = request.targets.iter().map(|wanted| cached_bytes(&wanted.topic)).sum();
+        let mut has_capacity = !request.targets.is_empty() && self.ensure_free_slot(now);
+        while has_capacity && !permit.try_grow_to(bytes) {
+            has_capacity = self.evict_idle(now);
         }
-        let begin = || self.insert(Session::new(request.by_id, &request.wanted, permit));
-        let (session_id, session) = has_room.then(begin).flatten().unzip();
+        let create_session = || self.insert(FetchSession::new(request.by_id, &request.targets, permit));
+        let (session_id, session) = has_capacity.then(create_session).flatten().unzip();
         let session_id = session_id.unwrap_or(NO_SESSION);
-        FetchPlan { session_id, wanted: request.wanted, session, incremental: false }
+        FetchPlan { session_id, targets: request.targets, session, incremental: false }
     }
 
     /// Stores a session under an unguessable id, because any client that knows the id can close the session. Returns
     /// `None` if the operating system provides no random bytes.
-    fn insert(&self, session: Session) -> Option<(i32, Arc<Mutex<Session>>)> {
+    fn insert(&self, session: FetchSession) -> Option<(i32, Arc<Mutex<FetchSession>>)> {
         let session = Arc::new(Mutex::new(session));
         loop {
             let mut bytes = [0; 4];
@@ -231,7 +233,7 @@ impl SessionCache {
     }
 
     /// Whether a slot is free, after evicting an idle session if necessary.
-    fn make_room(&self, now: Instant) -> bool {
+    fn ensure_free_slot(&self, now: Instant) -> bool {
         self.sessions.len() < self.slots || self.evict_idle(now)
     }
 
@@ -240,9 +242,9 @@ impl SessionCache {
         let oldest = self.sessions.iter().map(|entry| (lock(entry.value()).last_used, *entry.key())).min();
         match oldest {
             Some((last_used, id)) if now.saturating_duration_since(last_used) > EVICTION_AGE => {
-                let is_gone = self.sessions.remove(&id).is_some();
-                self.evictions.add(u64::from(is_gone));
-                is_gone
+                let is_removed = self.sessions.remove(&id).is_some();
+                self.evictions.add(u64::from(is_removed));
+                is_removed
             }
             _ => false,
         }
@@ -255,14 +257,14 @@ impl SessionCache {
         if locked.next_epoch != request.epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
-        let names_topics = !request.wanted.is_empty() || !request.forgotten.is_empty();
-        if names_topics && locked.by_id != request.by_id {
+        let has_topics = !request.targets.is_empty() || !request.forgotten.is_empty();
+        if has_topics && locked.by_id != request.by_id {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         locked.next_epoch = if locked.next_epoch == i32::MAX { 1 } else { locked.next_epoch + 1 };
         locked.last_used = Instant::now();
-        let mut wanted = request.wanted;
-        wanted.drain(..).for_each(|wanted| locked.want(wanted));
+        let mut wanted = request.targets;
+        wanted.drain(..).for_each(|wanted| locked.upsert(wanted));
         request.forgotten.iter().for_each(|(topic, partition)| locked.forget(topic, *partition));
         let bytes = locked.bytes;
         locked.permit.shrink_to(bytes);
@@ -272,14 +274,14 @@ impl SessionCache {
             self.evictions.add(1);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        wanted.extend(locked.ordered.values().map(|cached| cached.wanted.clone()));
+        wanted.extend(locked.ordered.values().map(|cached| cached.target.clone()));
         drop(locked);
         let mut session_id = request.session_id;
         if wanted.is_empty() {
             self.sessions.remove(&session_id);
             session_id = NO_SESSION;
         }
-        Ok(FetchPlan { session_id, wanted, session: Some(session), incremental: true })
+        Ok(FetchPlan { session_id, targets: wanted, session: Some(session), incremental: true })
     }
 }
 
@@ -289,50 +291,57 @@ mod tests {
 
     use super::*;
 
-    fn wanted(partition: i32, fetch_offset: i64) -> Wanted {
+    fn wanted(partition: i32, fetch_offset: i64) -> FetchTarget {
         let topic = TopicKey::Name("t".into());
-        Wanted { topic, partition, fetch_offset, current_leader_epoch: -1, last_fetched_epoch: -1, max_bytes: 1 << 20 }
+        FetchTarget {
+            topic,
+            partition,
+            fetch_offset,
+            current_leader_epoch: -1,
+            last_fetched_epoch: -1,
+            max_bytes: 1 << 20,
+        }
     }
 
-    fn request(session_id: i32, epoch: i32, wanted: Vec<Wanted>) -> SessionRequest {
-        SessionRequest { session_id, epoch, by_id: false, wanted, forgotten: Vec::new() }
+    fn request(session_id: i32, epoch: i32, wanted: Vec<FetchTarget>) -> SessionRequest {
+        SessionRequest { session_id, epoch, by_id: false, targets: wanted, forgotten: Vec::new() }
     }
 
-    fn seen(high_watermark: i64, has_records: bool) -> Seen {
-        Seen { high_watermark, log_start_offset: 0, has_records, must_tell: false }
+    fn summary(high_watermark: i64, has_records: bool) -> PartitionSummary {
+        PartitionSummary { high_watermark, log_start_offset: 0, has_records, must_include: false }
     }
 
     #[test]
-    fn an_incremental_answer_names_only_what_changed() {
+    fn incremental_response_includes_only_changed_partitions() {
         let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
         assert!(full.session_id > 0);
         let topic = TopicKey::Name("t".into());
-        assert!(full.tell(&topic, 0, seen(5, true)) && full.tell(&topic, 1, seen(7, false)));
+        assert!(full.record_result(&topic, 0, summary(5, true)) && full.record_result(&topic, 1, summary(7, false)));
 
         let next = cache.plan(request(full.session_id, 1, vec![wanted(0, 5)])).unwrap();
         // Partition 0 returned data before, so it comes last now.
-        let order: Vec<_> = next.wanted.iter().map(|w| (w.partition, w.fetch_offset)).collect();
+        let order: Vec<_> = next.targets.iter().map(|w| (w.partition, w.fetch_offset)).collect();
         assert_eq!(order, [(1, 0), (0, 5)]);
-        assert!(!next.tell(&topic, 0, seen(5, false)));
-        assert!(next.tell(&topic, 1, seen(8, false)));
+        assert!(!next.record_result(&topic, 0, summary(5, false)));
+        assert!(next.record_result(&topic, 1, summary(8, false)));
     }
 
     #[test]
-    fn an_error_is_told_until_healed() {
+    fn partition_error_is_included_until_it_clears() {
         let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let topic = TopicKey::Name("t".into());
-        full.tell(&topic, 0, seen(5, false));
+        full.record_result(&topic, 0, summary(5, false));
         let next = cache.plan(request(full.session_id, 1, vec![])).unwrap();
-        let broken = Seen { must_tell: true, ..seen(-1, false) };
-        assert!(next.tell(&topic, 0, broken) && next.tell(&topic, 0, broken));
-        assert!(next.tell(&topic, 0, seen(5, false)));
-        assert!(!next.tell(&topic, 0, seen(5, false)));
+        let broken = PartitionSummary { must_include: true, ..summary(-1, false) };
+        assert!(next.record_result(&topic, 0, broken) && next.record_result(&topic, 0, broken));
+        assert!(next.record_result(&topic, 0, summary(5, false)));
+        assert!(!next.record_result(&topic, 0, summary(5, false)));
     }
 
     #[test]
-    fn wrong_ids_and_epochs_are_refused() {
+    fn wrong_session_ids_and_epochs_are_rejected() {
         let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let unknown = cache.plan(request(full.session_id ^ 1, 1, vec![])).err();
@@ -344,16 +353,16 @@ mod tests {
     }
 
     #[test]
-    fn who_knows_some_ids_does_not_know_the_next() {
+    fn session_ids_are_unpredictable() {
         let cache = SessionCache::new(20, 1 << 20);
-        let begin = |_| cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap().session_id;
-        let ids: Vec<i32> = (0..20).map(begin).collect();
+        let create_session = |_| cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap().session_id;
+        let ids: Vec<i32> = (0..20).map(create_session).collect();
         let steps: BTreeSet<i32> = ids.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])).collect();
         assert_eq!(steps.len(), ids.len() - 1, "{ids:?}");
     }
 
     #[test]
-    fn a_full_cache_answers_without_a_session() {
+    fn full_cache_responds_without_a_session() {
         let cache = SessionCache::new(1, 1 << 20);
         let first = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let second = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
@@ -363,25 +372,25 @@ mod tests {
     }
 
     #[test]
-    fn who_is_silent_for_long_gives_way_and_is_counted() {
+    fn idle_session_is_evicted_and_counted() {
         let cache = SessionCache::new(2, 1 << 20);
         cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
         cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         assert_eq!((cache.count(), cache.partition_count()), (2, 3));
         let now = Instant::now();
-        assert!(!cache.make_room(now + EVICTION_AGE / 2));
+        assert!(!cache.ensure_free_slot(now + EVICTION_AGE / 2));
         assert_eq!(cache.evictions.get(), 0);
-        assert!(cache.make_room(now + EVICTION_AGE * 2));
+        assert!(cache.ensure_free_slot(now + EVICTION_AGE * 2));
         assert_eq!((cache.evictions.get(), cache.count(), cache.partition_count()), (1, 1, 1));
     }
 
     #[test]
-    fn forgetting_everything_closes_the_session() {
+    fn forgetting_all_partitions_closes_the_session() {
         let cache = SessionCache::new(10, 1 << 20);
         let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
         let forgotten = vec![(TopicKey::Name("t".into()), 0)];
         let next = cache.plan(SessionRequest { forgotten, ..request(full.session_id, 1, vec![]) }).unwrap();
-        assert_eq!((next.session_id, next.wanted.len(), cache.sessions.len()), (NO_SESSION, 0, 0));
+        assert_eq!((next.session_id, next.targets.len(), cache.sessions.len()), (NO_SESSION, 0, 0));
     }
 
     #[test]

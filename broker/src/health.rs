@@ -28,7 +28,7 @@ pub(crate) enum Phase {
 pub(crate) struct Health {
     phase: AtomicU8,
     /// What startup is currently blocked on, if anything.
-    waits_for: Mutex<Option<String>>,
+    blocked_on: Mutex<Option<String>>,
     /// Whether all local replicas have been in sync at least once since startup.
     has_caught_up: AtomicBool,
     /// Weak, so that an HTTP request cannot keep the data directory open.
@@ -40,26 +40,26 @@ impl Health {
     pub(crate) fn new() -> Arc<Health> {
         Arc::new(Health {
             phase: AtomicU8::new(Phase::Starting as u8),
-            waits_for: Mutex::default(),
+            blocked_on: Mutex::default(),
             has_caught_up: AtomicBool::new(false),
             broker: OnceLock::new(),
         })
     }
 
     /// Attaches the broker. Only the first call has an effect.
-    pub(crate) fn watch(&self, broker: &Arc<Broker>) {
+    pub(crate) fn attach(&self, broker: &Arc<Broker>) {
         let _ = self.broker.set(Arc::downgrade(broker));
     }
 
     /// Enters a phase and clears the wait reason.
     pub(crate) fn enter(&self, phase: Phase) {
-        *lock(&self.waits_for) = None;
+        *lock(&self.blocked_on) = None;
         self.phase.store(phase as u8, Ordering::Release);
     }
 
     /// Records what the broker is waiting for, until the next phase.
-    pub(crate) fn wait_for(&self, whom: String) {
-        *lock(&self.waits_for) = Some(whom);
+    pub(crate) fn set_blocked_on(&self, reason: String) {
+        *lock(&self.blocked_on) = Some(reason);
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -78,7 +78,7 @@ impl Health {
 
     /// The broker, only while it is running. Earlier, accessing an unopened log would block a thread until all logs
     /// are open.
-    pub(crate) fn serving(&self) -> Option<Arc<Broker>> {
+    pub(crate) fn running_broker(&self) -> Option<Arc<Broker>> {
         self.broker().filter(|_| self.phase() == Phase::Running)
     }
 
@@ -86,11 +86,11 @@ impl Health {
     ///
     /// # Errors
     /// The reason, in one sentence.
-    pub(crate) fn ready(&self) -> Result<(), String> {
-        let waits_for = lock(&self.waits_for).clone();
+    pub(crate) fn check_ready(&self) -> Result<(), String> {
+        let blocked_on = lock(&self.blocked_on).clone();
         match self.phase() {
-            Phase::Starting | Phase::Recovering if waits_for.is_some() => {
-                return Err(format!("starting: waiting for {}", waits_for.unwrap_or_default()));
+            Phase::Starting | Phase::Recovering if blocked_on.is_some() => {
+                return Err(format!("starting: waiting for {}", blocked_on.unwrap_or_default()));
             }
             Phase::Starting => return Err("starting: loading the metadata log".into()),
             Phase::Recovering => return Err("recovering: opening and checking partition logs".into()),
@@ -102,14 +102,14 @@ impl Health {
             return Err(format!("disk stalled: {stall}; check the disk; the broker resumes when it responds"));
         }
         if broker.config().roles() == Roles::Controller {
-            return has_quorum(&broker);
+            return check_quorum(&broker);
         }
-        if !broker.partitions().is_in_service() {
-            return Err(why_fenced(&broker));
+        if !broker.partitions().has_lease() {
+            return Err(fenced_reason(&broker));
         }
         let log_dir = broker.partitions().log_dir();
         match log_dir.state().offline() {
-            None => self.caught_up(&broker),
+            None => self.check_caught_up(&broker),
             Some(reason) => Err(format!(
                 "log directory offline: {} rejects writes because flushing {} failed: {}; check the disk and restart \
                  the broker",
@@ -122,13 +122,13 @@ impl Health {
 
     /// Requires all local replicas to have been in sync once, because a rolling restart stops the next broker as soon
     /// as this one is ready. Later lag does not affect readiness, since a lagging broker still serves clients.
-    fn caught_up(&self, broker: &Broker) -> Result<(), String> {
+    fn check_caught_up(&self, broker: &Broker) -> Result<(), String> {
         if self.has_caught_up.load(Ordering::Relaxed) {
             return Ok(());
         }
         let (image, node_id) = (broker.image(), broker.node_id());
         let partitions = image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |at| (&topic.name, at)));
-        let mut lagging = partitions.filter(|(_, (_, partition))| lags(partition, node_id));
+        let mut lagging = partitions.filter(|(_, (_, partition))| is_out_of_sync(partition, node_id));
         if let Some((topic, (index, _))) = lagging.next() {
             let count = 1 + lagging.count();
             return Err(format!(
@@ -145,13 +145,13 @@ impl Health {
 
 /// Whether the broker's replica is outside the ISR of a partition that has a leader. Replicas being added do not
 /// count.
-fn lags(partition: &PartitionState, broker_id: i32) -> bool {
+fn is_out_of_sync(partition: &PartitionState, broker_id: i32) -> bool {
     let is_replica = partition.replicas.contains(&broker_id) && !partition.adding.contains(&broker_id);
     is_replica && partition.leader != NO_LEADER && !partition.isr.contains(&broker_id)
 }
 
 /// A controller-only node is ready while it leads the quorum or follows a leader.
-fn has_quorum(broker: &Broker) -> Result<(), String> {
+fn check_quorum(broker: &Broker) -> Result<(), String> {
     let quorum = broker.cluster().quorum();
     let status = quorum.status();
     if status.leader_id.is_some_and(|id| id != status.node_id || quorum.is_controller()) {
@@ -163,7 +163,7 @@ fn has_quorum(broker: &Broker) -> Result<(), String> {
     ))
 }
 
-fn why_fenced(broker: &Broker) -> String {
+fn fenced_reason(broker: &Broker) -> String {
     let quorum = broker.cluster().quorum();
     let status = quorum.status();
     match status.leader_id.filter(|id| *id != status.node_id || quorum.is_controller()) {
@@ -190,27 +190,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lacks_what_others_have_lags() {
+    fn replica_outside_isr_is_out_of_sync() {
         let partition = |isr: &[i32], leader| PartitionState::new(vec![1, 2, 3], isr.to_vec(), leader);
-        assert!(lags(&partition(&[1, 2], 1), 3));
-        assert!(!lags(&partition(&[1, 2], 1), 2), "it is in sync");
-        assert!(!lags(&partition(&[1, 2], 1), 4), "it has no replica");
-        assert!(!lags(&partition(&[1], NO_LEADER), 3), "there is nobody to get it from");
+        assert!(is_out_of_sync(&partition(&[1, 2], 1), 3));
+        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 2), "it is in sync");
+        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 4), "it has no replica");
+        assert!(!is_out_of_sync(&partition(&[1], NO_LEADER), 3), "there is nobody to get it from");
         let added = PartitionState { adding: vec![3], ..partition(&[1, 2], 1) };
-        assert!(!lags(&added, 3), "the others never counted on it");
+        assert!(!is_out_of_sync(&added, 3), "the others never counted on it");
     }
 
     #[test]
-    fn who_is_not_ready_says_why() {
+    fn unready_broker_reports_reason() {
         let health = Health::new();
         for (phase, word) in
             [(Phase::Starting, "starting"), (Phase::Recovering, "recovering"), (Phase::Stopping, "shutting down")]
         {
             health.enter(phase);
             assert_eq!(health.phase(), phase);
-            assert!(health.ready().unwrap_err().contains(word), "{phase:?}");
+            assert!(health.check_ready().unwrap_err().contains(word), "{phase:?}");
         }
         health.enter(Phase::Running);
-        assert_eq!(health.ready(), Err("shutting down".into()), "the broker is gone");
+        assert_eq!(health.check_ready(), Err("shutting down".into()), "the broker is gone");
     }
 }

@@ -19,10 +19,10 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// ApiVersions v0, correlation id 1, no client id: the one request that every broker answers.
 const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 /// The response prefix: size, correlation id and error code.
-const ANSWER_BYTES: usize = 10;
+const RESPONSE_PREFIX_BYTES: usize = 10;
 
 /// The addresses to probe, and the TLS configuration if required.
-type Place = (Vec<SocketAddr>, Option<Arc<ClientConfig>>);
+type ProbeTarget = (Vec<SocketAddr>, Option<Arc<ClientConfig>>);
 
 /// Probes the broker at `address`, or the one described by this process's configuration. Returns exit code 0 if it
 /// responds; otherwise prints the reason to standard error and returns 1. No authentication is needed.
@@ -31,15 +31,15 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     if let Some(addresses) = address.is_none().then(controller).flatten() {
         return report(connect_any(addresses));
     }
-    let place = match address {
+    let target = match address {
         Some(address) => resolve(address).map(|addresses| {
             // The port may belong to a TLS listener in the local configuration.
             let port = addresses.first().map(SocketAddr::port);
-            (addresses, configured(input, port).ok().and_then(|(_, tls)| tls))
+            (addresses, configured_target(input, port).ok().and_then(|(_, tls)| tls))
         }),
-        None => configured(input, None),
+        None => configured_target(input, None),
     };
-    report(place.and_then(|(addresses, tls)| ask_any(&addresses, tls.as_ref())))
+    report(target.and_then(|(addresses, tls)| probe_any(&addresses, tls.as_ref())))
 }
 
 fn report(outcome: Result<(), String>) -> ExitCode {
@@ -74,9 +74,9 @@ fn use_loopback(addresses: &mut [SocketAddr]) {
 }
 
 /// Finds the listener to probe in the configuration.
-fn configured(input: &ConfigInput, port: Option<u16>) -> Result<Place, String> {
+fn configured_target(input: &ConfigInput, port: Option<u16>) -> Result<ProbeTarget, String> {
     let (source, _) = ConfigSource::load(input).map_err(|error| error.to_string())?;
-    let (mut addresses, security) = source.answering_listener(port)?;
+    let (mut addresses, security) = source.health_check_listener(port)?;
     use_loopback(&mut addresses);
     let tls = security.get("enable.ssl.certificate.verification").is_some();
     let load = || ClientTls::load(&TlsSettings::for_client(&|key| security.get(key))?);
@@ -89,10 +89,10 @@ fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
 }
 
 /// Tries each address in turn, because `localhost` may resolve to two and the broker may listen on only one.
-fn ask_any(addresses: &[SocketAddr], tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
+fn probe_any(addresses: &[SocketAddr], tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
     let mut outcome = Err("the host name did not resolve to an address".into());
     for address in addresses {
-        outcome = ask(*address, tls);
+        outcome = probe(*address, tls);
         if outcome.is_ok() {
             break;
         }
@@ -100,22 +100,22 @@ fn ask_any(addresses: &[SocketAddr], tls: Option<&Arc<ClientConfig>>) -> Result<
     outcome
 }
 
-fn ask(address: SocketAddr, tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
+fn probe(address: SocketAddr, tls: Option<&Arc<ClientConfig>>) -> Result<(), String> {
     let failed = |error: io::Error| format!("{address}: {error}");
     let stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(failed)?;
     stream.set_read_timeout(Some(TIMEOUT)).map_err(failed)?;
-    let Some(config) = tls else { return ask_on(address, stream) };
+    let Some(config) = tls else { return probe_stream(address, stream) };
     let connection = ClientConnection::new(Arc::clone(config), ServerName::from(address.ip()));
     let connection = connection.map_err(|error| failed(io::Error::other(error)))?;
-    ask_on(address, StreamOwned::new(connection, stream))
+    probe_stream(address, StreamOwned::new(connection, stream))
 }
 
-fn ask_on(address: SocketAddr, mut stream: impl Read + Write) -> Result<(), String> {
+fn probe_stream(address: SocketAddr, mut stream: impl Read + Write) -> Result<(), String> {
     let failed = |error: io::Error| format!("{address}: {error}");
     stream.write_all(&REQUEST).map_err(failed)?;
-    let mut answer = [0; ANSWER_BYTES];
-    stream.read_exact(&mut answer).map_err(failed)?;
-    let (correlation_id, error_code) = (&answer[4..8], &answer[8..10]);
+    let mut response = [0; RESPONSE_PREFIX_BYTES];
+    stream.read_exact(&mut response).map_err(failed)?;
+    let (correlation_id, error_code) = (&response[4..8], &response[8..10]);
     if correlation_id == [0, 0, 0, 1] && error_code == [0, 0] {
         Ok(())
     } else {
@@ -129,42 +129,43 @@ mod tests {
 
     use super::*;
 
-    /// Probes a mock server that responds with `answer`.
-    fn ask_peer(answer: &'static [u8]) -> Result<(), String> {
+    /// Probes a mock server that responds with `response`.
+    fn probe_mock(response: &'static [u8]) -> Result<(), String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let peer = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             let mut request = [0; REQUEST.len()];
             stream.read_exact(&mut request).unwrap();
-            stream.write_all(answer).unwrap();
+            stream.write_all(response).unwrap();
             request
         });
-        let outcome = ask(address, None);
+        let outcome = probe(address, None);
         assert_eq!(peer.join().unwrap(), REQUEST);
         outcome
     }
 
     #[test]
-    fn only_an_answer_of_the_protocol_is_health() {
-        assert_eq!(ask_peer(&[0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]), Ok(()));
-        assert!(ask_peer(b"HTTP/1.1 400 Bad Request\r\n").unwrap_err().contains("does not speak"));
-        assert!(ask_peer(&[0, 0, 0, 6, 0, 0, 0, 1, 0, 35]).unwrap_err().contains("does not speak"));
-        assert!(ask_peer(&[0, 0]).is_err());
+    fn only_a_kafka_response_is_healthy() {
+        assert_eq!(probe_mock(&[0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]), Ok(()));
+        assert!(probe_mock(b"HTTP/1.1 400 Bad Request\r\n").unwrap_err().contains("does not speak"));
+        assert!(probe_mock(&[0, 0, 0, 6, 0, 0, 0, 1, 0, 35]).unwrap_err().contains("does not speak"));
+        assert!(probe_mock(&[0, 0]).is_err());
     }
 
     #[test]
-    fn the_configuration_says_where_to_ask() {
+    fn probe_target_comes_from_config() {
         let input = |listeners: &str| ConfigInput { set: vec![format!("listeners={listeners}")], ..Default::default() };
-        let places = |listeners: &str| {
-            configured(&input(listeners), None).map(|(all, _)| all.iter().map(ToString::to_string).collect::<Vec<_>>())
+        let addresses = |listeners: &str| {
+            configured_target(&input(listeners), None)
+                .map(|(all, _)| all.iter().map(ToString::to_string).collect::<Vec<_>>())
         };
-        assert_eq!(places("PLAINTEXT://:29092").unwrap(), ["127.0.0.1:29092", "[::1]:29092"]);
-        assert_eq!(places("PLAINTEXT://127.0.0.1:19092").unwrap(), ["127.0.0.1:19092"]);
-        assert!(places("nonsense").is_err());
-        let in_one_line = ConfigInput { set: vec!["ottla.users=a:b".to_owned()], ..Default::default() };
+        assert_eq!(addresses("PLAINTEXT://:29092").unwrap(), ["127.0.0.1:29092", "[::1]:29092"]);
+        assert_eq!(addresses("PLAINTEXT://127.0.0.1:19092").unwrap(), ["127.0.0.1:19092"]);
+        assert!(addresses("nonsense").is_err());
+        let with_users = ConfigInput { set: vec!["ottla.users=a:b".to_owned()], ..Default::default() };
         for (port, has_tls) in [(None, Some(true)), (Some(9092), Some(true)), (Some(7), None)] {
-            assert_eq!(configured(&in_one_line, port).ok().map(|(_, tls)| tls.is_some()), has_tls, "{port:?}");
+            assert_eq!(configured_target(&with_users, port).ok().map(|(_, tls)| tls.is_some()), has_tls, "{port:?}");
         }
         assert!(resolve("localhost").is_err());
     }

@@ -4,7 +4,8 @@
 //! `dispatch.rs`, the table of supported APIs. `server/connection.rs` feeds it requests, and it calls into
 //! `handlers/`.
 
-mod access;
+mod authn;
+mod authz;
 mod broker;
 mod clock;
 mod cluster;
@@ -12,7 +13,7 @@ pub mod config;
 mod context;
 mod conversion;
 mod coordinator;
-mod disk_work;
+mod disk_pool;
 mod dispatch;
 mod error;
 mod features;
@@ -23,7 +24,6 @@ mod healthcheck;
 mod http;
 mod instruments;
 mod logging;
-mod login;
 mod memory;
 mod metrics;
 mod mutex;

@@ -49,11 +49,11 @@ pub fn abort_on_panic() {
 }
 
 /// Restores the thread's previous policy on drop, including during unwinding.
-struct Section {
+struct ContainmentGuard {
     was_contained: bool,
 }
 
-impl Drop for Section {
+impl Drop for ContainmentGuard {
     fn drop(&mut self) {
         IS_CONTAINED.set(self.was_contained);
     }
@@ -62,7 +62,7 @@ impl Drop for Section {
 /// Runs `work` as a contained section. The caller must discard shared state that `work` may have left half-updated.
 pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     let outcome = {
-        let _section = Section { was_contained: IS_CONTAINED.replace(true) };
+        let _guard = ContainmentGuard { was_contained: IS_CONTAINED.replace(true) };
         panic::catch_unwind(AssertUnwindSafe(work))
     };
     outcome.map_err(|payload| {
@@ -93,7 +93,7 @@ pub(crate) async fn contained<F: Future>(work: F) -> Result<F::Output, Panicked>
 pub(crate) async fn uncontained<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     poll_fn(|context| {
-        let _section = Section { was_contained: IS_CONTAINED.replace(false) };
+        let _guard = ContainmentGuard { was_contained: IS_CONTAINED.replace(false) };
         work.as_mut().poll(context)
     })
     .await

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-const USER: &str = "User:";
+const USER_PREFIX: &str = "User:";
 const ANONYMOUS: &str = "ANONYMOUS";
 /// The user name with which brokers authenticate using the cluster secret.
 pub(crate) const BROKER: &str = "ottla-broker";
 
-static NOBODY: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
+static ANONYMOUS_PRINCIPAL: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
 
 /// An authenticated or anonymous user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(crate) struct Principal {
     /// The bare name, such as `alice`.
     name: Arc<str>,
     /// Whether the client authenticated with a delegation token. It then cannot obtain further tokens.
-    pub(crate) by_token: bool,
+    pub(crate) is_token_authenticated: bool,
     /// Whether the peer authenticated with the cluster secret, which allows all inter-broker operations. The user name
     /// alone does not grant this.
     pub(crate) is_broker: bool,
@@ -31,17 +31,22 @@ impl Principal {
     }
 
     /// A shared instance of the anonymous principal.
-    pub(crate) fn nobody() -> &'static Principal {
-        &NOBODY
+    pub(crate) fn shared_anonymous() -> &'static Principal {
+        &ANONYMOUS_PRINCIPAL
     }
 
     pub(crate) fn user(name: &str) -> Principal {
-        Principal { text: format!("{USER}{name}").into(), name: name.into(), by_token: false, is_broker: false }
+        Principal {
+            text: format!("{USER_PREFIX}{name}").into(),
+            name: name.into(),
+            is_token_authenticated: false,
+            is_broker: false,
+        }
     }
 
     /// The user who owns a delegation token.
-    pub(crate) fn owner_of_token(name: &str) -> Principal {
-        Principal { by_token: true, ..Principal::user(name) }
+    pub(crate) fn token_owner(name: &str) -> Principal {
+        Principal { is_token_authenticated: true, ..Principal::user(name) }
     }
 
     /// A broker that authenticated with the cluster secret.

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_awaited_text_is_there_once() {
+    fn each_awaited_line_is_printed_once() {
         for awaited in [
             "Transitioning from RECOVERY to RUNNING",
             "[KafkaServer id=7] started",

@@ -22,8 +22,8 @@ pub fn configuration() -> String {
 }
 
 /// Names that are accepted although they are not settings; `*` matches any suffix. Some accept only the listed values.
-pub fn harmless_names() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
-    config::harmless_names().chain(config::FIRST_TOPICS_KEYS.map(|name| (name, &[][..])))
+pub fn ignored_names() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
+    config::harmless_key_names().chain(config::FIRST_TOPICS_KEYS.map(|name| (name, &[][..])))
 }
 
 /// Environment variables whose names do not map directly to a setting.
@@ -53,12 +53,12 @@ mod tests {
     }
 
     #[test]
-    fn the_compat_page_says_what_is_served() {
+    fn compat_page_lists_supported_apis() {
         check(COMPAT, &apis());
     }
 
     #[test]
-    fn the_configuration_page_says_what_can_be_set() {
+    fn configuration_page_lists_all_settings() {
         check(CONFIGURATION, &configuration());
     }
 }

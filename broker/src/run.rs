@@ -13,14 +13,14 @@ use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use crate::config::{ConfigInput, ConfigSource};
-use crate::disk_work::BLOCKING_THREADS;
-use crate::start::{BrokerError, start_unless};
+use crate::disk_pool::BLOCKING_THREADS;
+use crate::start::{BrokerError, start_cancellable};
 use crate::{logging, ready_lines};
 
 /// Schema processing needs the deepest stack.
 const THREAD_STACK_BYTES: usize = schemas::STACK_BYTES;
-/// Workers beyond the processor count, because one may always be blocked on the disk (see `disk_work`).
-const WORKERS_MORE: usize = 1;
+/// Workers beyond the processor count, because one may always be blocked on the disk (see `disk_pool`).
+const EXTRA_WORKERS: usize = 1;
 /// How long a shutdown may wait for a stuck disk before the process ends anyway.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -34,9 +34,9 @@ pub fn run(input: ConfigInput) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    logging::init(&source.start_text("ottla.log.level"), &source.start_text("ottla.log.format"));
+    logging::init(&source.startup_value("ottla.log.level"), &source.startup_value("ottla.log.format"));
     warnings.iter().for_each(|warning| warn!("{warning}"));
-    open_as_many_files_as_allowed();
+    raise_open_file_limit();
     let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -47,8 +47,8 @@ pub fn run(input: ConfigInput) -> ExitCode {
     let result = runtime.block_on(serve(source));
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     match result {
-        Ok(Ending::Stopped) => ExitCode::SUCCESS,
-        Ok(Ending::Joined) => {
+        Ok(ExitReason::Stopped) => ExitCode::SUCCESS,
+        Ok(ExitReason::JoinRequested) => {
             let error = restart();
             error!(%error, "cannot restart as a member of the cluster; start this node again");
             ExitCode::FAILURE
@@ -61,10 +61,10 @@ pub fn run(input: ConfigInput) -> ExitCode {
 }
 
 /// Why a node stopped cleanly.
-enum Ending {
+enum ExitReason {
     Stopped,
     /// It was standalone, and another node asked to join it.
-    Joined,
+    JoinRequested,
 }
 
 /// Replaces this process with a new run of the same command, under the same process id. Unlike a restart within the process,
@@ -78,7 +78,7 @@ fn restart() -> std::io::Error {
 
 /// Raises the open file limit to its maximum, as the JVM does. The usual default is 1,024, and every connection and
 /// log needs a descriptor.
-fn open_as_many_files_as_allowed() {
+fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     // If this fails, the error for running out of descriptors explains the remedy.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
@@ -88,7 +88,7 @@ fn runtime() -> std::io::Result<Runtime> {
     // Counts the processors that the cgroup's quota allows.
     let processors = available_parallelism().map_or(1, |count| count.get());
     tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(processors + WORKERS_MORE)
+        .worker_threads(processors + EXTRA_WORKERS)
         .max_blocking_threads(BLOCKING_THREADS)
         .thread_stack_size(THREAD_STACK_BYTES)
         .thread_name("ottla")
@@ -96,19 +96,19 @@ fn runtime() -> std::io::Result<Runtime> {
         .build()
 }
 
-async fn serve(source: ConfigSource) -> Result<Ending, BrokerError> {
+async fn serve(source: ConfigSource) -> Result<ExitReason, BrokerError> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let ready_lines = source.start_text("ottla.ready.lines") == "true";
-    let given_up = async {
+    let ready_lines = source.startup_value("ottla.ready.lines") == "true";
+    let cancelled = async {
         tokio::select! {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
     };
-    let running = match start_unless(source, given_up).await {
-        Err(error @ BrokerError::GivenUp) => {
+    let running = match start_cancellable(source, cancelled).await {
+        Err(error @ BrokerError::StartupCancelled) => {
             info!("{error}");
-            return Ok(Ending::Stopped);
+            return Ok(ExitReason::Stopped);
         }
         started => started?,
     };
@@ -122,11 +122,11 @@ async fn serve(source: ConfigSource) -> Result<Ending, BrokerError> {
         }
     });
     tokio::select! {
-        () = &mut signalled => return running.stop().await.map(|()| Ending::Stopped),
-        () = running.joined() => {}
+        () = &mut signalled => return running.stop().await.map(|()| ExitReason::Stopped),
+        () = running.join_requested() => {}
         error = running.failed() => return Err(error),
     }
     running.stop().await?;
     // A signal that arrived during the shutdown cancels the restart.
-    Ok(if timeout(Duration::ZERO, signalled).await.is_ok() { Ending::Stopped } else { Ending::Joined })
+    Ok(if timeout(Duration::ZERO, signalled).await.is_ok() { ExitReason::Stopped } else { ExitReason::JoinRequested })
 }

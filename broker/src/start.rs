@@ -20,26 +20,30 @@ use tokio::time::sleep;
 use tracing::field::display;
 use tracing::{error, info, warn};
 
+use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
-use crate::cluster::{Cluster, PeerKeys, Session, follow_images, forget_expired_tokens, replicate_internal_topics};
-use crate::config::{BrokerConfig, ConfigSource, HttpListener, MadeCertificates, Roles};
-use crate::coordinator::follow_leadership;
+use crate::cluster::{
+    Cluster, ControllerSession, PeerCredentials, remove_expired_tokens, replicate_internal_topics, run_image_applier,
+};
+use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
+use crate::coordinator::track_leadership;
 use crate::health::{Health, Phase};
-use crate::http::{self, HttpServer, Pages, Routes, Schemas};
-use crate::login::{self, Certificates, Logins};
+use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
 use crate::metrics;
-use crate::partition::{Cleaner, Flusher, Partitions, housekeeping, keep_checkpoints, scrub, watch_disk};
+use crate::partition::{
+    Cleaner, Flusher, Partitions, run_checkpointer, run_disk_watchdog, run_housekeeping, run_scrubber,
+};
 use crate::replication;
 use crate::server::{self, BoundListener};
-use mode::Chosen;
-use ports::{bind_all, bind_controllers, turn_away};
+use mode::StartupMode;
+use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
 
 /// The interval for expiring the state of idle clients.
-const FORGETTING_INTERVAL: Duration = Duration::from_secs(60);
+const IDLE_CLIENT_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The broker epoch of a controller-only node. No registration has it, so no image gives the node a partition.
-const UNREGISTERED: i64 = i64::MIN;
+const UNREGISTERED_EPOCH: i64 = i64::MIN;
 
 /// Why a broker did not start, or had to stop.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +76,7 @@ pub enum BrokerError {
     #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or \
          the metadata was lost. The directory is unchanged. Set log.dirs to another directory and migrate the topics \
          (see docs/migration.md), or restore {METADATA_DIR} from a backup", path.display())]
-    Foreign {
+    ForeignDataDir {
         /// The directory.
         path: PathBuf,
         /// A partition in it.
@@ -89,10 +93,10 @@ pub enum BrokerError {
     QuorumFailed(String),
     /// The cluster rejected this broker, or another process registered with its id.
     #[error("the cluster rejected this broker: {0}")]
-    Refused(String),
+    Rejected(String),
     /// Startup was cancelled while waiting for the other nodes.
     #[error("the broker was stopped before it finished joining the cluster")]
-    GivenUp,
+    StartupCancelled,
 }
 
 /// A handle to a running broker.
@@ -103,7 +107,7 @@ pub struct RunningBroker {
     is_joinable: bool,
     stop: watch::Sender<bool>,
     /// None on a standalone or controller-only node.
-    session: Option<Session>,
+    session: Option<ControllerSession>,
     flusher: Flusher,
     flusher_thread: JoinHandle<()>,
     cleaner: Cleaner,
@@ -117,40 +121,43 @@ pub struct RunningBroker {
 /// # Errors
 /// [`BrokerError`], whose message includes the remedy.
 pub async fn start(source: ConfigSource) -> Result<RunningBroker, BrokerError> {
-    start_unless(source, pending()).await
+    start_cancellable(source, pending()).await
 }
 
-/// Like [`start`], but a cluster member stops waiting for the other nodes when `given_up` resolves.
+/// Like [`start`], but a cluster member stops waiting for the other nodes when `cancelled` resolves.
 ///
 /// # Errors
-/// As [`start`], and [`BrokerError::GivenUp`].
-pub(crate) async fn start_unless(
+/// As [`start`], and [`BrokerError::StartupCancelled`].
+pub(crate) async fn start_cancellable(
     source: ConfigSource,
-    given_up: impl Future<Output = ()>,
+    cancelled: impl Future<Output = ()>,
 ) -> Result<RunningBroker, BrokerError> {
     let started = Instant::now();
-    let Chosen { source, config, is_joinable } = mode::choose(source).await?;
+    let StartupMode { source, config, is_joinable } = mode::choose(source).await?;
     // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
-    refuse_foreign(&config)?;
+    reject_foreign_data_dir(&config)?;
     let certificates = prepare_certificates(&config).await?;
     let membership = config.membership.clone();
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
     let members = membership.as_deref().map(bind_controllers).transpose()?;
     let health = Health::new();
     let memory_bytes = config.limits.memory_bytes;
-    let http = serve(config.http.as_ref(), |http| Pages::new(&health, http), &health, &certificates, memory_bytes)?;
-    let registry = serve(config.registry.as_ref(), |_| Schemas::new(&health), &health, &certificates, memory_bytes)?;
-    let entering = enter(source, (&config, certificates), members, &listeners, &health);
-    let Entered { broker, session, flusher, flusher_thread, stop } = match membership {
-        None => entering.await?,
+    let http =
+        serve_http(config.http.as_ref(), |http| MainRoutes::new(&health, http), &health, &certificates, memory_bytes)?;
+    let registry =
+        serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
+    let joining = join_cluster(source, (&config, certificates), members, &listeners, &health);
+    let JoinedBroker { broker, session, flusher, flusher_thread, stop } = match membership {
+        None => joining.await?,
         Some(nodes) => {
-            health
-                .wait_for(format!("the other nodes of the cluster, {nodes}; the log lists those that are unreachable"));
+            health.set_blocked_on(format!(
+                "the other nodes of the cluster, {nodes}; the log lists those that are unreachable"
+            ));
             tokio::select! {
-                entered = entering => entered?,
-                () = turn_away(&listeners) => return Err(BrokerError::GivenUp),
-                () = given_up => return Err(BrokerError::GivenUp),
+                joined = joining => joined?,
+                () = reject_connections(&listeners) => return Err(BrokerError::StartupCancelled),
+                () = cancelled => return Err(BrokerError::StartupCancelled),
             }
         }
     };
@@ -164,15 +171,15 @@ pub(crate) async fn start_unless(
     let bootstrap = listeners.first().filter(|_| is_broker).map(|bound| display(bootstrap_address(&config, bound)));
     let ipv6 = ipv6_addresses(&listeners).map(tracing::field::debug);
     if is_broker {
-        broker.cluster().create_first_topics().await;
-        broker.cluster().make_declared_topics().await;
+        broker.cluster().create_initial_topics().await;
+        broker.cluster().apply_declared_topics().await;
     }
-    login::fetch_keys(broker.logins()).await;
-    let images = broker.cluster().followed();
-    tokio::spawn(login::renew(Arc::clone(broker.logins()), Arc::clone(&partitions), images, stopped.clone()));
+    authn::fetch_jwks(broker.authn()).await;
+    let images = broker.cluster().applied_images();
+    tokio::spawn(authn::run_refresh(Arc::clone(broker.authn()), Arc::clone(&partitions), images, stopped.clone()));
     // Both lists are in configuration order.
-    for (bound, door) in listeners.into_iter().zip(broker.logins().doors()) {
-        server::serve(&broker, bound, door, &stopped);
+    for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
+        server::serve(&broker, bound, authenticator, &stopped);
     }
     health.enter(Phase::Running);
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
@@ -184,7 +191,7 @@ pub(crate) async fn start_unless(
         node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry,
         "ready"
     );
-    if let Some(lines) = addresses.first().and_then(|address| config.client_lines(address.port())) {
+    if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
     Ok(RunningBroker {
@@ -205,32 +212,32 @@ pub(crate) async fn start_unless(
 /// Starts the periodic tasks that every node runs.
 fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     let partitions = broker.partitions();
-    tokio::spawn(metrics::keep_windows(stopped.clone()));
-    tokio::spawn(housekeeping(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(keep_checkpoints(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(scrub(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(watch_disk(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(forget_silent_clients(Arc::clone(broker), stopped.clone()));
-    tokio::spawn(forget_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
+    tokio::spawn(metrics::rotate_windows(stopped.clone()));
+    tokio::spawn(run_housekeeping(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(run_checkpointer(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(run_disk_watchdog(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
+    tokio::spawn(remove_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
 }
 
 /// A broker that has opened its logs and been unfenced.
-struct Entered {
+struct JoinedBroker {
     broker: Arc<Broker>,
-    session: Option<Session>,
+    session: Option<ControllerSession>,
     flusher: Flusher,
     flusher_thread: JoinHandle<()>,
     stop: watch::Sender<bool>,
 }
 
 /// Joins the metadata quorum, registers, opens the logs and waits to be unfenced. A single node is never fenced.
-async fn enter(
+async fn join_cluster(
     source: ConfigSource,
-    (config, certificates): (&BrokerConfig, Vec<Arc<Certificates>>),
+    (config, certificates): (&BrokerConfig, Vec<Arc<ListenerCertificates>>),
     members: Option<MultiNodeConfig>,
     listeners: &[BoundListener],
     health: &Arc<Health>,
-) -> Result<Entered, BrokerError> {
+) -> Result<JoinedBroker, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
     let quorum = start_quorum(config.quorum(members), health).await?;
@@ -240,16 +247,18 @@ async fn enter(
         config.clone()
     }));
     let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
-    let peer_keys = PeerKeys::load(&config.inter_broker, secret.map(Secret::reveal)).map_err(BrokerError::Config)?;
+    let peer_keys =
+        PeerCredentials::load(&config.inter_broker, secret.map(Secret::reveal)).map_err(BrokerError::Config)?;
     let (flusher, flusher_thread) = Flusher::start()?;
     let log_dir = Arc::new(LogDir::open(Arc::new(OsDisk), config.data_dir(), config.shared_limits())?);
     let is_new = quorum.image().broker(node_id).is_none();
-    let broker_epoch = if is_broker { register(&quorum, &config, listeners, &log_dir).await? } else { UNREGISTERED };
+    let broker_epoch =
+        if is_broker { register(&quorum, &config, listeners, &log_dir).await? } else { UNREGISTERED_EPOCH };
     if needs_session {
         log_dir.record_boot_id()?;
     }
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
-    partitions.registered(broker_epoch);
+    partitions.set_broker_epoch(broker_epoch);
     if needs_session {
         // Start without a lease: other brokers may lead this broker's partitions until the controller unfences it.
         partitions.renew_lease(0);
@@ -257,37 +266,37 @@ async fn enter(
     let mut session_seed = [0; 4];
     getrandom::fill(&mut session_seed).map_err(io::Error::other)?;
     let cluster = Cluster::new(source, quorum, broker_epoch, Arc::clone(&partitions), peer_keys);
-    let logins = Logins::new(certificates, &partitions);
-    let broker = Arc::new(Broker::new(Arc::clone(&cluster), logins, u32::from_ne_bytes(session_seed)));
-    health.watch(&broker);
+    let authn = Authenticators::new(certificates, &partitions);
+    let broker = Arc::new(Broker::new(Arc::clone(&cluster), authn, u32::from_ne_bytes(session_seed)));
+    health.attach(&broker);
     health.enter(Phase::Recovering);
     let (stop, stopped) = watch::channel(false);
-    let session = needs_session.then(|| Session::start(&cluster, stopped.clone()));
+    let session = needs_session.then(|| ControllerSession::start(&cluster, stopped.clone()));
     tokio::task::spawn_blocking(move || partitions.open_existing()).await.map_err(io::Error::other)??;
     if !is_broker {
-        tokio::spawn(follow_images(Arc::clone(&cluster), stopped.clone()));
+        tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(metrics::count_elections(cluster, stopped));
-        return Ok(Entered { broker, session, flusher, flusher_thread, stop });
+        return Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop });
     }
     broker.groups().start_existing();
     broker.transactions().start_existing();
     if let Some(session) = &session {
-        cluster.follow().await;
-        tokio::spawn(follow_images(Arc::clone(&cluster), stopped.clone()));
+        cluster.apply_latest_image().await;
+        tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         let (groups, transactions) = (Arc::clone(broker.groups()), Arc::clone(broker.transactions()));
-        tokio::spawn(follow_leadership(groups, transactions, cluster.followed(), stopped.clone()));
+        tokio::spawn(track_leadership(groups, transactions, cluster.applied_images(), stopped.clone()));
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
         replication::start(Arc::clone(&cluster), stopped);
-        health.wait_for("the active controller to unfence this broker".to_owned());
-        session.serve(&cluster).await;
+        health.set_blocked_on("the active controller to unfence this broker".to_owned());
+        session.unfence(&cluster).await;
         cluster.publish_min_isr().await;
         if is_new {
-            health.wait_for("the other brokers of the cluster to register for the first time".to_owned());
-            cluster.gather().await;
+            health.set_blocked_on("the other brokers of the cluster to register for the first time".to_owned());
+            cluster.wait_for_brokers().await;
         }
     }
-    Ok(Entered { broker, session, flusher, flusher_thread, stop })
+    Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop })
 }
 
 /// Starts the metadata quorum. Meanwhile `/readyz` says why it waits.
@@ -296,7 +305,7 @@ async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, B
     let publish = async {
         while reasons.changed().await.is_ok() {
             if let Some(reason) = &*reasons.borrow() {
-                health.wait_for(format!("the other nodes of the cluster: {reason}"));
+                health.set_blocked_on(format!("the other nodes of the cluster: {reason}"));
             }
         }
         pending().await
@@ -315,11 +324,11 @@ fn ipv6_addresses(listeners: &[BoundListener]) -> Option<Vec<SocketAddr>> {
 }
 
 /// Starts an HTTP listener, if one is configured.
-fn serve<R: Routes>(
+fn serve_http<R: Routes>(
     listener: Option<&HttpListener>,
     routes: impl Fn(&HttpListener) -> R,
     health: &Arc<Health>,
-    certificates: &[Arc<Certificates>],
+    certificates: &[Arc<ListenerCertificates>],
     memory_bytes: u64,
 ) -> Result<Option<HttpServer>, BrokerError> {
     let Some(listener) = listener else { return Ok(None) };
@@ -328,43 +337,43 @@ fn serve<R: Routes>(
 }
 
 /// Generates any certificates that the configuration asks for, and loads those of all listeners.
-async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Certificates>>, BrokerError> {
+async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<ListenerCertificates>>, BrokerError> {
     let config = config.clone();
     let prepared = tokio::task::spawn_blocking(move || {
-        config.made_certificates().map_or(Ok(()), MadeCertificates::make)?;
-        login::load_certificates(&config)
+        config.generated_certificates().map_or(Ok(()), GeneratedCertificates::generate)?;
+        authn::load_certificates(&config)
     });
     prepared.await.map_err(io::Error::other)?.map_err(BrokerError::Config)
 }
 
 /// Expires the quota and telemetry state of idle clients. Runs until `stop` changes.
-async fn forget_silent_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool>) {
+async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
-            () = sleep(FORGETTING_INTERVAL) => {}
+            () = sleep(IDLE_CLIENT_EXPIRY_INTERVAL) => {}
             _ = stop.changed() => return,
         }
         let worker = Arc::clone(&broker);
-        let forget = move || {
+        let expire = move || {
             let now_ms = worker.clock().now().monotonic_ms;
             worker.quotas().expire(now_ms);
             worker.telemetry().expire(now_ms);
         };
         // The panic hook has already reported any panic.
-        let _ = tokio::task::spawn_blocking(forget).await;
+        let _ = tokio::task::spawn_blocking(expire).await;
     }
 }
 
 /// Rejects a directory with partitions but no metadata. Every partition would otherwise be set aside as a stray, where
 /// the program that wrote it could not find it.
-fn refuse_foreign(config: &BrokerConfig) -> Result<(), BrokerError> {
+fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
     // A member of a cluster fetches lost metadata from its peers. Apache Kafka does not write the format file.
     if path.join(METADATA_DIR).exists() || config.membership.is_some() && path.join(FORMAT_FILE).exists() {
         return Ok(());
     }
     match LogDir::any_partition(&OsDisk, path)? {
-        Some(partition) => Err(BrokerError::Foreign { path: path.to_owned(), partition: partition.to_string() }),
+        Some(partition) => Err(BrokerError::ForeignDataDir { path: path.to_owned(), partition: partition.to_string() }),
         None => Ok(()),
     }
 }
@@ -372,7 +381,7 @@ fn refuse_foreign(config: &BrokerConfig) -> Result<(), BrokerError> {
 impl RunningBroker {
     /// The broker state that handlers use.
     #[cfg(test)]
-    pub(crate) fn inside(&self) -> &Arc<Broker> {
+    pub(crate) fn broker(&self) -> &Arc<Broker> {
         &self.broker
     }
 
@@ -397,12 +406,13 @@ impl RunningBroker {
     }
 
     /// Resolves when another node has asked to join this standalone node, which must then be restarted to admit it.
-    pub(crate) async fn joined(&self) {
+    pub(crate) async fn join_requested(&self) {
         if !self.is_joinable {
             return pending().await;
         }
         let cluster = self.broker.cluster();
-        mode::until_joined(cluster.config_source().clone(), !cluster.quorum().status().observers.is_empty()).await;
+        mode::wait_for_join_request(cluster.config_source().clone(), !cluster.quorum().status().observers.is_empty())
+            .await;
     }
 
     /// Resolves on a fatal error. The process must then exit and be restarted.
@@ -411,7 +421,7 @@ impl RunningBroker {
         let Some(session) = &self.session else { return BrokerError::QuorumFailed(quorum.failed().await) };
         tokio::select! {
             reason = quorum.failed() => BrokerError::QuorumFailed(reason),
-            reason = session.ended() => BrokerError::Refused(reason),
+            reason = session.exit_reason() => BrokerError::Rejected(reason),
         }
     }
 
@@ -422,8 +432,8 @@ impl RunningBroker {
     pub async fn stop(self) -> Result<(), BrokerError> {
         self.health.enter(Phase::Stopping);
         if let Some(session) = &self.session {
-            self.broker.partitions().hand_over().await;
-            session.leave(self.broker.cluster()).await;
+            self.broker.partitions().prepare_controlled_shutdown().await;
+            session.controlled_shutdown(self.broker.cluster()).await;
         }
         // Sending fails only if every task has already exited.
         let _ = self.stop.send(true);

@@ -29,13 +29,13 @@ use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 /// Maximum heap allocations per request.
 const ALLOCATIONS_MAX: f64 = 8.0;
 /// Tolerance for buffer doubling, the flusher and fragmented network reads.
-const NOISE: f64 = 0.5;
+const NOISE_TOLERANCE: f64 = 0.5;
 /// Tolerance for frames larger than a thread's read block. They may arrive in several pieces, more on a busy machine,
 /// and each needs a wait.
-const CUTS: f64 = 1.5;
+const FRAGMENTATION_TOLERANCE: f64 = 1.5;
 /// The allowed difference between a batch of one record and a batch of 1,000. A per-record allocation would make it at
 /// least 999.
-const SAME: f64 = 2.0;
+const BATCH_SIZE_TOLERANCE: f64 = 2.0;
 const WARM_UP: usize = 100;
 const REQUESTS: usize = 500;
 const ROUNDS: usize = 3;
@@ -48,55 +48,55 @@ const TOPIC: &str = "measured";
 const CREATE_TOPICS_VERSION: i16 = 7;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting(AtomicU64::new(0));
+static ALLOCATOR: CountingAllocator = CountingAllocator(AtomicU64::new(0));
 /// Bytes currently allocated.
-static HELD: AtomicI64 = AtomicI64::new(0);
+static ALLOCATED_BYTES: AtomicI64 = AtomicI64::new(0);
 
 /// Wraps the system allocator and counts allocations, including reallocations.
-struct Counting(AtomicU64);
+struct CountingAllocator(AtomicU64);
 
-fn hold(bytes: usize) {
-    HELD.fetch_add(bytes as i64, Ordering::Relaxed);
+fn record_alloc(bytes: usize) {
+    ALLOCATED_BYTES.fetch_add(bytes as i64, Ordering::Relaxed);
 }
 
-fn let_go(bytes: usize) {
-    HELD.fetch_sub(bytes as i64, Ordering::Relaxed);
+fn record_dealloc(bytes: usize) {
+    ALLOCATED_BYTES.fetch_sub(bytes as i64, Ordering::Relaxed);
 }
 
 // Every call is forwarded unchanged to the system allocator.
 #[allow(unsafe_code)]
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         self.0.fetch_add(1, Ordering::Relaxed);
-        hold(layout.size());
+        record_alloc(layout.size());
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         self.0.fetch_add(1, Ordering::Relaxed);
-        hold(layout.size());
+        record_alloc(layout.size());
         unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         self.0.fetch_add(1, Ordering::Relaxed);
-        hold(size);
-        let_go(layout.size());
+        record_alloc(size);
+        record_dealloc(layout.size());
         unsafe { System.realloc(block, layout, size) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        let_go(layout.size());
+        record_dealloc(layout.size());
         unsafe { System.dealloc(block, layout) }
     }
 }
 
 /// A single test, so that no other test allocates concurrently.
 #[test]
-fn a_request_costs_few_allocations_however_many_records_it_has() {
+fn allocations_per_request_are_bounded_regardless_of_record_count() {
     let directory = tempfile::tempdir().unwrap();
-    let authority = CertificateAuthority::create("Tests", 1).unwrap();
-    let issued = authority.issue("broker", &["localhost".to_owned()], 1).unwrap();
+    let ca = CertificateAuthority::create("Tests", 1).unwrap();
+    let issued = ca.issue("broker", &["localhost".to_owned()], 1).unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let set = vec![
         "listeners=PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0".to_owned(),
@@ -111,30 +111,34 @@ fn a_request_costs_few_allocations_however_many_records_it_has() {
     let mut client = Client::connect(running.addresses()[0]);
     let id = client.create_topic();
 
-    let mut over = Vec::new();
-    let mut check = |what: &str, counts: [f64; 3]| {
+    let mut failures = Vec::new();
+    let mut check = |label: &str, counts: [f64; 3]| {
         let [one, large, many] = counts;
-        let line = format!("{what}: {one:.2} with a small record, {large:.2} with a large one, {many:.2} with 1,000");
+        let line = format!("{label}: {one:.2} with a small record, {large:.2} with a large one, {many:.2} with 1,000");
         println!("{line}");
-        let is_over = one > ALLOCATIONS_MAX + NOISE || large.max(many) > ALLOCATIONS_MAX + NOISE + CUTS;
-        if is_over || (large - many).abs() > SAME {
-            over.push(line);
+        let exceeds_limit = one > ALLOCATIONS_MAX + NOISE_TOLERANCE
+            || large.max(many) > ALLOCATIONS_MAX + NOISE_TOLERANCE + FRAGMENTATION_TOLERANCE;
+        if exceeds_limit || (large - many).abs() > BATCH_SIZE_TOLERANCE {
+            failures.push(line);
         }
     };
     for (version, names) in [(12, "by name"), (13, "by id")] {
-        let counts = BATCHES.map(|batch| client.cost(&produce(version, id, batch)));
+        let counts = BATCHES.map(|batch| client.allocations_per_request(&produce(version, id, batch)));
         check(&format!("Produce {names}"), counts);
     }
     for (version, names) in [(12, "by name"), (17, "by id")] {
-        let counts = BATCHES.map(|batch| client.fetch_cost(version, id, batch));
+        let counts = BATCHES.map(|batch| client.allocations_per_fetch(version, id, batch));
         check(&format!("Fetch {names}"), counts);
     }
-    let held = held_by_idle_tls(running.addresses()[1], authority.certificate_pem());
-    println!("{held} bytes for an idle connection by TLS");
-    assert!(held <= IDLE_TLS_MAX_BYTES, "{held} bytes are held for a client that says nothing");
+    let bytes = idle_tls_connection_bytes(running.addresses()[1], ca.certificate_pem());
+    println!("{bytes} bytes for an idle connection by TLS");
+    assert!(bytes <= IDLE_TLS_MAX_BYTES, "{bytes} bytes are held for a client that says nothing");
     runtime.block_on(running.stop()).unwrap();
-    let over = over.join("\n");
-    assert!(over.is_empty(), "at most {ALLOCATIONS_MAX} each, however many records are in as many bytes:\n{over}");
+    let failures = failures.join("\n");
+    assert!(
+        failures.is_empty(),
+        "at most {ALLOCATIONS_MAX} each, however many records are in as many bytes:\n{failures}"
+    );
 }
 
 /// Builds the produce requests of a measurement, each with one batch and acks=1.
@@ -152,9 +156,9 @@ fn produce(version: i16, topic_id: Uuid, (records, value_bytes): (usize, usize))
 
 /// Builds one fetch request from `offset` for each of the session's `epochs`.
 fn fetch(version: i16, topic_id: Uuid, session_id: i32, offset: i64, epochs: std::ops::Range<i32>) -> Vec<Bytes> {
-    let one =
+    let encode_fetch =
         |session_epoch| encode(&FetchRequest { session_id, session_epoch, ..fetch_request(topic_id, offset) }, version);
-    epochs.map(one).collect()
+    epochs.map(encode_fetch).collect()
 }
 
 fn fetch_request(topic_id: Uuid, offset: i64) -> FetchRequest {
@@ -170,10 +174,10 @@ fn encode<R: Request>(request: &R, version: i16) -> Bytes {
 
 /// Returns the broker's memory per idle TLS connection after one request. On the client side only the sockets are
 /// kept.
-fn held_by_idle_tls(address: SocketAddr, authority_pem: &str) -> i64 {
+fn idle_tls_connection_bytes(address: SocketAddr, ca_pem: &str) -> i64 {
     let get = |key: &str| match key {
         "ssl.truststore.type" => Some("PEM".to_owned()),
-        "ssl.truststore.certificates" => Some(authority_pem.to_owned()),
+        "ssl.truststore.certificates" => Some(ca_pem.to_owned()),
         _ => None,
     };
     let tls = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
@@ -193,16 +197,16 @@ fn held_by_idle_tls(address: SocketAddr, authority_pem: &str) -> i64 {
     // The first connections create shared state, which must not be counted.
     let first: Vec<TcpStream> = (0..10).map(|_| connect()).collect();
     let mut sockets = Vec::with_capacity(IDLE_CONNECTIONS as usize);
-    let before = HELD.load(Ordering::Relaxed);
+    let before = ALLOCATED_BYTES.load(Ordering::Relaxed);
     sockets.extend((0..IDLE_CONNECTIONS).map(|_| connect()));
-    let held = HELD.load(Ordering::Relaxed) - before;
+    let bytes = ALLOCATED_BYTES.load(Ordering::Relaxed) - before;
     drop((first, sockets));
-    held / IDLE_CONNECTIONS
+    bytes / IDLE_CONNECTIONS
 }
 
 struct Client {
     stream: TcpStream,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl Client {
@@ -210,26 +214,26 @@ impl Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        Client { stream, answer: vec![0; 1 << 20] }
+        Client { stream, response: vec![0; 1 << 20] }
     }
 
     /// Sends one request and returns the size of its response in bytes.
-    fn ask(&mut self, request: &[u8]) -> usize {
+    fn round_trip(&mut self, request: &[u8]) -> usize {
         self.stream.write_all(request).unwrap();
         let mut size = [0; 4];
         self.stream.read_exact(&mut size).unwrap();
         let size = u32::from_be_bytes(size) as usize;
-        self.stream.read_exact(&mut self.answer[..size]).unwrap();
+        self.stream.read_exact(&mut self.response[..size]).unwrap();
         size
     }
 
     fn call<R: Request>(&mut self, request: &R, version: i16) -> R::Response {
-        let size = self.ask(&encode(request, version));
+        let size = self.round_trip(&encode(request, version));
         self.read::<R>(size, version)
     }
 
     fn read<R: Request>(&self, size: usize, version: i16) -> R::Response {
-        let mut decoder = Decoder::new(Bytes::copy_from_slice(&self.answer[..size]));
+        let mut decoder = Decoder::new(Bytes::copy_from_slice(&self.response[..size]));
         skip_response_header(R::KEY, version, &mut decoder).unwrap();
         protocol::api::Message::decode(&mut decoder, version).unwrap()
     }
@@ -238,21 +242,21 @@ impl Client {
         let topic =
             CreatableTopic { name: TOPIC.to_owned(), num_partitions: 1, replication_factor: 1, ..Default::default() };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-        let answer = self.call(&request, CREATE_TOPICS_VERSION);
-        assert!(!answer.topics[0].error_code.is_error(), "{answer:?}");
-        answer.topics[0].topic_id
+        let response = self.call(&request, CREATE_TOPICS_VERSION);
+        assert!(!response.topics[0].error_code.is_error(), "{response:?}");
+        response.topics[0].topic_id
     }
 
     /// Returns the allocations per request in the least disturbed of several rounds.
-    fn cost(&mut self, requests: &[Bytes]) -> f64 {
+    fn allocations_per_request(&mut self, requests: &[Bytes]) -> f64 {
         let (warm_up, measured) = requests.split_at(WARM_UP);
-        let size = self.ask(&warm_up[0]);
-        warm_up[1..].iter().for_each(|request| assert_eq!(self.ask(request), size, "all go the same way"));
+        let size = self.round_trip(&warm_up[0]);
+        warm_up[1..].iter().for_each(|request| assert_eq!(self.round_trip(request), size, "all go the same way"));
         let mut counts = [0.0; ROUNDS];
         for (count, round) in counts.iter_mut().zip(measured.chunks_exact(REQUESTS)) {
             let before = ALLOCATOR.0.load(Ordering::Relaxed);
             for request in round {
-                assert_eq!(self.ask(request), size, "all go the same way");
+                assert_eq!(self.round_trip(request), size, "all go the same way");
             }
             *count = (ALLOCATOR.0.load(Ordering::Relaxed) - before) as f64 / REQUESTS as f64;
         }
@@ -260,17 +264,17 @@ impl Client {
     }
 
     /// Returns the allocations per fetch of one batch at the end of the log.
-    fn fetch_cost(&mut self, version: i16, id: Uuid, batch: (usize, usize)) -> f64 {
+    fn allocations_per_fetch(&mut self, version: i16, id: Uuid, batch: (usize, usize)) -> f64 {
         // Fetch first, because the tail cache skips logs that have no reader.
-        self.ask(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
-        let size = self.ask(&produce(13, id, batch)[0]);
+        self.round_trip(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
+        let size = self.round_trip(&produce(13, id, batch)[0]);
         let appended = self.read::<ProduceRequest>(size, 13);
         let offset = appended.responses[0].partition_responses[0].base_offset;
-        let size = self.ask(&fetch(version, id, 0, offset, 0..1)[0]);
+        let size = self.round_trip(&fetch(version, id, 0, offset, 0..1)[0]);
         assert!(size > batch.0 * batch.1, "the answer carries the batch");
         let opened = self.read::<FetchRequest>(size, version);
         assert!(opened.session_id > 0);
         let epochs = 1..(1 + WARM_UP + ROUNDS * REQUESTS) as i32;
-        self.cost(&fetch(version, id, opened.session_id, offset, epochs))
+        self.allocations_per_request(&fetch(version, id, opened.session_id, offset, epochs))
     }
 }

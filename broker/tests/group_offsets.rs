@@ -23,19 +23,19 @@ use state::machine::{Machine, Now, ReplyTo};
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler, TopicPartition};
 
 const SEEDS: u64 = 600;
-const LIVES: usize = 5;
+const RESTARTS: usize = 5;
 const STEPS: usize = 50;
 const GROUPS: u32 = 3;
 const PARTITIONS: i32 = 4;
 const CLEANER_MAP_BYTES: usize = 1 << 20;
 
 /// Committed offsets by group and partition.
-type Committed = BTreeMap<(String, i32), i64>;
-type Stopped = Box<dyn std::error::Error>;
+type CommittedOffsets = BTreeMap<(String, i32), i64>;
+type SimError = Box<dyn std::error::Error>;
 
 #[test]
-fn offsets_that_were_acknowledged_are_there_and_none_goes_back() {
-    run_seeds("group offsets", SEEDS, 3_000, |seed| Run::new(seed).go());
+fn acknowledged_offsets_survive_crashes_and_never_regress() {
+    run_seeds("group offsets", SEEDS, 3_000, |seed| Simulation::new(seed).run());
 }
 
 struct NoLimit;
@@ -46,26 +46,26 @@ impl Throttler for NoLimit {
     }
 }
 
-struct Run {
+struct Simulation {
     rng: Rng,
     disk: SimDisk,
     config: LogConfig,
     /// The committed offsets after each batch since the last startup. The first entry is the recovered state.
-    history: Vec<Committed>,
+    history: Vec<CommittedOffsets>,
     /// Index of the last flushed entry of `history`.
     flushed: usize,
     clock_ms: i64,
 }
 
 /// The state that exists between a startup and the next failure.
-struct Open {
+struct OpenPartition {
     dir: LogDir,
     log: PartitionLog,
     machine: GroupCoordinator,
 }
 
-impl Run {
-    fn new(seed: u64) -> Run {
+impl Simulation {
+    fn new(seed: u64) -> Simulation {
         let mut rng = Rng::with_seed(seed);
         let config = LogConfig {
             compact: true,
@@ -77,28 +77,28 @@ impl Run {
             timestamp_after_max_ms: None,
             ..LogConfig::default()
         };
-        let history = vec![Committed::new()];
-        Run { rng, disk: SimDisk::default(), config, history, flushed: 0, clock_ms: 1_000_000 }
+        let history = vec![CommittedOffsets::new()];
+        Simulation { rng, disk: SimDisk::default(), config, history, flushed: 0, clock_ms: 1_000_000 }
     }
 
-    fn go(mut self) -> u64 {
-        for _ in 0..LIVES {
+    fn run(mut self) -> u64 {
+        for _ in 0..RESTARTS {
             self.disk.fail_after(self.rng.u64(..250));
             // Any error here is caused by the simulated power failure.
-            let _ = self.live();
-            self.fail();
+            let _ = self.run_until_failure();
+            self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
                 self.disk.fail_after(self.rng.u64(..25));
                 let _ = self.open();
-                self.fail();
+                self.crash();
             }
-            self.inspect();
+            self.verify_recovery();
         }
-        LIVES as u64
+        RESTARTS as u64
     }
 
-    fn fail(&mut self) {
+    fn crash(&mut self) {
         match self.rng.u32(..4) {
             0 => self.disk.end_process(),
             _ => self.disk.restart(&mut self.rng),
@@ -110,7 +110,7 @@ impl Run {
         Now { monotonic_ms: self.clock_ms as u64, wall_ms: self.clock_ms }
     }
 
-    fn open(&mut self) -> Result<Open, StorageError> {
+    fn open(&mut self) -> Result<OpenPartition, StorageError> {
         let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(self.disk.clone()), Path::new("/data"), limits)?;
         let partition = TopicPartition { topic: Arc::from("__consumer_offsets"), index: 7 };
@@ -118,10 +118,10 @@ impl Run {
         let mut machine = GroupCoordinator::new(GroupConfig::default());
         load(&log, &mut machine);
         machine.on_loaded(self.now());
-        Ok(Open { dir, log, machine })
+        Ok(OpenPartition { dir, log, machine })
     }
 
-    fn live(&mut self) -> Result<(), Stopped> {
+    fn run_until_failure(&mut self) -> Result<(), SimError> {
         let mut open = self.open()?;
         for _ in 0..STEPS {
             let now = self.now();
@@ -145,7 +145,7 @@ impl Run {
     }
 
     /// Submits an offset commit or a group deletion and appends its records as one batch.
-    fn submit(&mut self, open: &mut Open, now: Now) -> Result<(), Stopped> {
+    fn submit(&mut self, open: &mut OpenPartition, now: Now) -> Result<(), SimError> {
         let mut after = self.history.last().unwrap().clone();
         let group_id = format!("group-{}", self.rng.u32(..GROUPS));
         let request = if self.rng.u32(..8) == 0 {
@@ -171,7 +171,7 @@ impl Run {
     }
 
     /// Advances the group's offsets in a random subset of partitions.
-    fn commit(&mut self, group_id: String, after: &mut Committed) -> GroupRequest {
+    fn commit(&mut self, group_id: String, after: &mut CommittedOffsets) -> GroupRequest {
         let mut partitions = Vec::new();
         for partition_index in 0..PARTITIONS {
             if self.rng.bool() {
@@ -196,7 +196,7 @@ impl Run {
     }
 
     /// Restarts after a failure, fetches every group's offsets, and drops the lost commits from the model.
-    fn inspect(&mut self) {
+    fn verify_recovery(&mut self) {
         let mut open = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
         let now = self.now();
         let groups = (0..GROUPS)
@@ -211,7 +211,7 @@ impl Run {
             GroupRequest::OffsetFetch(OffsetFetchRequest { groups, require_stable: true, topics: Topics::default() });
         let reply = open.machine.handle(now, ReplyTo(1), request).replies.pop().unwrap();
         let GroupResponse::OffsetFetch(fetched) = reply.response else { panic!("{reply:?}") };
-        let mut found = Committed::new();
+        let mut found = CommittedOffsets::new();
         for group in fetched {
             for partition in group.topics.iter().flat_map(|topic| &topic.partitions) {
                 assert_eq!(partition.error, ErrorCode::NONE);

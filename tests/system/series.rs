@@ -36,7 +36,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ottla_partitions_corrupt", "cluster: the_only_replica_reports_corruption_and_serves_the_rest"),
     ("ottla_scrub_corruptions_total", "cluster: the_only_replica_reports_corruption_and_serves_the_rest"),
     ("ottla_flush_failures_total", "crash: after_a_failed_flush_nothing_is_acknowledged"),
-    ("kafka_server_kafkaserver_brokerstate", "broker: the_states_have_kafkas_numbers"),
+    ("kafka_server_kafkaserver_brokerstate", "broker: broker_states_use_kafka_numbers"),
     ("kafka_server_produce_byte_rate", "quotas: a_producer_is_slowed_down_to_its_quota"),
     ("kafka_server_produce_throttle_time", "quotas: a_producer_is_slowed_down_to_its_quota"),
     ("kafka_server_fetch_byte_rate", "quotas: a_consumer_is_slowed_down_to_its_quota"),
@@ -57,18 +57,18 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("ottla_telemetry_dropped_total", "client_metrics: what_cannot_be_taken_is_refused_and_counted"),
     (
         "kafka_server_fetchsessioncache_incrementalfetchsessionevictions_total",
-        "broker: who_is_silent_for_long_gives_way_and_is_counted",
+        "broker: idle_session_is_evicted_and_counted",
     ),
     (
         "kafka_server_fetchsessioncache_incrementalfetchsessionevictionspersec",
-        "broker: who_is_silent_for_long_gives_way_and_is_counted",
+        "broker: idle_session_is_evicted_and_counted",
     ),
-    ("kafka_controller_kafkacontroller_metadataerrorcount", "broker: metadata_that_makes_no_sense_is_counted"),
+    ("kafka_controller_kafkacontroller_metadataerrorcount", "broker: invalid_client_metrics_config_is_counted"),
     ("ottla_connections_throttled_total", "quotas: an_address_opens_connections_at_a_rate"),
     ("ottla_transaction_marker_retries_total", "state: transaction_completes_when_all_markers_are_written"),
     ("ottla_transactional_ids_expired_total", "state: idle_transactional_id_expires"),
-    ("ottla_metrics_groups_unanswered_total", "broker: a_coordinator_that_does_not_answer_is_counted"),
-    ("ottla_metrics_transactions_unanswered_total", "broker: what_a_coordinator_does_not_say_is_left_out_and_counted"),
+    ("ottla_metrics_groups_unanswered_total", "broker: unresponsive_coordinator_counts_as_incomplete_scrape"),
+    ("ottla_metrics_transactions_unanswered_total", "broker: unresponsive_coordinator_metrics_are_omitted_and_counted"),
 ];
 
 /// Limits that change only with a setting, and info metrics whose value is always 1.

@@ -19,22 +19,22 @@ pub(super) struct MetadataBudget {
     budget: Arc<StateBudget>,
     account: StateAccount,
     /// The image currently charged to `account`.
-    counted: Mutex<Image>,
+    charged_image: Mutex<Image>,
 }
 
 impl MetadataBudget {
     pub(super) fn new(node_id: i32, budget: &Arc<StateBudget>, image: &Image) -> MetadataBudget {
         let account = budget.account(StateKind::Metadata);
-        let metadata = MetadataBudget { node_id, budget: Arc::clone(budget), account, counted: Mutex::default() };
-        metadata.follow(image);
+        let metadata = MetadataBudget { node_id, budget: Arc::clone(budget), account, charged_image: Mutex::default() };
+        metadata.apply_image(image);
         metadata
     }
 
-    pub(super) fn follow(&self, image: &Image) {
-        let mut counted = lock(&self.counted);
-        let growth_bytes = image.growth_bytes(&counted, self.node_id, REPLICA_BYTES);
+    pub(super) fn apply_image(&self, image: &Image) {
+        let mut charged_image = lock(&self.charged_image);
+        let growth_bytes = image.growth_bytes(&charged_image, self.node_id, REPLICA_BYTES);
         self.account.set_bytes(self.account.bytes().saturating_add_signed(growth_bytes));
-        *counted = image.clone();
+        *charged_image = image.clone();
     }
 
     /// Reserves what a command adds to `image`, until the returned account is dropped.
@@ -65,13 +65,13 @@ impl MetadataBudget {
             reserved.set_bytes(growth_bytes);
             return Ok(reserved);
         }
-        reserved.log_refusal();
+        reserved.log_rejection();
         let message = format!(
             "The request needs {growth_bytes} bytes of memory on broker {}, which has {available_bytes} bytes left \
              for metadata. Delete unused topics, ACLs or users, or raise ottla.memory.limit.",
             self.node_id
         );
-        let refusal = ApiError::new(ErrorCode::POLICY_VIOLATION, message);
-        Err(CommandResult::Items(outcome.into_items().into_iter().map(|item| item.and(Err(refusal.clone()))).collect()))
+        let error = ApiError::new(ErrorCode::POLICY_VIOLATION, message);
+        Err(CommandResult::Items(outcome.into_items().into_iter().map(|item| item.and(Err(error.clone()))).collect()))
     }
 }

@@ -1,19 +1,19 @@
 //! This broker's view of the cluster: the metadata image and configuration that requests use, and metadata changes.
 //!
 //! `propose` submits a command to the metadata log and applies the resulting image. `topics.rs` builds the commands
-//! that the broker needs itself, and `declared.rs` those for a topics file.
+//! that the broker needs itself, and `declared_topics.rs` those for a topics file.
 
-mod declared;
-mod internal_replicas;
+mod controller_session;
+mod declared_topics;
+mod internal_topic_replication;
 mod metadata_budget;
 mod partition_events;
-mod peer_keys;
+mod peer_credentials;
 mod peers;
 mod producer_ids;
 mod random_id;
 mod schemas_topic;
-mod session;
-mod tokens;
+mod token_expiry;
 mod topics;
 
 use std::sync::{Arc, Mutex};
@@ -30,9 +30,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, warn};
 
-use crate::access::{Access, Caller};
+use crate::authz::{AccessControl, Caller};
 use crate::config::{BrokerConfig, ConfigSource, Limits};
-use crate::disk_work::{self, Writers};
+use crate::disk_pool::{self, WriterClass};
 use crate::error::propose_code;
 use crate::instruments::Counter;
 use crate::memory::{BudgetSizes, Memory};
@@ -44,18 +44,18 @@ use metadata_budget::MetadataBudget;
 use peers::Peers;
 use producer_ids::ProducerIds;
 
-pub(crate) use internal_replicas::replicate_internal_topics;
-pub(crate) use peer_keys::PeerKeys;
-pub(crate) use peers::{Answers, PEER_CLIENT_ID};
+pub(crate) use controller_session::ControllerSession;
+pub(crate) use internal_topic_replication::replicate_internal_topics;
+pub(crate) use peer_credentials::PeerCredentials;
+pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
 pub(crate) use random_id::{new_id, random_uuid};
-pub(crate) use schemas_topic::{check_deletion, keep_schemas};
-pub(crate) use session::Session;
-pub(crate) use tokens::forget_expired_tokens;
+pub(crate) use schemas_topic::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
+pub(crate) use token_expiry::remove_expired_tokens;
 
 /// How long a new cluster's first start waits for all brokers to register.
-const GATHERING_TIMEOUT: Duration = Duration::from_secs(5);
+const BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same timeout when the node list does not name the brokers, so there may be no others.
-const UNLISTED_GATHERING_TIMEOUT: Duration = Duration::from_secs(1);
+const UNLISTED_BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of failures to apply the dynamic configuration.
 pub(crate) static METADATA_ERRORS: Counter = Counter::new();
@@ -63,20 +63,20 @@ pub(crate) static METADATA_ERRORS: Counter = Counter::new();
 /// The metadata quorum and the components that track its image.
 pub(crate) struct Cluster {
     /// This broker's id and epoch.
-    run: BrokerIncarnation,
+    incarnation: BrokerIncarnation,
     source: ConfigSource,
     quorum: Quorum,
     partitions: Arc<Partitions>,
     memory: Arc<Memory>,
     metadata_budget: MetadataBudget,
     quotas: Arc<Quotas>,
-    access: Access,
+    access: AccessControl,
     telemetry: Telemetry,
     producer_ids: ProducerIds,
     peers: Peers,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
-    following: Mutex<Option<Arc<Image>>>,
-    followed: watch::Sender<Arc<Image>>,
+    last_applied: Mutex<Option<Arc<Image>>>,
+    applied_images: watch::Sender<Arc<Image>>,
 }
 
 impl Cluster {
@@ -87,12 +87,12 @@ impl Cluster {
         quorum: Quorum,
         broker_epoch: i64,
         partitions: Arc<Partitions>,
-        peer_keys: Arc<PeerKeys>,
+        peer_keys: Arc<PeerCredentials>,
     ) -> Arc<Cluster> {
         let (image, config) = (partitions.image(), Arc::clone(&partitions.config()));
         let memory = Memory::new(budget_sizes(&config.limits), partitions.log_dir().path());
         Arc::new(Cluster {
-            run: BrokerIncarnation { broker_id: config.node_id, broker_epoch },
+            incarnation: BrokerIncarnation { broker_id: config.node_id, broker_epoch },
             source,
             quorum,
             partitions,
@@ -101,22 +101,22 @@ impl Cluster {
             quotas: Arc::new(
                 Quotas::new(config.quota_windows, &image).limit_sensors(config.limits.shares.quota_sensors),
             ),
-            access: Access::new(&image, config.authorizer.as_ref()),
+            access: AccessControl::new(&image, config.authorizer.as_ref()),
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_keys),
-            following: Mutex::default(),
-            followed: watch::Sender::new(image),
+            last_applied: Mutex::default(),
+            applied_images: watch::Sender::new(image),
         })
     }
 
     pub(crate) fn node_id(&self) -> i32 {
-        self.run.broker_id
+        self.incarnation.broker_id
     }
 
     /// The id and epoch with which this broker is registered.
-    pub(crate) fn run(&self) -> BrokerIncarnation {
-        self.run
+    pub(crate) fn incarnation(&self) -> BrokerIncarnation {
+        self.incarnation
     }
 
     /// The static configuration and the origin of each value.
@@ -150,7 +150,7 @@ impl Cluster {
         &self.quotas
     }
 
-    pub(crate) fn access(&self) -> &Access {
+    pub(crate) fn access(&self) -> &AccessControl {
         &self.access
     }
 
@@ -167,13 +167,13 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the broker is unreachable.
-    pub(crate) async fn hand_on(
+    pub(crate) async fn forward(
         &self,
         broker_id: i32,
         caller: Caller<'_>,
         request: Bytes,
     ) -> Result<EnvelopeResponse, ClientError> {
-        self.peers.hand_on(&self.image(), broker_id, caller, request).await
+        self.peers.forward(&self.image(), broker_id, caller, request).await
     }
 
     /// Proposes a command and applies the resulting image before returning, so the next request sees an acknowledged
@@ -184,10 +184,10 @@ impl Cluster {
     pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<CommandResult, ErrorCode> {
         let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
             Ok(reserved) => reserved,
-            Err(refused) => return Ok(refused),
+            Err(rejected) => return Ok(rejected),
         };
         let applied = self.quorum.propose(command).await.map_err(|error| propose_code(&error))?;
-        self.follow().await;
+        self.apply_latest_image().await;
         Ok(applied)
     }
 
@@ -200,11 +200,12 @@ impl Cluster {
     }
 
     /// Applies the newest image to all components. Requests see the new state once this returns.
-    pub(crate) async fn follow(self: &Arc<Self>) {
+    pub(crate) async fn apply_latest_image(self: &Arc<Self>) {
         let cluster = Arc::clone(self);
         // The panic hook has already reported any panic.
-        let followed = disk_work::run(Writers::Administrators, move || cluster.follow_newest()).await;
-        if followed.unwrap_or(false) {
+        let any_deleted =
+            disk_pool::run(WriterClass::Administrators, move || cluster.apply_latest_image_blocking()).await;
+        if any_deleted.unwrap_or(false) {
             // Removing large files is slow, so it runs in the background.
             let partitions = Arc::clone(&self.partitions);
             tokio::task::spawn_blocking(move || partitions.remove_deleted());
@@ -212,40 +213,40 @@ impl Cluster {
     }
 
     /// Subscribes to images after they become visible to requests. A slow receiver skips intermediate images.
-    pub(crate) fn followed(&self) -> watch::Receiver<Arc<Image>> {
-        self.followed.subscribe()
+    pub(crate) fn applied_images(&self) -> watch::Receiver<Arc<Image>> {
+        self.applied_images.subscribe()
     }
 
     /// Waits briefly for brokers that are starting at the same time: a topic that is created before they have registered
     /// gets fewer replicas than it should.
-    pub(crate) async fn gather(&self) {
+    pub(crate) async fn wait_for_brokers(&self) {
         let expected = self.source.expected_brokers();
         let wanted = expected.unwrap_or(usize::try_from(self.config().default_replication_factor).unwrap_or(1));
-        let mut images = self.followed();
-        let gathered = images.wait_for(|image| image.brokers().count() >= wanted);
-        let limit = if expected.is_some() { GATHERING_TIMEOUT } else { UNLISTED_GATHERING_TIMEOUT };
-        if timeout(limit, gathered).await.is_err() && expected.is_some() {
-            let known = self.image().brokers().count();
+        let mut images = self.applied_images();
+        let all_registered = images.wait_for(|image| image.brokers().count() >= wanted);
+        let limit = if expected.is_some() { BROKER_REGISTRATION_TIMEOUT } else { UNLISTED_BROKER_REGISTRATION_TIMEOUT };
+        if timeout(limit, all_registered).await.is_err() && expected.is_some() {
+            let registered = self.image().brokers().count();
             warn!(
-                "timed out waiting for brokers: {known} of the {wanted} listed nodes have registered; new topics are \
+                "timed out waiting for brokers: {registered} of the {wanted} listed nodes have registered; new topics are \
                  placed on the registered brokers only"
             );
         }
     }
 
     /// Blocks on disk I/O. Returns whether any partitions were deleted.
-    fn follow_newest(&self) -> bool {
-        let mut following = lock(&self.following);
+    fn apply_latest_image_blocking(&self) -> bool {
+        let mut last_applied = lock(&self.last_applied);
         let image = self.quorum.image();
-        if following.as_ref().is_some_and(|last| Arc::ptr_eq(last, &image)) {
+        if last_applied.as_ref().is_some_and(|last| Arc::ptr_eq(last, &image)) {
             return false;
         }
-        if let Some(previous) = following.replace(Arc::clone(&image)) {
-            partition_events::log(&previous, &image, self.node_id());
+        if let Some(previous) = last_applied.replace(Arc::clone(&image)) {
+            partition_events::log_changes(&previous, &image, self.node_id());
         }
-        self.metadata_budget.follow(&image);
-        self.quotas.follow(&image);
-        self.telemetry.follow(&image);
+        self.metadata_budget.apply_image(&image);
+        self.quotas.apply_image(&image);
+        self.telemetry.apply_image(&image);
         let config = match self.source.resolve(&image, self.node_id()) {
             Ok(config) => Arc::new(config),
             Err(error) => {
@@ -256,9 +257,9 @@ impl Cluster {
         };
         // Rebuilding the authorizer takes memory in proportion to the ACLs.
         self.memory.will_allocate(image.acl_count() * size_of::<AclBinding>());
-        self.access.follow(&image, config.authorizer.as_ref());
-        let any_deleted = self.partitions.follow(Arc::clone(&image), config);
-        self.followed.send_replace(image);
+        self.access.update(&image, config.authorizer.as_ref());
+        let any_deleted = self.partitions.apply_image(Arc::clone(&image), config);
+        self.applied_images.send_replace(image);
         any_deleted
     }
 }
@@ -267,7 +268,7 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
     let shares = limits.shares;
     BudgetSizes {
         request_bytes: limits.request_bytes,
-        fetch_bytes: limits.answer_bytes,
+        fetch_bytes: limits.large_response_bytes,
         response_bytes: shares.response_bytes,
         pending_bytes: shares.pending_bytes,
         work_bytes: shares.work_bytes,
@@ -279,10 +280,10 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
 
 /// Applies metadata changes made by other nodes until `stop` changes. On a single node, `propose` has already applied
 /// them all.
-pub(crate) async fn follow_images(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run_image_applier(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.quorum.watch_image();
     loop {
-        cluster.follow().await;
+        cluster.apply_latest_image().await;
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
             _ = stop.changed() => return,
@@ -301,7 +302,7 @@ mod tests {
     use crate::start::start;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn metadata_that_makes_no_sense_is_counted() {
+    async fn invalid_client_metrics_config_is_counted() {
         let dir = tempfile::tempdir().unwrap();
         let set = vec![
             format!("log.dirs={}", dir.path().display()),
@@ -310,15 +311,15 @@ mod tests {
         ];
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
         let running = start(source).await.unwrap();
-        let cluster = running.inside().cluster();
-        let not_in_force = &cluster.telemetry().not_in_force;
-        assert_eq!(not_in_force.get(), 0);
+        let cluster = running.broker().cluster();
+        let invalid_subscriptions = &cluster.telemetry().invalid_subscriptions;
+        assert_eq!(invalid_subscriptions.get(), 0);
         // Handlers reject this value, but another release may have stored it.
         let configs = BTreeMap::from([("interval.ms".to_owned(), "soon".to_owned())]);
         let resource = ConfigResource::ClientMetrics("broken".to_owned());
         let alteration = ConfigAlteration { resource, change: ConfigChange::Replace(configs) };
         cluster.propose(Command::AlterConfigs(vec![alteration])).await.unwrap();
-        assert_eq!(not_in_force.get(), 1);
+        assert_eq!(invalid_subscriptions.get(), 1);
         running.stop().await.unwrap();
     }
 }

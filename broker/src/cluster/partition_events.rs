@@ -11,7 +11,7 @@ const NAMES_MAX: usize = 10;
 
 /// A change to a partition. Broker lists are sorted, so that the order of replicas does not split a line.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Event {
+enum PartitionEvent {
     LeaderChanged { previous_leader: i32, leader: i32, is_unclean: bool },
     IsrShrank { removed: Vec<i32>, isr: Vec<i32> },
     IsrExpanded { added: Vec<i32>, isr: Vec<i32> },
@@ -19,7 +19,7 @@ enum Event {
 
 /// The partitions that had the same event.
 #[derive(Default)]
-struct Affected {
+struct AffectedPartitions {
     count: usize,
     names: Vec<String>,
     /// The last partition's leader epoch; logged only if `count` is 1.
@@ -27,13 +27,13 @@ struct Affected {
 }
 
 /// Logs what changed between two images. New topics and partitions are not changes of leader or ISR.
-pub(super) fn log(before: &Image, after: &Image, node_id: i32) {
+pub(super) fn log_changes(before: &Image, after: &Image, node_id: i32) {
     let is_controller = after.controller_id() == Some(node_id);
-    let mut events: BTreeMap<Event, Affected> = BTreeMap::new();
+    let mut events: BTreeMap<PartitionEvent, AffectedPartitions> = BTreeMap::new();
     for change in changes(before, after) {
         let Change::TopicChanged { old: old_topic, new: topic } = change else { continue };
         for (index, (old, new)) in old_topic.partitions.iter().zip(&topic.partitions).enumerate() {
-            for event in events_of(old, new, node_id, is_controller) {
+            for event in partition_events(old, new, node_id, is_controller) {
                 let affected = events.entry(event).or_default();
                 affected.count += 1;
                 affected.leader_epoch = new.leader_epoch;
@@ -43,27 +43,32 @@ pub(super) fn log(before: &Image, after: &Image, node_id: i32) {
             }
         }
     }
-    events.iter().for_each(|(event, affected)| write(event, affected));
+    events.iter().for_each(|(event, affected)| log_event(event, affected));
 }
 
 /// The leader reports ISR changes, as in Kafka. The replicas report leader changes, and so does the controller, because
 /// a partition that goes offline may have no replica left to do it.
-fn events_of(old: &PartitionState, new: &PartitionState, node_id: i32, is_controller: bool) -> Vec<Event> {
+fn partition_events(
+    old: &PartitionState,
+    new: &PartitionState,
+    node_id: i32,
+    is_controller: bool,
+) -> Vec<PartitionEvent> {
     let mut events = Vec::new();
     if old.leader != new.leader && (is_controller || old.leader == node_id || new.replicas.contains(&node_id)) {
         let is_unclean = new.unclean_epoch != old.unclean_epoch && new.unclean_epoch.is_some();
-        events.push(Event::LeaderChanged { previous_leader: old.leader, leader: new.leader, is_unclean });
+        events.push(PartitionEvent::LeaderChanged { previous_leader: old.leader, leader: new.leader, is_unclean });
     }
     if new.leader == node_id && old.isr != new.isr {
         let (removed, added) = (difference(&old.isr, &new.isr), difference(&new.isr, &old.isr));
         let mut isr = new.isr.clone();
         isr.sort_unstable();
         if !removed.is_empty() {
-            events.push(Event::IsrShrank { removed, isr: isr.clone() });
+            events.push(PartitionEvent::IsrShrank { removed, isr: isr.clone() });
         }
         // An offline partition has an empty ISR; that its new leader enters it is part of the election.
         if !added.is_empty() && added != [node_id] {
-            events.push(Event::IsrExpanded { added, isr });
+            events.push(PartitionEvent::IsrExpanded { added, isr });
         }
     }
     events
@@ -75,20 +80,20 @@ fn difference(brokers: &[i32], others: &[i32]) -> Vec<i32> {
     difference
 }
 
-fn write(event: &Event, affected: &Affected) {
+fn log_event(event: &PartitionEvent, affected: &AffectedPartitions) {
     let count = affected.count;
     let partitions = affected.names.join(",") + if count > NAMES_MAX { ",..." } else { "" };
     let leader_epoch = (count == 1).then_some(affected.leader_epoch);
     match event {
-        Event::LeaderChanged { previous_leader, leader: NO_LEADER, .. } => {
+        PartitionEvent::LeaderChanged { previous_leader, leader: NO_LEADER, .. } => {
             info!(previous_leader, leader_epoch, count, %partitions, "partition offline: no leader");
         }
-        Event::LeaderChanged { previous_leader, leader, is_unclean } => {
+        PartitionEvent::LeaderChanged { previous_leader, leader, is_unclean } => {
             let unclean = is_unclean.then_some(true);
             info!(leader, previous_leader, leader_epoch, unclean, count, %partitions, "partition leader changed");
         }
-        Event::IsrShrank { removed, isr } => info!(?removed, ?isr, count, %partitions, "ISR shrank"),
-        Event::IsrExpanded { added, isr } => info!(?added, ?isr, count, %partitions, "ISR expanded"),
+        PartitionEvent::IsrShrank { removed, isr } => info!(?removed, ?isr, count, %partitions, "ISR shrank"),
+        PartitionEvent::IsrExpanded { added, isr } => info!(?added, ?isr, count, %partitions, "ISR expanded"),
     }
 }
 
@@ -103,19 +108,25 @@ mod tests {
     #[test]
     fn only_the_leader_reports_isr_changes() {
         let (full, shrunk) = (state(1, &[3, 2, 1]), state(1, &[2, 1]));
-        assert_eq!(events_of(&full, &shrunk, 1, false), [Event::IsrShrank { removed: vec![3], isr: vec![1, 2] }]);
-        assert_eq!(events_of(&shrunk, &full, 1, false), [Event::IsrExpanded { added: vec![3], isr: vec![1, 2, 3] }]);
-        assert_eq!(events_of(&full, &shrunk, 2, true), []);
-        assert_eq!(events_of(&full, &state(1, &[1, 2, 3]), 1, false), []);
+        assert_eq!(
+            partition_events(&full, &shrunk, 1, false),
+            [PartitionEvent::IsrShrank { removed: vec![3], isr: vec![1, 2] }]
+        );
+        assert_eq!(
+            partition_events(&shrunk, &full, 1, false),
+            [PartitionEvent::IsrExpanded { added: vec![3], isr: vec![1, 2, 3] }]
+        );
+        assert_eq!(partition_events(&full, &shrunk, 2, true), []);
+        assert_eq!(partition_events(&full, &state(1, &[1, 2, 3]), 1, false), []);
     }
 
     #[test]
     fn replicas_and_the_controller_report_leader_changes() {
         let (offline, online) = (state(NO_LEADER, &[]), state(1, &[1]));
-        let elected = [Event::LeaderChanged { previous_leader: NO_LEADER, leader: 1, is_unclean: false }];
-        assert_eq!(events_of(&offline, &online, 1, true), elected);
-        assert_eq!(events_of(&offline, &online, 2, false), elected);
-        assert_eq!(events_of(&offline, &online, 4, true), elected);
-        assert_eq!(events_of(&offline, &online, 4, false), []);
+        let elected = [PartitionEvent::LeaderChanged { previous_leader: NO_LEADER, leader: 1, is_unclean: false }];
+        assert_eq!(partition_events(&offline, &online, 1, true), elected);
+        assert_eq!(partition_events(&offline, &online, 2, false), elected);
+        assert_eq!(partition_events(&offline, &online, 4, true), elected);
+        assert_eq!(partition_events(&offline, &online, 4, false), []);
     }
 }

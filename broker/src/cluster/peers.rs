@@ -11,39 +11,44 @@ use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 use state::cluster::Image;
 use tracing::warn;
 
-use super::peer_keys::PeerKeys;
-use crate::access::Caller;
+use super::peer_credentials::PeerCredentials;
+use crate::authz::Caller;
 use crate::mutex::lock;
 
 /// The client id prefix by which brokers recognize each other.
-pub(crate) const PEER_CLIENT_ID: &str = "broker-";
+pub(crate) const PEER_CLIENT_ID_PREFIX: &str = "broker-";
 
 /// Connections to the other brokers of the cluster.
 pub(crate) struct Peers {
     client_id: String,
     /// The inter-broker listener's name; `None` selects each broker's first listener.
     listener: Option<String>,
-    keys: Arc<PeerKeys>,
+    credentials: Arc<PeerCredentials>,
     /// Shared connections by broker id and kind. A closed connection stays until its key is used again.
-    shared: Mutex<HashMap<(i32, Answers), Arc<Connection>>>,
+    shared: Mutex<HashMap<(i32, LatencyClass), Arc<Connection>>>,
 }
 
 /// The latency class of a shared connection. Responses arrive in order, so each class has its own connection to avoid
 /// head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Answers {
+pub(crate) enum LatencyClass {
     /// Requests that are answered immediately.
-    Soon,
+    Immediate,
     /// Requests that wait for a commit, which may stall on unavailable replicas.
-    WhenCommitted,
+    AwaitsCommit,
     /// Forwarded client requests of any kind.
-    HandedOn,
+    Forwarded,
 }
 
 impl Peers {
     /// `node_id` goes into the client id, which identifies this broker in the peer's log.
-    pub(crate) fn new(node_id: i32, listener: Option<String>, keys: Arc<PeerKeys>) -> Peers {
-        Peers { client_id: format!("{PEER_CLIENT_ID}{node_id}"), listener, keys, shared: Mutex::default() }
+    pub(crate) fn new(node_id: i32, listener: Option<String>, credentials: Arc<PeerCredentials>) -> Peers {
+        Peers {
+            client_id: format!("{PEER_CLIENT_ID_PREFIX}{node_id}"),
+            listener,
+            credentials,
+            shared: Mutex::default(),
+        }
     }
 
     /// Opens a dedicated connection, for large or slow responses. Resolves the host name on every call.
@@ -56,7 +61,7 @@ impl Peers {
     }
 
     async fn connect_to(&self, address: &str) -> Result<Connection, ClientError> {
-        let connected = Connection::connect_as(address, &self.client_id, &self.keys.get().await).await;
+        let connected = Connection::connect_as(address, &self.client_id, &self.credentials.get().await).await;
         // Log these here: the peer is reachable but rejects us, and nothing else explains the stalled replication.
         connected.inspect_err(|error| match error {
             ClientError::Login { .. } | ClientError::Tls { .. } => {
@@ -74,9 +79,9 @@ impl Peers {
         &self,
         image: &Image,
         broker_id: i32,
-        answers: Answers,
+        latency_class: LatencyClass,
     ) -> Result<Arc<Connection>, ClientError> {
-        let (address, key) = (self.address(image, broker_id)?, (broker_id, answers));
+        let (address, key) = (self.address(image, broker_id)?, (broker_id, latency_class));
         let open = lock(&self.shared).get(&key).map(Arc::clone);
         if let Some(open) = open.filter(|open| open.is_open() && open.address() == address) {
             return Ok(open);
@@ -91,7 +96,7 @@ impl Peers {
     ///
     /// # Errors
     /// As [`Peers::connect`].
-    pub(super) async fn hand_on(
+    pub(super) async fn forward(
         &self,
         image: &Image,
         broker_id: i32,
@@ -108,7 +113,7 @@ impl Peers {
             request_principal: (!caller.principal.is_broker).then(|| caller.principal.name().to_owned().into()),
             client_host_address: host.into(),
         };
-        self.shared(image, broker_id, Answers::HandedOn).await?.send(&envelope).await
+        self.shared(image, broker_id, LatencyClass::Forwarded).await?.send(&envelope).await
     }
 
     fn address(&self, image: &Image, broker_id: i32) -> Result<String, ClientError> {

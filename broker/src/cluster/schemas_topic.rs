@@ -13,19 +13,22 @@ const COMPACT: &str = "compact";
 /// Defaults a new schemas topic to `cleanup.policy=compact`, which a restore or script may have omitted.
 ///
 /// # Errors
-/// As [`check_schemas_kept`].
-pub(crate) fn keep_schemas(topic: &str, configs: &mut BTreeMap<String, String>) -> Result<(), ApiError> {
+/// As [`check_schemas_cleanup_policy`].
+pub(crate) fn default_schemas_cleanup_policy(
+    topic: &str,
+    configs: &mut BTreeMap<String, String>,
+) -> Result<(), ApiError> {
     if topic == SCHEMAS_TOPIC {
         configs.entry(POLICY.to_owned()).or_insert_with(|| COMPACT.to_owned());
     }
-    check_schemas_kept(topic, configs)
+    check_schemas_cleanup_policy(topic, configs)
 }
 
 /// Rejects a cleanup policy that would delete old schemas.
 ///
 /// # Errors
 /// `INVALID_CONFIG`, with the remedy in the message.
-pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
+pub(super) fn check_schemas_cleanup_policy(topic: &str, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let policy = configs.get(POLICY).map_or("unset", String::as_str);
     if topic != SCHEMAS_TOPIC || policy == COMPACT {
         return Ok(());
@@ -39,7 +42,7 @@ pub(super) fn check_schemas_kept(topic: &str, configs: &BTreeMap<String, String>
 ///
 /// # Errors
 /// `POLICY_VIOLATION`, with the remedy in the message.
-pub(crate) fn check_deletion(topic: &str, config: &BrokerConfig) -> Result<(), ApiError> {
+pub(crate) fn check_schemas_topic_deletion(topic: &str, config: &BrokerConfig) -> Result<(), ApiError> {
     if topic != SCHEMAS_TOPIC || config.registry.is_none() {
         return Ok(());
     }
@@ -57,14 +60,14 @@ mod tests {
     #[test]
     fn schemas_are_compacted_and_never_deleted_by_age() {
         let with = |policy: &str| BTreeMap::from([(POLICY.to_owned(), policy.to_owned())]);
-        let mut left_out = BTreeMap::new();
-        assert!(check_schemas_kept(SCHEMAS_TOPIC, &left_out).is_err(), "somebody took it away");
-        assert!(keep_schemas(SCHEMAS_TOPIC, &mut left_out).is_ok());
-        assert_eq!(left_out, with("compact"));
+        let mut omitted = BTreeMap::new();
+        assert!(check_schemas_cleanup_policy(SCHEMAS_TOPIC, &omitted).is_err(), "somebody took it away");
+        assert!(default_schemas_cleanup_policy(SCHEMAS_TOPIC, &mut omitted).is_ok());
+        assert_eq!(omitted, with("compact"));
         for policy in ["delete", "compact,delete", ""] {
-            let refused = keep_schemas(SCHEMAS_TOPIC, &mut with(policy)).unwrap_err();
-            assert_eq!(refused.error, ErrorCode::INVALID_CONFIG);
-            assert!(keep_schemas("orders", &mut with(policy)).is_ok());
+            let error = default_schemas_cleanup_policy(SCHEMAS_TOPIC, &mut with(policy)).unwrap_err();
+            assert_eq!(error.error, ErrorCode::INVALID_CONFIG);
+            assert!(default_schemas_cleanup_policy("orders", &mut with(policy)).is_ok());
         }
     }
 }

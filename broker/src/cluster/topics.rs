@@ -11,51 +11,51 @@ use state::cluster::{
 };
 use tracing::{info, warn};
 
-use super::schemas_topic::{check_schemas_kept, keep_schemas};
+use super::schemas_topic::{check_schemas_cleanup_policy, default_schemas_cleanup_policy};
 use super::{Cluster, new_id};
 use crate::config::{
-    BrokerChange, BrokerConfig, FirstTopic, idle_changes, validate_group_configs, validate_topic_configs,
+    BrokerConfig, BrokerConfigChange, InitialTopic, no_effect_changes, validate_group_configs, validate_topic_configs,
 };
 use crate::telemetry::Subscription;
 
 /// The replication factor that other schema registries use for this topic.
 pub(super) const SCHEMAS_REPLICAS: i16 = 3;
 /// Selects the broker's default partition count and replication factor (KIP-464).
-const BROKERS_DEFAULT: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
+const DEFAULT_SHAPE: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
 
 impl Cluster {
     /// Auto-creates the missing topics in `names`. Returns an error code for each topic that could not be created.
     pub(crate) async fn auto_create(self: &Arc<Self>, names: &BTreeSet<String>) -> BTreeMap<String, ErrorCode> {
-        let mut refused = BTreeMap::new();
+        let mut errors = BTreeMap::new();
         let image = self.image();
         let mut is_full = false;
         for name in names.iter().filter(|name| image.topic(name).is_none()) {
             let created = if is_internal(name) || name == SCHEMAS_TOPIC {
                 self.internal_topic(name).await.map(|_| ())
             } else if is_full {
-                refused.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
+                errors.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
                 continue;
             } else {
-                self.create(name, &BROKERS_DEFAULT, BTreeMap::new()).await.map_err(|refusal| refusal.error)
+                self.create_topic(name, &DEFAULT_SHAPE, BTreeMap::new()).await.map_err(|error| error.error)
             };
             if let Err(code) = created {
                 is_full |= code == ErrorCode::POLICY_VIOLATION;
                 warn!(topic = name, error = %code, "failed to auto-create topic");
-                refused.insert(name.clone(), code);
+                errors.insert(name.clone(), code);
             }
         }
-        refused
+        errors
     }
 
     /// Creates the missing topics listed in `create.topics`. A failure is logged and skipped, because the broker is
     /// still useful without the topic.
-    pub(crate) async fn create_first_topics(self: &Arc<Self>) {
-        let topics = &self.config_source().first_topics;
+    pub(crate) async fn create_initial_topics(self: &Arc<Self>) {
+        let topics = &self.config_source().initial_topics;
         for topic in topics.iter().filter(|topic| self.image().topic(&topic.name).is_none()) {
-            let FirstTopic { name, partitions, replication_factor, cleanup_policy } = topic;
+            let InitialTopic { name, partitions, replication_factor, cleanup_policy } = topic;
             let shape = shape(*partitions, *replication_factor);
             let configs = cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect();
-            if let Err(error) = self.create(name, &shape, configs).await {
+            if let Err(error) = self.create_topic(name, &shape, configs).await {
                 warn!(
                     topic = name, partitions, replication_factor, %error,
                     "failed to create a topic listed in create.topics"
@@ -73,9 +73,10 @@ impl Cluster {
             return Ok(Arc::clone(topic));
         }
         let image = self.image();
-        let wanted = internal(name, &self.config(), |wanted, key| self.possible_replicas(&image, wanted, key));
+        let wanted =
+            internal_topic_spec(name, &self.config(), |wanted, key| self.cap_replication_factor(&image, wanted, key));
         let (shape, configs) = wanted.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        self.create(name, &shape, configs).await.map_err(|refusal| refusal.error)?;
+        self.create_topic(name, &shape, configs).await.map_err(|error| error.error)?;
         self.image().topic(name).map(Arc::clone).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
@@ -83,25 +84,25 @@ impl Cluster {
     ///
     /// # Errors
     /// A validation error, or a failure to commit to the metadata log.
-    pub(super) async fn create(
+    pub(super) async fn create_topic(
         self: &Arc<Self>,
         name: &str,
         shape: &TopicLayout<'_>,
         mut configs: BTreeMap<String, String>,
     ) -> Result<(), ApiError> {
-        keep_schemas(name, &mut configs)?;
-        let assignments = self.place(&self.image(), shape, 0)?;
+        default_schemas_cleanup_policy(name, &mut configs)?;
+        let assignments = self.assign_replicas(&self.image(), shape, 0)?;
         let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
         let topic = NewTopic { name: name.into(), id, assignments, configs };
         validate_topic_configs(&self.config(), &topic.configs)?;
         let partitions = topic.assignments.len();
-        match self.submit(Command::CreateTopics(vec![topic])).await {
+        match self.propose_single(Command::CreateTopics(vec![topic])).await {
             Ok(()) => {
                 info!(topic = name, partitions, "topic created");
                 Ok(())
             }
-            Err(refusal) if refusal.error == ErrorCode::TOPIC_ALREADY_EXISTS => Ok(()),
-            Err(refusal) => Err(refusal),
+            Err(error) if error.error == ErrorCode::TOPIC_ALREADY_EXISTS => Ok(()),
+            Err(error) => Err(error),
         }
     }
 
@@ -110,7 +111,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if `shape` is invalid.
-    pub(crate) fn place(
+    pub(crate) fn assign_replicas(
         &self,
         image: &Image,
         shape: &TopicLayout<'_>,
@@ -122,7 +123,7 @@ impl Cluster {
         let defaults = PartitionCounts {
             partitions: config.num_partitions,
             replication_factor: match is_default {
-                true => self.possible_replicas(image, replicas, Some("default.replication.factor")),
+                true => self.cap_replication_factor(image, replicas, Some("default.replication.factor")),
                 false => replicas,
             },
         };
@@ -134,7 +135,7 @@ impl Cluster {
     ///
     /// In a multi-node cluster, fenced brokers count too. Otherwise a broker that starts slightly late would never get
     /// its replicas.
-    fn possible_replicas(&self, image: &Image, wanted: i16, key: Option<&str>) -> i16 {
+    fn cap_replication_factor(&self, image: &Image, wanted: i16, key: Option<&str>) -> i16 {
         let alive = image.brokers().filter(|broker| !broker.fenced).count();
         let brokers = if self.quorum.is_single_node() { alive } else { image.brokers().count() };
         // If the node list does not name the brokers, the default is only an upper bound.
@@ -146,27 +147,27 @@ impl Cluster {
         wanted.min(possible)
     }
 
-    /// Increases a topic's partition count to `count`. `chosen` gives the replicas of each new partition.
+    /// Increases a topic's partition count to `count`. `manual_assignments` gives the replicas of each new partition.
     ///
     /// # Errors
     /// A validation error, or a failure to commit to the metadata log.
-    pub(crate) async fn grow(
+    pub(crate) async fn create_partitions(
         self: &Arc<Self>,
         name: &str,
         count: i32,
-        chosen: Option<&[Vec<i32>]>,
+        manual_assignments: Option<&[Vec<i32>]>,
         validate_only: bool,
     ) -> Result<(), ApiError> {
         let image = self.image();
         let topic = image.topic(name).ok_or_else(|| {
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
         })?;
-        let assignments = place_new_partitions(&image, topic, count, chosen, placement_seed(&image))?;
+        let assignments = place_new_partitions(&image, topic, count, manual_assignments, placement_seed(&image))?;
         if validate_only {
             return Ok(());
         }
         let more = NewPartitions { topic_id: topic.id, count, assignments };
-        self.submit(Command::CreatePartitions(vec![more])).await
+        self.propose_single(Command::CreatePartitions(vec![more])).await
     }
 
     /// Validates the resulting configuration and, unless `validate_only` is set, applies the change.
@@ -179,39 +180,40 @@ impl Cluster {
         validate_only: bool,
     ) -> Result<(), ApiError> {
         let image = self.image();
-        self.config().leave_known_passwords_out(&mut alteration);
+        self.config().remove_unchanged_passwords(&mut alteration);
         let result = image.altered_configs(&alteration)?;
         match &alteration.resource {
             ConfigResource::Topic(name) => {
                 validate_topic_configs(&self.config(), &result)?;
-                check_schemas_kept(name, &result)?;
+                check_schemas_cleanup_policy(name, &result)?;
             }
             resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {
-                BrokerChange { config: &self.config(), image: &image, resource, configs: &result }.validate()?;
+                BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &result }.validate()?;
             }
             ConfigResource::Group(_) => validate_group_configs(&self.config(), &result)?,
             ConfigResource::ClientMetrics(_) => {
-                Subscription::of(&result)?;
+                Subscription::parse(&result)?;
             }
         }
         if validate_only {
             return Ok(());
         }
         let resource = alteration.resource.clone();
-        let idle: Vec<_> = idle_changes(&alteration).into_iter().map(|(key, why)| (key.to_owned(), why)).collect();
-        self.submit(Command::AlterConfigs(vec![alteration])).await?;
-        for (key, why) in idle {
-            warn!(resource = resource.to_string(), key, why, "setting is stored but has no effect");
+        let ineffective: Vec<_> =
+            no_effect_changes(&alteration).into_iter().map(|(key, reason)| (key.to_owned(), reason)).collect();
+        self.propose_single(Command::AlterConfigs(vec![alteration])).await?;
+        for (key, reason) in ineffective {
+            warn!(resource = resource.to_string(), key, why = reason, "setting is stored but has no effect");
         }
         Ok(())
     }
 
     /// Proposes a single-item command and returns that item's result.
-    async fn submit(self: &Arc<Self>, command: Command) -> Result<(), ApiError> {
-        let not_taken = |code| ApiError::new(code, "the change could not be committed to the metadata log");
-        let applied = self.propose(command).await.map_err(not_taken)?;
-        let no_answer = || ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
-        applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_answer()))
+    async fn propose_single(self: &Arc<Self>, command: Command) -> Result<(), ApiError> {
+        let not_committed = |code| ApiError::new(code, "the change could not be committed to the metadata log");
+        let applied = self.propose(command).await.map_err(not_committed)?;
+        let no_result = || ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
+        applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_result()))
     }
 }
 
@@ -221,16 +223,19 @@ pub(super) fn shape(partitions: i32, replication_factor: i16) -> TopicLayout<'st
 }
 
 /// Returns the shape and configs of an internal topic.
-fn internal(
+fn internal_topic_spec(
     name: &str,
     config: &BrokerConfig,
-    possible_replicas: impl Fn(i16, Option<&str>) -> i16,
+    cap_replication_factor: impl Fn(i16, Option<&str>) -> i16,
 ) -> Option<(TopicLayout<'static>, BTreeMap<String, String>)> {
     let (shape, configs) = match name {
         OFFSETS_TOPIC => (
             shape(
                 config.offsets_topic_num_partitions,
-                possible_replicas(config.offsets_topic_replication_factor, Some("offsets.topic.replication.factor")),
+                cap_replication_factor(
+                    config.offsets_topic_replication_factor,
+                    Some("offsets.topic.replication.factor"),
+                ),
             ),
             vec![
                 ("cleanup.policy", "compact".to_owned()),
@@ -242,7 +247,7 @@ fn internal(
             let topic = config.transactions_topic;
             let key = Some("transaction.state.log.replication.factor");
             (
-                shape(topic.partitions, possible_replicas(topic.replication_factor, key)),
+                shape(topic.partitions, cap_replication_factor(topic.replication_factor, key)),
                 vec![
                     ("cleanup.policy", "compact".to_owned()),
                     ("compression.type", "uncompressed".to_owned()),
@@ -253,7 +258,7 @@ fn internal(
             )
         }
         SCHEMAS_TOPIC => (
-            shape(1, possible_replicas(SCHEMAS_REPLICAS, None)),
+            shape(1, cap_replication_factor(SCHEMAS_REPLICAS, None)),
             // Losing schemas would make records undecodable and let their schema ids be reused.
             vec![("cleanup.policy", "compact".to_owned()), ("unclean.leader.election.enable", "false".to_owned())],
         ),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use security::Secret;
 
-use super::source::{ConfigSource, visible};
+use super::source::{ConfigSource, strip_invisible};
 
 /// The maximum size of a users file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -23,7 +23,7 @@ pub(crate) struct Accounts {
     /// Passwords by user name, for password-based mechanisms.
     pub(super) users: BTreeMap<String, Secret>,
     /// Whether the users come from `ottla.users`, which also turns on secure defaults unless they are overridden.
-    pub(super) are_owners: bool,
+    pub(super) enables_secure_defaults: bool,
     /// The account for inter-broker authentication, if no JAAS config provides one.
     pub(super) inter_broker: Option<Account>,
     /// The account for controller authentication, if no JAAS config provides one.
@@ -32,7 +32,7 @@ pub(crate) struct Accounts {
 
 impl Accounts {
     /// Whether at least one user or controller account exists.
-    pub(super) fn are_some(&self) -> bool {
+    pub(super) fn has_any(&self) -> bool {
         !self.users.is_empty() || self.controllers.is_some()
     }
 }
@@ -46,16 +46,17 @@ impl ConfigSource {
         let (listed, file) = ("ottla.users", "ottla.users.file");
         let is_set = |key: &str| self.get(key).filter(|setting| !setting.value.trim().is_empty());
         let mut users = BTreeMap::new();
-        let told = |key: &'static str| move |problem: String| format!("{}: {problem}", self.place(key));
+        let with_origin =
+            |key: &'static str| move |problem: String| format!("{}: {problem}", self.name_with_origin(key));
         if let Some(setting) = is_set(listed) {
             match setting.value.contains(['\n', '\r']) {
-                true => add_lines(&mut users, &setting.value).map_err(told(listed))?,
-                false => add(&mut users, "entry", setting.value.split(',')).map_err(told(listed))?,
+                true => add_lines(&mut users, &setting.value).map_err(with_origin(listed))?,
+                false => add_entries(&mut users, "entry", setting.value.split(',')).map_err(with_origin(listed))?,
             }
         }
         if let Some(setting) = is_set(file) {
-            let added = read(&setting.value).and_then(|text| add_lines(&mut users, &text));
-            added.map_err(|problem| format!("{}: {problem}", setting.value)).map_err(told(file))?;
+            let added = read_users_file(&setting.value).and_then(|text| add_lines(&mut users, &text));
+            added.map_err(|problem| format!("{}: {problem}", setting.value)).map_err(with_origin(file))?;
         }
         for (name, password) in users.iter().map(|(name, password)| (name, password.reveal())) {
             if password.trim() != password || password.contains(" #") {
@@ -69,7 +70,7 @@ impl ConfigSource {
     }
 }
 
-fn read(path: &str) -> Result<String, String> {
+fn read_users_file(path: &str) -> Result<String, String> {
     let text = declared::decode(&declared::read_file(Path::new(path), MAX_FILE_BYTES)?)?;
     match declared::is_blank(&text) {
         true => Err("the file is empty; write one name:password on each line".into()),
@@ -79,34 +80,34 @@ fn read(path: &str) -> Result<String, String> {
 
 /// Adds one user for each line that is not a comment.
 fn add_lines(users: &mut BTreeMap<String, Secret>, text: &str) -> Result<(), String> {
-    add(
+    add_entries(
         users,
         "line",
-        declared::lines(text).map(|line| if visible(line).trim_start().starts_with('#') { "" } else { line }),
+        declared::lines(text).map(|line| if strip_invisible(line).trim_start().starts_with('#') { "" } else { line }),
     )
 }
 
 /// Adds entries such as `alice:secret`. Everything after the first colon is the password.
-fn add<'a>(
+fn add_entries<'a>(
     users: &mut BTreeMap<String, Secret>,
     unit: &str,
     entries: impl Iterator<Item = &'a str>,
 ) -> Result<(), String> {
     for (index, entry) in entries.enumerate().filter(|(_, entry)| !declared::is_blank(entry)) {
-        let place = format!("{unit} {}", index + 1);
+        let position = format!("{unit} {}", index + 1);
         // Never log the text of a malformed entry: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
             format!(
-                "{place} is not in the form name:password; if a password contains a comma, use ottla.users.file, with \
+                "{position} is not in the form name:password; if a password contains a comma, use ottla.users.file, with \
                  one user per line"
             )
         })?;
         let name = name.trim();
         if name.is_empty() || declared::is_blank(password) {
-            return Err(format!("{place} lacks a name or a password; write name:password"));
+            return Err(format!("{position} lacks a name or a password; write name:password"));
         }
-        if let Some(problem) = not_an_account(name, password) {
-            return Err(format!("{place} {problem}"));
+        if let Some(problem) = invalid_account_reason(name, password) {
+            return Err(format!("{position} {problem}"));
         }
         if name == "*" || name == "ANONYMOUS" {
             return Err(format!("{name} is reserved and cannot be a user name"));
@@ -120,13 +121,16 @@ fn add<'a>(
 
 /// Returns why an entry was probably not meant as an account. The check matters because accounts are super users by
 /// default.
-fn not_an_account(name: &str, password: &str) -> Option<&'static str> {
+fn invalid_account_reason(name: &str, password: &str) -> Option<&'static str> {
     let is_sentence = name.contains(' ') && password.starts_with(' ');
     if COMMENT_MARKS.iter().any(|mark| name.starts_with(mark)) || is_sentence {
         Some("looks like a comment; remove it, or put it on a separate line that starts with #")
     } else if name.starts_with(['"', '\'', '“', '‘', '{', '[']) || name.starts_with("- ") {
         Some("starts with a quote, a bracket or a list marker; write only name:password")
-    } else if visible(name) != name.replace(' ', "") || name.contains(char::is_control) || password.contains('\0') {
+    } else if strip_invisible(name) != name.replace(' ', "")
+        || name.contains(char::is_control)
+        || password.contains('\0')
+    {
         Some("contains an invisible character; retype it, and save it as UTF-8")
     } else {
         None
@@ -149,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn users_are_listed_or_in_a_file() {
+    fn users_are_read_from_the_setting_and_the_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "# who may log in\ncarol:a,b:c \r\n\ndave:x\n").unwrap();
         let in_file = format!("ottla.users.file={}", file.path().display());
@@ -160,8 +164,8 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_without_passwords() {
-        for (text, words) in [
+    fn errors_do_not_reveal_passwords() {
+        for (text, expected) in [
             ("alice:hunter2,hunter3", "entry 2 is not in the form name:password"),
             ("alice:", "lacks a name or a password"),
             (":hunter2", "lacks a name or a password"),
@@ -169,7 +173,7 @@ mod tests {
             ("ANONYMOUS:hunter2", "cannot be a user name"),
         ] {
             let error = users(&[format!("ottla.users={text}")]).unwrap_err();
-            assert!(error.contains(words) && !error.contains("hunter"), "{text}: {error}");
+            assert!(error.contains(expected) && !error.contains("hunter"), "{text}: {error}");
         }
     }
 

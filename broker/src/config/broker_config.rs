@@ -12,21 +12,21 @@ use state::liveness::LivenessConfig;
 use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
-use super::access_config::{AuthorizerConfig, TokenConfig};
-use super::certificates::MadeCertificates;
+use super::authz_config::{AuthorizerConfig, DelegationTokenConfig};
+use super::byte_size::VolumeShare;
 use super::connections_per_ip::ConnectionsPerIp;
+use super::generated_certificates::GeneratedCertificates;
 use super::http_listener::HttpListener;
 use super::key::Value;
+use super::key_table;
 use super::layers::Layers;
 use super::limits::Limits;
 use super::listeners::{self, Listener};
 use super::membership::Membership;
 use super::peer_security::PeerSecurity;
 use super::quota_windows::QuotaWindows;
-use super::reader::{Reader, or_told};
-use super::size::VolumeShare;
-use super::table;
 use super::topic_config::{TopicConfig, TopicValues};
+use super::typed_reader::{TypedReader, or_report};
 
 const SELECTOR_KEY: &str = "replica.selector.class";
 /// The only replica selector that ships with Kafka.
@@ -59,7 +59,7 @@ pub(crate) struct DiskConfig {
 
 /// Settings for automatic preferred leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LeaderRebalance {
+pub(crate) struct LeaderRebalanceConfig {
     /// The time between imbalance checks.
     pub(crate) interval: Duration,
     /// The percentage of a broker's preferred partitions that other brokers may lead.
@@ -68,7 +68,7 @@ pub(crate) struct LeaderRebalance {
 
 /// The settings with which `__transaction_state` is created.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TransactionsTopic {
+pub(crate) struct TransactionTopicConfig {
     pub(crate) partitions: i32,
     pub(crate) replication_factor: i16,
     pub(crate) segment_bytes: i32,
@@ -96,9 +96,9 @@ pub(crate) struct BrokerConfig {
     /// The delay before responding to a failed authentication.
     pub(crate) failed_authentication_delay: Duration,
     /// `None` if delegation tokens are disabled.
-    pub(crate) tokens: Option<TokenConfig>,
+    pub(crate) tokens: Option<DelegationTokenConfig>,
     /// Certificates to generate before the listeners' key stores are loaded.
-    pub(crate) certificates: Option<MadeCertificates>,
+    pub(crate) certificates: Option<GeneratedCertificates>,
     /// The listener for health checks and metrics, if enabled.
     pub(crate) http: Option<HttpListener>,
     /// The Schema Registry listener, if enabled on this broker.
@@ -127,7 +127,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) offsets_topic_replication_factor: i16,
     pub(crate) offsets_topic_segment_bytes: i32,
     pub(crate) group: GroupConfig,
-    pub(crate) transactions_topic: TransactionsTopic,
+    pub(crate) transactions_topic: TransactionTopicConfig,
     pub(crate) transaction: TransactionConfig,
     /// `transaction.partition.verification.enable`.
     pub(crate) transaction_partition_verification: bool,
@@ -175,29 +175,29 @@ impl BrokerConfig {
     /// One message per problem that validating single values cannot find: invalid listeners or directories, and
     /// conflicting numbers.
     pub(crate) fn build(layers: Layers) -> Result<BrokerConfig, Vec<String>> {
-        let (values, mut problems) = (Reader(&layers), Vec::new());
-        let node_id = or_told(values.node_id(), &mut problems);
-        let data_dir = or_told(values.data_dir(), &mut problems);
-        let reach = values.reach(&data_dir, &mut problems);
+        let (values, mut problems) = (TypedReader(&layers), Vec::new());
+        let node_id = or_report(values.node_id(), &mut problems);
+        let data_dir = or_report(values.data_dir(), &mut problems);
+        let network = values.network(&data_dir, &mut problems);
         let limits = values.limits();
         let group = values.group(&limits);
-        problems.extend(contradictions(&group).into_iter().map(str::to_owned));
+        problems.extend(group_config_conflicts(&group).into_iter().map(str::to_owned));
         let topic_values = TopicConfig::default_values(&layers);
         let config = BrokerConfig {
             node_id,
-            has_node_id: values.node_id_given().is_some(),
-            membership: reach.membership.map(Arc::new),
+            has_node_id: values.configured_node_id().is_some(),
+            membership: network.membership.map(Arc::new),
             rack: values.text("broker.rack"),
-            inter_broker_listener: reach.inter_broker_listener,
-            inter_broker: reach.security.inter_broker,
-            authorizer: reach.security.authorizer,
-            users: reach.security.users,
-            failed_authentication_delay: reach.security.failed_authentication_delay,
-            tokens: reach.security.tokens,
-            certificates: reach.security.certificates,
-            http: reach.http,
-            registry: reach.registry,
-            listeners: reach.listeners.into_iter().map(Arc::new).collect(),
+            inter_broker_listener: network.inter_broker_listener,
+            inter_broker: network.security.inter_broker,
+            authorizer: network.security.authorizer,
+            users: network.security.users,
+            failed_authentication_delay: network.security.failed_authentication_delay,
+            tokens: network.security.tokens,
+            certificates: network.security.certificates,
+            http: network.http,
+            registry: network.registry,
+            listeners: network.listeners.into_iter().map(Arc::new).collect(),
             cluster_id: values.text("ottla.cluster.id"),
             data_dir,
             limits: limits.clone(),
@@ -240,7 +240,7 @@ impl BrokerConfig {
             metrics_partitions_max: values.size("ottla.metrics.partitions.max"),
             telemetry_max_bytes: values.int("telemetry.max.bytes"),
             producer_id_expiration_ms: values.unsigned("producer.id.expiration.ms"),
-            topic_defaults: TopicConfig::of(&topic_values, values.unsigned("producer.id.expiration.ms")),
+            topic_defaults: TopicConfig::from_values(&topic_values, values.unsigned("producer.id.expiration.ms")),
             topic_values,
             layers,
         };
@@ -249,40 +249,50 @@ impl BrokerConfig {
 
     /// Returns all warnings to log at startup.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let [_, of_security] = self.strays();
-        self.doubts().into_iter().chain(of_security).chain(self.cleartext_password_warnings()).collect()
+        let [_, security_warnings] = self.check_security();
+        self.suspicious_settings()
+            .into_iter()
+            .chain(security_warnings)
+            .chain(self.cleartext_password_warnings())
+            .collect()
     }
 
     /// Returns one warning for each setting that is valid but probably unintended.
-    pub(crate) fn doubts(&self) -> Vec<String> {
-        let mut doubts = Vec::new();
+    pub(crate) fn suspicious_settings(&self) -> Vec<String> {
+        let mut suspicious_settings = Vec::new();
         let selector = self.layers.value(SELECTOR_KEY).map(|value| value.to_string()).unwrap_or_default();
         if !selector.is_empty() && !self.selects_by_rack {
-            let place = self.layers.source().place(SELECTOR_KEY);
-            doubts.push(format!(
-                "{place} has no effect: Java plug-ins cannot be loaded, so consumers fetch from the leader; to fetch \
+            let origin = self.layers.source().name_with_origin(SELECTOR_KEY);
+            suspicious_settings.push(format!(
+                "{origin} has no effect: Java plug-ins cannot be loaded, so consumers fetch from the leader; to fetch \
                  from followers, use {RACK_AWARE_SELECTOR}"
             ));
         }
-        let of_brokers = self.inter_broker_listener.as_deref();
-        let of_brokers = self.listeners.iter().find(|listener| of_brokers.is_none_or(|name| *name == *listener.name));
-        let misled = self.membership.as_deref().zip(of_brokers).and_then(|(members, listener)| members.doubt(listener));
-        let is_told =
-            |listener: &Arc<Listener>| misled.is_some() && of_brokers.is_some_and(|told| Arc::ptr_eq(told, listener));
-        for listener in self.listeners.iter().filter(|listener| !is_told(listener)) {
-            let everywhere =
+        let inter_broker = self.inter_broker_listener.as_deref();
+        let inter_broker =
+            self.listeners.iter().find(|listener| inter_broker.is_none_or(|name| *name == *listener.name));
+        let loopback_warning = self
+            .membership
+            .as_deref()
+            .zip(inter_broker)
+            .and_then(|(members, listener)| members.loopback_warning(listener));
+        let is_already_reported = |listener: &Arc<Listener>| {
+            loopback_warning.is_some() && inter_broker.is_some_and(|reported| Arc::ptr_eq(reported, listener))
+        };
+        for listener in self.listeners.iter().filter(|listener| !is_already_reported(listener)) {
+            let binds_wildcard =
                 listener.addresses().is_ok_and(|all| all.iter().any(|address| address.ip().is_unspecified()));
             if let Some((host, port)) = &listener.advertised
-                && everywhere
+                && binds_wildcard
                 && (host == "localhost" || host.starts_with("127."))
             {
-                doubts.push(format!(
+                suspicious_settings.push(format!(
                     "advertised.listeners advertises {host}:{port}, which clients on other machines cannot reach; \
                      remove it to advertise to each client the address that it connected to"
                 ));
             }
         }
-        doubts.extend(misled);
+        suspicious_settings.extend(loopback_warning);
         for (key, replicas) in [
             ("default.replication.factor", self.default_replication_factor),
             ("offsets.topic.replication.factor", self.offsets_topic_replication_factor),
@@ -290,13 +300,13 @@ impl BrokerConfig {
         ] {
             let expected = self.layers.source().expected_brokers();
             if let Some(nodes) = expected.filter(|nodes| usize::try_from(replicas).unwrap_or(0) > *nodes) {
-                doubts.push(format!(
+                suspicious_settings.push(format!(
                     "{key}={replicas} exceeds the number of brokers; until more brokers join, new topics get a \
                      replication factor of {nodes}"
                 ));
             }
         }
-        doubts
+        suspicious_settings
     }
 
     /// Checks that `text` is a valid `advertised.listeners` value for the current listeners.
@@ -311,19 +321,19 @@ impl BrokerConfig {
 
     /// Returns the configuration of a topic with these overrides. Overrides that an older release accepted but this
     /// one rejects are ignored.
-    pub(crate) fn of_topic(&self, overrides: Option<&Arc<BTreeMap<String, String>>>) -> TopicConfig {
+    pub(crate) fn topic_config(&self, overrides: Option<&Arc<BTreeMap<String, String>>>) -> TopicConfig {
         let Some(overrides) = overrides.filter(|overrides| !overrides.is_empty()) else {
             return self.topic_defaults.clone();
         };
         let mut values = self.topic_values.clone();
         for (name, text) in overrides.iter() {
-            if let Some(key) = table::topic_key(name)
+            if let Some(key) = key_table::topic_key(name)
                 && let Ok(value) = key.parse_supported(text)
             {
                 values.insert(key.name, value);
             }
         }
-        TopicConfig::of(&values, self.producer_id_expiration_ms)
+        TopicConfig::from_values(&values, self.producer_id_expiration_ms)
     }
 
     /// Returns the metadata quorum's configuration. `members` is `None` on a single node.
@@ -332,7 +342,7 @@ impl BrokerConfig {
             Some(Value::Integer(number)) => i32::try_from(*number).ok().filter(|_| members.is_some()),
             _ => None,
         };
-        let values = Reader(&self.layers);
+        let values = TypedReader(&self.layers);
         QuorumConfig {
             cluster_id: self.cluster_id.clone(),
             members,
@@ -361,9 +371,9 @@ impl BrokerConfig {
     }
 
     /// Returns `None` if automatic leader rebalancing is disabled.
-    pub(crate) fn leader_rebalance(&self) -> Option<LeaderRebalance> {
-        let values = Reader(&self.layers);
-        values.flag("auto.leader.rebalance.enable").then(|| LeaderRebalance {
+    pub(crate) fn leader_rebalance(&self) -> Option<LeaderRebalanceConfig> {
+        let values = TypedReader(&self.layers);
+        values.flag("auto.leader.rebalance.enable").then(|| LeaderRebalanceConfig {
             interval: Duration::from_secs(values.unsigned("leader.imbalance.check.interval.seconds")),
             tolerated_percent: values.size("leader.imbalance.per.broker.percentage"),
         })
@@ -385,7 +395,7 @@ impl BrokerConfig {
 }
 
 /// Returns the conflicts between group settings that are individually valid.
-fn contradictions(group: &GroupConfig) -> Vec<&'static str> {
+fn group_config_conflicts(group: &GroupConfig) -> Vec<&'static str> {
     let checks = [
         (
             group.min_session_timeout_ms > group.max_session_timeout_ms,
@@ -412,22 +422,22 @@ mod tests {
             ..Default::default()
         };
         let (source, _) = ConfigSource::load(&input).map_err(|error| error.to_string())?;
-        BrokerConfig::build(Layers::fixed(&source)).map_err(|problems| problems.join("\n"))
+        BrokerConfig::build(Layers::static_config(&source)).map_err(|problems| problems.join("\n"))
     }
 
     #[test]
-    fn without_settings_it_listens_on_loopback_and_keeps_data_here() {
+    fn defaults_listen_on_loopback_and_use_a_relative_data_dir() {
         let config = build(&[], &[]).unwrap();
         assert_eq!((config.node_id, config.data_dir().as_path()), (1, std::path::Path::new("ottla-data")));
         let addresses = config.listeners[0].addresses().unwrap();
         assert_eq!(addresses, ["127.0.0.1:9092".parse().unwrap(), "[::1]:9092".parse().unwrap()]);
         assert_eq!(config.connections_max_idle, Duration::from_secs(600));
         assert_eq!(config.group.initial_rebalance_delay_ms, 0);
-        assert_eq!(config.doubts(), [""; 0]);
+        assert_eq!(config.suspicious_settings(), [""; 0]);
     }
 
     #[test]
-    fn numbers_of_the_broker_do_not_contradict_each_other() {
+    fn broker_id_and_node_id_must_agree() {
         assert_eq!(build(&["broker.id=7"], &[]).unwrap().node_id, 7);
         assert_eq!(build(&["broker.id=7", "node.id=7"], &[]).unwrap().node_id, 7);
         assert_eq!(build(&["broker.id=7", "node.id=-1"], &[]).unwrap().node_id, 7);
@@ -436,23 +446,23 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_anyway_may_be_written_down() {
+    fn every_default_can_be_set_explicitly() {
         // Setting this key to false explicitly requires an authorizer.
-        let keys = table::broker_keys().filter(|key| key.name != "allow.everyone.if.no.acl.found");
+        let keys = key_table::broker_keys().filter(|key| key.name != "allow.everyone.if.no.acl.found");
         let all: Vec<String> = keys.filter_map(|key| Some(format!("{}={}", key.name, key.default?))).collect();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();
         build(&all, &[]).unwrap();
     }
 
     #[test]
-    fn one_directory_is_what_there_can_be() {
+    fn multiple_log_dirs_are_rejected() {
         assert_eq!(build(&["log.dirs=/a"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
         assert_eq!(build(&["log.dirs=/a,/a,"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
         assert!(build(&["log.dirs=/a,/b"], &[]).unwrap_err().contains("2 directories"));
     }
 
     #[test]
-    fn an_advertised_address_from_the_environment_opens_its_port_everywhere() {
+    fn advertised_listener_from_the_environment_binds_all_interfaces() {
         let config = build(&[], &[("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:19092")]).unwrap();
         let listener = &config.listeners[0];
         assert_eq!(listener.addresses().unwrap()[0], "0.0.0.0:19092".parse().unwrap());
@@ -460,25 +470,29 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_send_each_other_to_localhost_are_told_the_cure() {
-        let doubts = |nodes: &str, advertised: &str| {
+    fn loopback_inter_broker_address_in_a_multi_host_cluster_warns() {
+        let suspicious_settings = |nodes: &str, advertised: &str| {
             let nodes = format!("controller.quorum.voters={nodes}");
             let advertised = format!("advertised.listeners={advertised}");
             let listeners = "listeners=PLAINTEXT://:9092,HOST://:19092,CONTROLLER://:9093";
             let map = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT";
             let fixed = ["node.id=1", "controller.listener.names=CONTROLLER", listeners, map];
             let config = build(&[&fixed[..], &[nodes.as_str(), advertised.as_str()]].concat(), &[]).unwrap();
-            config.doubts().into_iter().filter(|doubt| doubt.contains("replication cannot work")).count()
+            config
+                .suspicious_settings()
+                .into_iter()
+                .filter(|warning| warning.contains("replication cannot work"))
+                .count()
         };
-        let (spread, near) = ("1@kafka-1:9093,2@kafka-2:9093", "1@localhost:9093,2@localhost:9094");
-        assert_eq!(doubts(spread, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);
-        assert_eq!(doubts(spread, "PLAINTEXT://kafka-1:9092,HOST://localhost:19092"), 0);
-        assert_eq!(doubts(near, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 0);
+        let (remote, local) = ("1@kafka-1:9093,2@kafka-2:9093", "1@localhost:9093,2@localhost:9094");
+        assert_eq!(suspicious_settings(remote, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);
+        assert_eq!(suspicious_settings(remote, "PLAINTEXT://kafka-1:9092,HOST://localhost:19092"), 0);
+        assert_eq!(suspicious_settings(local, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 0);
     }
 
     #[test]
-    fn advertising_localhost_on_every_address_is_doubted() {
+    fn advertising_localhost_on_a_wildcard_listener_warns() {
         let config = build(&["listeners=PLAINTEXT://:9092", "advertised.listeners=PLAINTEXT://localhost:9092"], &[]);
-        assert!(config.unwrap().doubts()[0].contains("on other machines"));
+        assert!(config.unwrap().suspicious_settings()[0].contains("on other machines"));
     }
 }

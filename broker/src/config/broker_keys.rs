@@ -1,10 +1,10 @@
-//! The broker config keys that have an effect, with Kafka's names. Kafka keys without an effect are in `idle_keys.rs`
-//! and `unenforced.rs`.
+//! The broker config keys that have an effect, with Kafka's names. Kafka keys without an effect are in `no_effect_keys.rs`
+//! and `unsupported_keys.rs`.
 
 use state::group::MigrationPolicy;
 
 use super::connections_per_ip;
-use super::key::Kind::{Boolean, Int, List, Long, Short, String};
+use super::key::ConfigType::{Boolean, Int, List, Long, Short, String};
 use super::key::{Check, ConfigKey as Key};
 
 const NO_LIMIT: &str = "2147483647";
@@ -228,7 +228,7 @@ pub(crate) static GROUP_KEYS: &[Key] = &[
          its last consumer protocol member leaves. `bidirectional`: both. `disabled`: neither, and classic members \
          cannot join a group that uses the consumer protocol.",
     )
-    .check(Check::Text(migration_policy, "bidirectional, upgrade, downgrade, disabled")),
+    .check(Check::Text(check_migration_policy, "bidirectional, upgrade, downgrade, disabled")),
     Key::broker(
         "group.consumer.session.timeout.ms",
         Int,
@@ -304,7 +304,7 @@ pub(crate) static GROUP_KEYS: &[Key] = &[
 ];
 
 /// Case-insensitive, as in Kafka.
-fn migration_policy(policy: &str) -> Result<(), std::string::String> {
+fn check_migration_policy(policy: &str) -> Result<(), std::string::String> {
     match MigrationPolicy::from_name(policy) {
         Some(_) => Ok(()),
         None => Err("use bidirectional, upgrade, downgrade or disabled".to_owned()),

@@ -13,9 +13,9 @@ pub(crate) fn memory_limit(root: &Path) -> Option<u64> {
         let (_, controllers_and_path) = line.split_once(':')?;
         let (controllers, path) = controllers_and_path.split_once(':')?;
         if controllers.is_empty() {
-            least(&mount, path, "memory.max")
+            lowest_limit(&mount, path, "memory.max")
         } else if controllers.split(',').any(|name| name == "memory") {
-            least(&mount.join("memory"), path, "memory.limit_in_bytes")
+            lowest_limit(&mount.join("memory"), path, "memory.limit_in_bytes")
         } else {
             None
         }
@@ -25,11 +25,11 @@ pub(crate) fn memory_limit(root: &Path) -> Option<u64> {
 
 /// Returns the lowest limit from the cgroup at `path` up to the mount point. In a container `path` may not be visible,
 /// and the mount point itself is then the container's cgroup.
-fn least(mount: &Path, path: &str, file: &str) -> Option<u64> {
+fn lowest_limit(mount: &Path, path: &str, file: &str) -> Option<u64> {
     let leaf = mount.join(path.trim_start_matches('/'));
-    let around = leaf.ancestors().take_while(|directory| directory.starts_with(mount));
+    let ancestors = leaf.ancestors().take_while(|directory| directory.starts_with(mount));
     let read = |directory: &Path| std::fs::read_to_string(directory.join(file)).ok()?.trim().parse::<u64>().ok();
-    around.filter_map(read).filter(|limit| *limit < UNLIMITED).min()
+    ancestors.filter_map(read).filter(|limit| *limit < UNLIMITED).min()
 }
 
 #[cfg(test)]
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_limit_on_the_way_up_counts() {
+    fn lowest_limit_among_ancestor_cgroups_applies() {
         let v2 = [
             ("proc/self/cgroup", "0::/pods/one\n"),
             ("sys/fs/cgroup/pods/memory.max", "67108864\n"),

@@ -1,6 +1,6 @@
 //! Config keys for cluster membership, liveness and replication, with Kafka's names.
 
-use super::key::Kind::{Boolean, Int, List, Long, String};
+use super::key::ConfigType::{Boolean, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key};
 
 /// Keys for cluster membership and replication.
@@ -137,7 +137,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "The roles of this node. A `broker` hosts partitions and joins the listed controllers. A `controller` votes \
          in the metadata quorum and hosts no partitions. The default is both roles.",
     )
-    .check(Check::Text(role, "broker, controller")),
+    .check(Check::Text(check_role, "broker, controller")),
     Key::broker(
         "replica.fetch.backoff.ms",
         Int,
@@ -186,7 +186,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
     ),
 ];
 
-fn role(role: &str) -> Result<(), std::string::String> {
+fn check_role(role: &str) -> Result<(), std::string::String> {
     // The empty string allows a trailing comma.
     if ["", "broker", "controller"].contains(&role) {
         Ok(())

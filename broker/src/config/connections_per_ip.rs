@@ -9,35 +9,35 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long a failed lookup is cached. With an unreachable DNS server, every attempt takes seconds.
-const UNKNOWN_FOR: Duration = Duration::from_secs(10);
+const NEGATIVE_CACHE_TTL: Duration = Duration::from_secs(10);
 
 /// The lookup cache: each name's addresses and the time of the lookup.
-static NAMES: Mutex<BTreeMap<String, (Vec<IpAddr>, Instant)>> = Mutex::new(BTreeMap::new());
+static DNS_CACHE: Mutex<BTreeMap<String, (Vec<IpAddr>, Instant)>> = Mutex::new(BTreeMap::new());
 
 /// Connection limits by address. Addresses without an override get `max.connections.per.ip`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConnectionsPerIp {
-    pub(crate) others: usize,
+    pub(crate) default_limit: usize,
     overrides: BTreeMap<IpAddr, usize>,
     /// Host names that could not be resolved.
-    unknown: Vec<String>,
+    unresolved: Vec<String>,
 }
 
 impl ConnectionsPerIp {
     /// `overrides` must have passed [`check`].
-    pub(super) fn new(others: usize, overrides: &str) -> ConnectionsPerIp {
-        ConnectionsPerIp::with_names(others, overrides, known_addresses)
+    pub(super) fn new(default_limit: usize, overrides: &str) -> ConnectionsPerIp {
+        ConnectionsPerIp::with_resolver(default_limit, overrides, resolve_cached)
     }
 
-    fn with_names(others: usize, overrides: &str, addresses_of: impl Fn(&str) -> Vec<IpAddr>) -> ConnectionsPerIp {
-        let mut limits = ConnectionsPerIp { others, ..ConnectionsPerIp::default() };
+    fn with_resolver(default_limit: usize, overrides: &str, resolve: impl Fn(&str) -> Vec<IpAddr>) -> ConnectionsPerIp {
+        let mut limits = ConnectionsPerIp { default_limit, ..ConnectionsPerIp::default() };
         for (host, count) in entries(overrides).filter_map(|entry| parse(entry).ok()) {
             let ips = match host {
                 Host::Addresses(ips) => ips,
                 Host::Name(name) => {
-                    let ips = addresses_of(name);
+                    let ips = resolve(name);
                     if ips.is_empty() {
-                        limits.unknown.push(name.to_owned());
+                        limits.unresolved.push(name.to_owned());
                     }
                     ips
                 }
@@ -48,18 +48,18 @@ impl ConnectionsPerIp {
     }
 
     /// Returns the host names that could not be resolved, whose overrides do not apply.
-    pub(super) fn unknown_names(&self) -> &[String] {
-        &self.unknown
+    pub(super) fn unresolved_names(&self) -> &[String] {
+        &self.unresolved
     }
 
     /// Returns the connection limit for an address.
-    pub(crate) fn of(&self, ip: IpAddr) -> usize {
-        self.overrides.get(&ip.to_canonical()).copied().unwrap_or(self.others)
+    pub(crate) fn limit_for(&self, ip: IpAddr) -> usize {
+        self.overrides.get(&ip.to_canonical()).copied().unwrap_or(self.default_limit)
     }
 
     /// Whether the limits block all connections.
-    pub(super) fn is_closed(&self) -> bool {
-        self.others == 0 && self.overrides.is_empty()
+    pub(super) fn blocks_all(&self) -> bool {
+        self.default_limit == 0 && self.overrides.is_empty()
     }
 }
 
@@ -91,13 +91,13 @@ fn parse(entry: &str) -> Result<(Host<'_>, usize), String> {
     let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
     match bare.parse::<IpAddr>() {
         Ok(ip) => Ok((Host::Addresses(vec![ip]), count)),
-        Err(_) if is_name(address) => Ok((Host::Name(address), count)),
+        Err(_) if is_host_name(address) => Ok((Host::Name(address), count)),
         Err(_) => Err(format!("{address} is not a valid IP address or host name")),
     }
 }
 
 /// Whether `text` is a valid host name. Underscores are accepted because they are common, although not standard.
-fn is_name(text: &str) -> bool {
+fn is_host_name(text: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty() && label.chars().all(|letter| letter.is_alphanumeric() || letter == '-' || letter == '_')
     };
@@ -105,16 +105,16 @@ fn is_name(text: &str) -> bool {
 }
 
 /// Resolves a host name through the cache. May block on DNS.
-fn known_addresses(name: &str) -> Vec<IpAddr> {
-    let names = || NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((ips, asked)) = names().get(name)
-        && (!ips.is_empty() || asked.elapsed() < UNKNOWN_FOR)
+fn resolve_cached(name: &str) -> Vec<IpAddr> {
+    let cache = || DNS_CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((ips, resolved_at)) = cache().get(name)
+        && (!ips.is_empty() || resolved_at.elapsed() < NEGATIVE_CACHE_TTL)
     {
         return ips.clone();
     }
     let found = (name, 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect());
     let ips: Vec<IpAddr> = found.unwrap_or_default();
-    names().insert(name.to_owned(), (ips.clone(), Instant::now()));
+    cache().insert(name.to_owned(), (ips.clone(), Instant::now()));
     ips
 }
 
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn single_addresses_have_limits_of_their_own() {
+    fn overrides_apply_per_address() {
         let limits = ConnectionsPerIp::new(7, " 10.0.0.1:1, localhost:2,[::2]:3,fe80::1:4 ");
         for (address, count) in [
             ("10.0.0.1", 1),
@@ -134,34 +134,34 @@ mod tests {
             ("fe80::1", 4),
             ("10.0.0.2", 7),
         ] {
-            assert_eq!(limits.of(address.parse().unwrap()), count, "{address}");
+            assert_eq!(limits.limit_for(address.parse().unwrap()), count, "{address}");
         }
-        assert!(!limits.is_closed() && ConnectionsPerIp::new(0, "").is_closed());
-        assert!(!ConnectionsPerIp::new(0, "::1:1").is_closed());
+        assert!(!limits.blocks_all() && ConnectionsPerIp::new(0, "").blocks_all());
+        assert!(!ConnectionsPerIp::new(0, "::1:1").blocks_all());
     }
 
     #[test]
-    fn hosts_have_limits_by_name() {
-        let addresses_of = |name: &str| match name {
+    fn overrides_apply_per_host_name() {
+        let resolve = |name: &str| match name {
             "kafka.example" => vec![IpAddr::from([10, 0, 0, 1]), "::ffff:10.0.0.2".parse().unwrap()],
             _ => Vec::new(),
         };
-        let limits = ConnectionsPerIp::with_names(7, "kafka.example:5, nowhere_1:6,10.0.0.2:3", addresses_of);
+        let limits = ConnectionsPerIp::with_resolver(7, "kafka.example:5, nowhere_1:6,10.0.0.2:3", resolve);
         for (address, count) in [("10.0.0.1", 5), ("10.0.0.2", 3), ("10.0.0.3", 7)] {
-            assert_eq!(limits.of(address.parse().unwrap()), count, "{address}");
+            assert_eq!(limits.limit_for(address.parse().unwrap()), count, "{address}");
         }
-        assert_eq!(limits.unknown_names(), ["nowhere_1"]);
+        assert_eq!(limits.unresolved_names(), ["nowhere_1"]);
     }
 
     #[test]
-    fn the_system_knows_what_names_stand_for() {
+    fn host_names_use_the_system_resolver() {
         // Only the system resolver parses this address notation, and it does so without a DNS query.
         let limits = ConnectionsPerIp::new(7, "127.2:5");
-        assert_eq!((limits.of("127.0.0.2".parse().unwrap()), limits.unknown_names().len()), (5, 0));
+        assert_eq!((limits.limit_for("127.0.0.2".parse().unwrap()), limits.unresolved_names().len()), (5, 0));
     }
 
     #[test]
-    fn what_is_no_host_is_named() {
+    fn malformed_overrides_are_rejected() {
         for text in
             ["10.0.0.1", "10.0.0.1:", "10.0.0.1:-1", "10.0.0.1:many", "kafka..example:5", ":5", "a b:5", "a/b:5"]
         {

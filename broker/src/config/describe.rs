@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use state::cluster::{ConfigResource, Image};
 
 use super::broker_config::BrokerConfig;
-use super::key::{ConfigKey, Kind, Update, Value};
-use super::layers::{Layers, Source};
-use super::one_listener::{listener_key, own_key};
+use super::key::{ConfigKey, ConfigType, UpdateMode, Value};
+use super::layers::{Layers, ValueSource};
+use super::per_listener::{listener_key, per_listener_key};
 use super::source::ConfigSource;
-use super::{table, unread};
+use super::{key_table, unknown_keys};
 
 /// One entry of a DescribeConfigs result.
 #[derive(Clone, Debug, PartialEq)]
@@ -20,12 +20,12 @@ pub(crate) struct DescribedConfig {
     pub(crate) value: Option<String>,
     pub(crate) read_only: bool,
     pub(crate) is_default: bool,
-    pub(crate) source: Source,
+    pub(crate) source: ValueSource,
     pub(crate) is_sensitive: bool,
     /// All configured values in order of precedence, the effective one first (KIP-226).
     pub(crate) synonyms: Vec<ConfigSynonym>,
     /// `None` for an unknown key.
-    pub(crate) config_type: Option<Kind>,
+    pub(crate) config_type: Option<ConfigType>,
     pub(crate) documentation: Option<&'static str>,
 }
 
@@ -34,34 +34,34 @@ pub(crate) struct DescribedConfig {
 pub(crate) struct ConfigSynonym {
     pub(crate) name: Cow<'static, str>,
     pub(crate) value: Option<String>,
-    pub(crate) source: Source,
+    pub(crate) source: ValueSource,
 }
 
 /// Describes all keys of a topic with these overrides.
 pub(crate) fn describe_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
-        let strongest = key.synonyms.first().and_then(|synonym| table::broker_key(synonym.broker_key));
-        let inherited = strongest.map(|broker_key| synonyms_of(broker_key, &broker.layers)).unwrap_or_default();
+        let preferred_key = key.synonyms.first().and_then(|synonym| key_table::broker_key(synonym.broker_key));
+        let inherited = preferred_key.map(|broker_key| synonyms_of(broker_key, &broker.layers)).unwrap_or_default();
         topic_row(key, broker, overrides, inherited)
     };
-    table::topic_keys().map(describe).collect()
+    key_table::topic_keys().map(describe).collect()
 }
 
 /// Describes a topic for a CreateTopics response. There are no synonyms, and the source reflects a broker setting
 /// under any of its names.
 pub(crate) fn describe_new_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
-        let names = key.synonyms.iter().filter_map(|synonym| table::broker_key(synonym.broker_key));
+        let names = key.synonyms.iter().filter_map(|synonym| key_table::broker_key(synonym.broker_key));
         let source = names.flat_map(|name| broker.layers.values(name)).map(|(_, source)| source).min();
         let row = topic_row(key, broker, overrides, Vec::new());
         match source {
-            Some(source) if row.source == Source::Default => {
-                DescribedConfig { source, is_default: source == Source::Default, ..row }
+            Some(source) if row.source == ValueSource::Default => {
+                DescribedConfig { source, is_default: source == ValueSource::Default, ..row }
             }
             _ => row,
         }
     };
-    table::topic_keys().map(describe).collect()
+    key_table::topic_keys().map(describe).collect()
 }
 
 fn topic_row(
@@ -72,7 +72,7 @@ fn topic_row(
 ) -> DescribedConfig {
     let own = overrides.get(key.name).and_then(|text| key.parse_supported(text).ok());
     let mut synonyms = Vec::with_capacity(inherited.len() + 1);
-    synonyms.extend(own.iter().map(|value| synonym(key.name, value, Source::DynamicTopic)));
+    synonyms.extend(own.iter().map(|value| synonym(key.name, value, ValueSource::DynamicTopic)));
     synonyms.extend(inherited);
     row(key, own.or_else(|| broker.topic_values.get(key.name).cloned()), synonyms, false)
 }
@@ -80,7 +80,7 @@ fn topic_row(
 /// Returns a key's synonyms in Kafka's order: by source, then by the precedence of their names. Entries before the
 /// key's own name are dropped, so `log.retention.hours` is not listed for `log.retention.ms` although it takes effect.
 fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
-    let relatives = table::family(key.name).flat_map(|relative| {
+    let relatives = key_table::synonyms(key.name).flat_map(|relative| {
         layers.values(relative).into_iter().map(|(value, source)| synonym(relative.name, &value, source))
     });
     let mut synonyms: Vec<_> = relatives.collect();
@@ -94,23 +94,29 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
     let layers = Layers::new(source, image, node_id);
     let describe = |key: &'static ConfigKey| {
         let value = layers.values(key).into_iter().next().map(|(value, _)| value);
-        row(key, value, synonyms_of(key, &layers), matches!(key.update, Update::ReadOnly))
+        row(key, value, synonyms_of(key, &layers), matches!(key.update, UpdateMode::ReadOnly))
     };
-    let of_listeners = layers.names_of_listeners().into_iter().filter_map(|name| listener_row(name, &layers));
+    let listener_rows = layers.listener_setting_names().into_iter().filter_map(|name| listener_row(name, &layers));
     // Some keys have no default in Kafka either, and are listed only when set.
     let is_optional = |key: &ConfigKey| {
-        (key.idle.is_some() || key.name.ends_with(".replication.throttled.rate")) && key.default.is_none()
+        (key.no_effect.is_some() || key.name.ends_with(".replication.throttled.rate")) && key.default.is_none()
     };
     let is_shown = |key: &&'static ConfigKey| !is_optional(key) || !layers.values(key).is_empty();
-    let unread = unread::rows(&layers.names());
+    let unknown_rows = unknown_keys::rows(&layers.names());
     let derived = source.checks_node_addresses.then(node_authentication_row).into_iter().chain(user_names_row(source));
-    table::broker_keys().filter(is_shown).map(describe).chain(of_listeners).chain(unread).chain(derived).collect()
+    key_table::broker_keys()
+        .filter(is_shown)
+        .map(describe)
+        .chain(listener_rows)
+        .chain(unknown_rows)
+        .chain(derived)
+        .collect()
 }
 
 /// Not a setting: `ottla acl check` and `ottla user` read it, because the value of `ottla.users` is secret.
 fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     let names: Vec<&str> = source.accounts.users.keys().map(String::as_str).collect();
-    source.accounts.are_owners.then(|| DescribedConfig {
+    source.accounts.enables_secure_defaults.then(|| DescribedConfig {
         name: "ottla.users.names".into(),
         value: Some(names.join(";")),
         documentation: Some("The users defined in `ottla.users` and `ottla.users.file`, separated by semicolons."),
@@ -125,51 +131,51 @@ fn node_authentication_row() -> DescribedConfig {
         value: Some("address".to_owned()),
         read_only: true,
         is_default: true,
-        source: Source::Default,
+        source: ValueSource::Default,
         is_sensitive: false,
         synonyms: Vec::new(),
-        config_type: Some(Kind::String),
+        config_type: Some(ConfigType::String),
         documentation: Some("Present while nodes authenticate each other only by address. Set `ottla.cluster.secret`."),
     }
 }
 
 /// Describes a listener-prefixed key. The unprefixed key's values are synonyms of lower precedence.
 fn listener_row(name: &str, layers: &Layers) -> Option<DescribedConfig> {
-    let key = table::broker_key(listener_key(name)?)?;
-    let own = layers.of_listener(name).into_iter().map(|(text, source)| ConfigSynonym {
+    let key = key_table::broker_key(listener_key(name)?)?;
+    let own = layers.listener_values(name).into_iter().map(|(text, source)| ConfigSynonym {
         name: name.to_owned().into(),
         value: Some(text),
         source,
     });
     let mut synonyms: Vec<_> = own.collect();
-    let value = synonyms.first()?.value.clone().filter(|_| key.kind != Kind::Password);
+    let value = synonyms.first()?.value.clone().filter(|_| key.kind != ConfigType::Password);
     synonyms.extend(layers.values(key).into_iter().map(|(value, source)| synonym(key.name, &value, source)));
     synonyms.sort_by_key(|synonym| synonym.source);
-    let read_only = own_key(name).is_none() || !key.is_dynamic();
+    let read_only = per_listener_key(name).is_none() || !key.is_dynamic();
     Some(DescribedConfig { name: name.to_owned().into(), value, ..row(key, None, synonyms, read_only) })
 }
 
 /// Describes only the dynamic cluster-wide defaults, as Kafka does for an empty broker name.
 pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     let Some(configs) = image.configs(&ConfigResource::DefaultBroker) else { return Vec::new() };
-    let known = |(name, text): (&String, &String)| {
-        let key = table::broker_key(listener_key(name).unwrap_or(name))?;
+    let describe = |(name, text): (&String, &String)| {
+        let key = key_table::broker_key(listener_key(name).unwrap_or(name))?;
         let value = key.parse_supported(text).ok()?;
         let synonyms = vec![ConfigSynonym {
             name: name.clone().into(),
-            ..synonym(key.name, &value, Source::DynamicDefaultBroker)
+            ..synonym(key.name, &value, ValueSource::DynamicDefaultBroker)
         }];
         let read_only = name != key.name;
         Some(DescribedConfig { name: name.clone().into(), ..row(key, Some(value), synonyms, read_only) })
     };
     let names = configs.keys().map(String::as_str).collect();
-    let unread = unread::rows(&[(names, Source::DynamicDefaultBroker)]);
-    configs.iter().filter_map(known).chain(unread).collect()
+    let unknown_rows = unknown_keys::rows(&[(names, ValueSource::DynamicDefaultBroker)]);
+    configs.iter().filter_map(describe).chain(unknown_rows).collect()
 }
 
 /// Describes a key that is set only dynamically on its own resource, here to `own`. The default is not listed as a
 /// synonym.
-pub(super) fn own_row(key: &'static ConfigKey, own: Option<Value>, dynamic: Source) -> DescribedConfig {
+pub(super) fn dynamic_only_row(key: &'static ConfigKey, own: Option<Value>, dynamic: ValueSource) -> DescribedConfig {
     match own {
         Some(value) => {
             let synonyms = vec![synonym(key.name, &value, dynamic)];
@@ -182,7 +188,7 @@ pub(super) fn own_row(key: &'static ConfigKey, own: Option<Value>, dynamic: Sour
     }
 }
 
-fn synonym(name: &'static str, value: &Value, source: Source) -> ConfigSynonym {
+fn synonym(name: &'static str, value: &Value, source: ValueSource) -> ConfigSynonym {
     ConfigSynonym { name: name.into(), value: Some(value.to_string()), source }
 }
 
@@ -193,18 +199,18 @@ fn row(
     synonyms: Vec<ConfigSynonym>,
     read_only: bool,
 ) -> DescribedConfig {
-    let source = synonyms.first().map_or(Source::Default, |first| first.source);
-    let is_sensitive = key.kind == Kind::Password;
+    let source = synonyms.first().map_or(ValueSource::Default, |first| first.source);
+    let is_sensitive = key.kind == ConfigType::Password;
     DescribedConfig {
         name: key.name.into(),
         value: value.map(|value| value.to_string()).filter(|_| !is_sensitive),
         read_only,
-        is_default: source == Source::Default,
+        is_default: source == ValueSource::Default,
         source,
         is_sensitive,
         synonyms: synonyms
             .into_iter()
-            .map(|one| if is_sensitive { ConfigSynonym { value: None, ..one } } else { one })
+            .map(|entry| if is_sensitive { ConfigSynonym { value: None, ..entry } } else { entry })
             .collect(),
         config_type: Some(key.kind),
         documentation: Some(key.doc),
@@ -221,100 +227,107 @@ mod tests {
         ConfigSource::load(&input).unwrap().0
     }
 
-    type Shown = (String, Option<String>, Source);
+    type SynonymTuple = (String, Option<String>, ValueSource);
 
-    fn shown(rows: &[DescribedConfig], name: &str) -> (Option<String>, Source, Vec<Shown>) {
+    fn shown(rows: &[DescribedConfig], name: &str) -> (Option<String>, ValueSource, Vec<SynonymTuple>) {
         let row = rows.iter().find(|row| row.name == name).unwrap();
-        assert_eq!(row.is_default, row.source == Source::Default, "{name}");
+        assert_eq!(row.is_default, row.source == ValueSource::Default, "{name}");
         let synonyms = row.synonyms.iter().map(|s| (s.name.to_string(), s.value.clone(), s.source));
         (row.value.clone(), row.source, synonyms.collect())
     }
 
-    fn set(name: &str, value: &str, source: Source) -> Shown {
+    fn set(name: &str, value: &str, source: ValueSource) -> SynonymTuple {
         (name.into(), Some(value.into()), source)
     }
 
     fn described(settings: &[&str]) -> (Vec<DescribedConfig>, Vec<DescribedConfig>, Vec<DescribedConfig>) {
         let source = source(settings);
-        let broker = BrokerConfig::build(Layers::fixed(&source)).unwrap();
+        let broker = BrokerConfig::build(Layers::static_config(&source)).unwrap();
         let none = BTreeMap::new();
-        let of_broker = describe_broker(&source, &Image::default(), 1);
-        (describe_topic(&broker, &none), describe_new_topic(&broker, &none), of_broker)
+        let broker_rows = describe_broker(&source, &Image::default(), 1);
+        (describe_topic(&broker, &none), describe_new_topic(&broker, &none), broker_rows)
     }
 
     /// The expected values come from Apache Kafka.
     #[test]
-    fn a_setting_with_several_names_is_shown_under_the_one_that_was_used() {
+    fn setting_with_synonyms_is_described_under_the_name_used() {
         let (topic, new, broker) =
             described(&["log.retention.hours=2", "log.roll.hours=3", "log.flush.scheduler.interval.ms=4"]);
         for (key, value) in [("retention.ms", "7200000"), ("segment.ms", "10800000"), ("flush.ms", "4")] {
-            assert_eq!(shown(&topic, key), (Some(value.into()), Source::Default, vec![]), "{key}");
-            assert_eq!(shown(&new, key), (Some(value.into()), Source::StaticBroker, vec![]), "{key}");
+            assert_eq!(shown(&topic, key), (Some(value.into()), ValueSource::Default, vec![]), "{key}");
+            assert_eq!(shown(&new, key), (Some(value.into()), ValueSource::StaticBroker, vec![]), "{key}");
         }
-        assert_eq!(shown(&broker, "log.retention.ms"), (None, Source::Default, vec![]));
+        assert_eq!(shown(&broker, "log.retention.ms"), (None, ValueSource::Default, vec![]));
         let hours = vec![
-            set("log.retention.hours", "2", Source::StaticBroker),
-            set("log.retention.hours", "168", Source::Default),
+            set("log.retention.hours", "2", ValueSource::StaticBroker),
+            set("log.retention.hours", "168", ValueSource::Default),
         ];
-        assert_eq!(shown(&broker, "log.retention.hours"), (Some("2".into()), Source::StaticBroker, hours));
+        assert_eq!(shown(&broker, "log.retention.hours"), (Some("2".into()), ValueSource::StaticBroker, hours));
 
         let (topic, _, broker) = described(&["log.retention.ms=5", "log.retention.hours=2"]);
         let all = vec![
-            set("log.retention.ms", "5", Source::StaticBroker),
-            set("log.retention.hours", "2", Source::StaticBroker),
-            set("log.retention.hours", "168", Source::Default),
+            set("log.retention.ms", "5", ValueSource::StaticBroker),
+            set("log.retention.hours", "2", ValueSource::StaticBroker),
+            set("log.retention.hours", "168", ValueSource::Default),
         ];
-        assert_eq!(shown(&topic, "retention.ms"), (Some("5".into()), Source::StaticBroker, all.clone()));
-        assert_eq!(shown(&broker, "log.retention.ms"), (Some("5".into()), Source::StaticBroker, all.clone()));
-        assert_eq!(shown(&broker, "log.retention.hours"), (Some("2".into()), Source::StaticBroker, all[1..].to_vec()));
+        assert_eq!(shown(&topic, "retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
+        assert_eq!(shown(&broker, "log.retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
+        assert_eq!(
+            shown(&broker, "log.retention.hours"),
+            (Some("2".into()), ValueSource::StaticBroker, all[1..].to_vec())
+        );
     }
 
     #[test]
-    fn a_topics_value_comes_with_what_it_hides() {
-        let broker = BrokerConfig::build(Layers::fixed(&source(&["log.retention.ms=7"]))).unwrap();
+    fn topic_override_lists_inherited_values_as_synonyms() {
+        let broker = BrokerConfig::build(Layers::static_config(&source(&["log.retention.ms=7"]))).unwrap();
         let overrides = BTreeMap::from([("retention.ms".to_string(), "5".to_string())]);
         let hidden = vec![
-            set("retention.ms", "5", Source::DynamicTopic),
-            set("log.retention.ms", "7", Source::StaticBroker),
-            set("log.retention.hours", "168", Source::Default),
+            set("retention.ms", "5", ValueSource::DynamicTopic),
+            set("log.retention.ms", "7", ValueSource::StaticBroker),
+            set("log.retention.hours", "168", ValueSource::Default),
         ];
         let rows = describe_topic(&broker, &overrides);
-        assert_eq!(shown(&rows, "retention.ms"), (Some("5".into()), Source::DynamicTopic, hidden));
+        assert_eq!(shown(&rows, "retention.ms"), (Some("5".into()), ValueSource::DynamicTopic, hidden));
         let rows = describe_new_topic(&broker, &overrides);
-        assert_eq!(shown(&rows, "retention.ms").1, Source::DynamicTopic);
+        assert_eq!(shown(&rows, "retention.ms").1, ValueSource::DynamicTopic);
     }
 
     #[test]
-    fn what_changes_nothing_is_shown_as_it_was_set() {
+    fn key_without_effect_is_described_as_set() {
         let (_, _, broker) = described(&["num.io.threads=16", "listener.name.internal.num.network.threads=5"]);
-        let threads =
-            vec![set("num.io.threads", "16", Source::StaticBroker), set("num.io.threads", "8", Source::Default)];
-        assert_eq!(shown(&broker, "num.io.threads"), (Some("16".into()), Source::StaticBroker, threads));
+        let threads = vec![
+            set("num.io.threads", "16", ValueSource::StaticBroker),
+            set("num.io.threads", "8", ValueSource::Default),
+        ];
+        assert_eq!(shown(&broker, "num.io.threads"), (Some("16".into()), ValueSource::StaticBroker, threads));
         let name = "listener.name.internal.num.network.threads";
-        let threads = vec![set(name, "5", Source::StaticBroker), set("num.network.threads", "3", Source::Default)];
-        assert_eq!(shown(&broker, name), (Some("5".into()), Source::StaticBroker, threads));
+        let threads =
+            vec![set(name, "5", ValueSource::StaticBroker), set("num.network.threads", "3", ValueSource::Default)];
+        assert_eq!(shown(&broker, name), (Some("5".into()), ValueSource::StaticBroker, threads));
     }
 
     /// The expected values come from Apache Kafka.
     #[test]
-    fn of_keys_that_nobody_knows_only_the_names_are_shown() {
+    fn unknown_keys_are_described_without_values() {
         let own = BTreeMap::from([("my.key".to_owned(), "secret".to_owned()), ("num.io.threads".into(), "9".into())]);
-        let layers = Layers::fixed(&source(&["my.key=1", "my.file=2"])).with(&ConfigResource::Broker(1), &own);
-        let rows = unread::rows(&layers.names());
+        let layers =
+            Layers::static_config(&source(&["my.key=1", "my.file=2"])).with_dynamic(&ConfigResource::Broker(1), &own);
+        let rows = unknown_keys::rows(&layers.names());
         let hidden = |name: &str, source| (name.to_owned(), None, source);
         assert_eq!(rows.iter().map(|row| &*row.name).collect::<Vec<_>>(), ["my.file", "my.key"]);
-        let synonyms = vec![hidden("my.key", Source::DynamicBroker), hidden("my.key", Source::StaticBroker)];
-        assert_eq!(shown(&rows, "my.key"), (None, Source::DynamicBroker, synonyms));
+        let synonyms = vec![hidden("my.key", ValueSource::DynamicBroker), hidden("my.key", ValueSource::StaticBroker)];
+        assert_eq!(shown(&rows, "my.key"), (None, ValueSource::DynamicBroker, synonyms));
         assert!(rows.iter().all(|row| row.is_sensitive && row.read_only && row.config_type.is_none()));
         let (_, _, broker) = described(&["my.file=2"]);
-        assert_eq!(shown(&broker, "my.file").1, Source::StaticBroker);
+        assert_eq!(shown(&broker, "my.file").1, ValueSource::StaticBroker);
     }
 
     #[test]
-    fn a_brokers_keys_are_all_there() {
+    fn describe_broker_includes_set_and_default_keys() {
         let rows = describe_broker(&source(&["num.partitions=3"]), &Image::default(), 1);
         let row = rows.iter().find(|row| row.name == "num.partitions").unwrap();
-        assert_eq!((row.value.as_deref(), row.source, row.read_only), (Some("3"), Source::StaticBroker, true));
+        assert_eq!((row.value.as_deref(), row.source, row.read_only), (Some("3"), ValueSource::StaticBroker, true));
         assert!(rows.iter().any(|row| row.name == "log.dir" && row.is_default));
     }
 }

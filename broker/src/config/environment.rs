@@ -14,17 +14,17 @@
 
 use std::collections::BTreeMap;
 
-use super::image_security::{self, LOGIN_FILE};
-use super::secured::JAAS;
-use super::{indirect, registry_environment, table, unenforced};
+use super::container_security::{self, JAAS_FILE_KEY};
+use super::security_resolver::JAAS_KEY;
+use super::{indirect_values, key_table, registry_environment, unsupported_keys};
 
 /// Variables that are not config keys: they configure the JVM, the logging library or the image itself, or are read
 /// elsewhere.
-const NOT_KEYS: &[&str] = &[
+const NON_KEY_VARIABLES: &[&str] = &[
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
     "KAFKA_LOG4J_OPTS",
-    OPTIONS,
+    JVM_OPTIONS,
     "KAFKA_JMX_OPTS",
     "KAFKA_JVM_PERFORMANCE_OPTS",
     "KAFKA_GC_LOG_OPTS",
@@ -46,16 +46,16 @@ const NOT_KEYS: &[&str] = &[
     "OTTLA_DEFAULTS",
     "OTTLA_REGISTRY_URL",
 ];
-const NOT_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFKA_REST_"];
+const NON_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFKA_REST_"];
 
 /// The JVM options variable.
-const OPTIONS: &str = "KAFKA_OPTS";
+const JVM_OPTIONS: &str = "KAFKA_OPTS";
 
 /// The variables that images use for the cluster id.
 const CLUSTER_ID: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
 /// The wurstmeister image's variables that hold shell commands, each with the replacement to suggest.
-const COMMANDS: &[(&str, &str)] = &[
+const COMMAND_VARIABLES: &[(&str, &str)] = &[
     (
         "HOSTNAME_COMMAND",
         "KAFKA_ADVERTISED_HOST_NAME, or omit it to advertise to each client the address that it connected to",
@@ -73,21 +73,21 @@ const LISTEN_PORT: &str = "KAFKA_PORT";
 
 /// A setting read from an environment variable.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct EnvSetting {
     pub(crate) key: String,
     pub(crate) value: String,
     pub(crate) variable: String,
 }
 
 /// Returns the variables that do not follow the usual mapping from name to key.
-pub(crate) fn special() -> impl Iterator<Item = &'static str> {
-    NOT_KEYS.iter().chain(CLUSTER_ID).chain(&[HOST_NAME, HOST_PORT, LISTEN_PORT]).copied()
+pub(crate) fn special_variables() -> impl Iterator<Item = &'static str> {
+    NON_KEY_VARIABLES.iter().chain(CLUSTER_ID).chain(&[HOST_NAME, HOST_PORT, LISTEN_PORT]).copied()
 }
 
 /// The result of reading the environment.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Environment {
-    pub(crate) found: Vec<Found>,
+    pub(crate) settings: Vec<EnvSetting>,
     /// One message for each value that was altered.
     pub(crate) warnings: Vec<String>,
     /// One message for each invalid variable.
@@ -95,52 +95,51 @@ pub(crate) struct Environment {
 }
 
 /// Extracts all settings from `variables`.
-pub(crate) fn settings(variables: &[(String, String)]) -> Environment {
+pub(crate) fn read_settings(variables: &[(String, String)]) -> Environment {
     // Sorted, so that the result does not depend on the environment's order when two variables map to the same key.
-    let written: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (name_of(name), &**value)).collect();
-    let unquoted: BTreeMap<&str, Option<String>> =
-        written.iter().map(|(name, value)| (*name, unquote(value))).collect();
+    let raw: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (trim_name(name), &**value)).collect();
+    let unquoted: BTreeMap<&str, Option<String>> = raw.iter().map(|(name, value)| (*name, unquote(value))).collect();
     let variables: BTreeMap<&str, &str> =
-        written.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect();
+        raw.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect();
     let mut environment = Environment::default();
     for (variable, value) in &variables {
         registry_environment::read(variable, value, &mut environment);
     }
-    let Environment { mut found, mut warnings, mut problems } = environment;
+    let Environment { settings: mut found, mut warnings, mut problems } = environment;
     for (variable, value) in &variables {
-        if let Some((_, instead)) = COMMANDS.iter().find(|(command, _)| command == variable) {
+        if let Some((_, replacement)) = COMMAND_VARIABLES.iter().find(|(command, _)| command == variable) {
             problems.push(format!(
                 "environment variable {variable} is not supported: the broker does not run commands; set \
-                 {instead}"
+                 {replacement}"
             ));
         }
-        if *variable == OPTIONS
-            && let Some(path) = login_file(value)
+        if *variable == JVM_OPTIONS
+            && let Some(path) = jaas_file(value)
         {
-            found.push(Found { key: LOGIN_FILE.into(), value: path.into(), variable: OPTIONS.into() });
+            found.push(EnvSetting { key: JAAS_FILE_KEY.into(), value: path.into(), variable: JVM_OPTIONS.into() });
         }
-        let Some(key) = key_of(variable, value) else { continue };
+        let Some(key) = key_for_variable(variable, value) else { continue };
         if unquoted[variable].is_some() {
             let cause = "unlike a shell, docker --env-file does not strip quotes";
             warnings.push(format!("environment variable {variable}: removed the quotes around its value; {cause}"));
         }
-        let (key, value) = match value_in_file(&key) {
-            None if key.ends_with(JAAS) => (key, Ok(without_escapes(value))),
+        let (key, value) = match key_of_file_variable(&key) {
+            None if key.ends_with(JAAS_KEY) => (key, Ok(without_escapes(value))),
             None => (key, Ok((*value).to_owned())),
-            Some(key) => (key.clone(), indirect::read_value(&key, value)),
+            Some(key) => (key.clone(), indirect_values::read_value(&key, value)),
         };
         match value {
-            Ok(value) => found.push(Found { key, value, variable: (*variable).to_owned() }),
+            Ok(value) => found.push(EnvSetting { key, value, variable: (*variable).to_owned() }),
             Err(problem) => problems
                 .push(format!("environment variable {variable}: {value:?}: {problem}", value = variables[variable])),
         }
     }
     translate_host_name(&variables, &mut found);
-    Environment { found, warnings, problems }
+    Environment { settings: found, warnings, problems }
 }
 
 /// Strips a byte-order mark and whitespace before the equals sign, which some env file parsers leave in the name.
-fn name_of(variable: &str) -> &str {
+fn trim_name(variable: &str) -> &str {
     variable.trim_matches(|c: char| c <= ' ' || c == '\u{feff}')
 }
 
@@ -165,7 +164,7 @@ fn unquote(value: &str) -> Option<String> {
 /// passwords and are kept.
 fn without_escapes(jaas: &str) -> String {
     let (mut quote, mut characters) = (None, jaas.chars());
-    let is_for_a_file = loop {
+    let is_file_escaped = loop {
         match (characters.next(), quote) {
             (None, _) => break false,
             (Some('\\'), None) => break true,
@@ -177,7 +176,7 @@ fn without_escapes(jaas: &str) -> String {
             _ => {}
         }
     };
-    if !is_for_a_file {
+    if !is_file_escaped {
         return jaas.to_owned();
     }
     let (mut plain, mut characters) = (String::with_capacity(jaas.len()), jaas.chars());
@@ -192,16 +191,16 @@ fn without_escapes(jaas: &str) -> String {
 }
 
 /// If `key` names a file that holds another key's value, as Bitnami's `_FILE` variables do, returns that other key.
-fn value_in_file(key: &str) -> Option<String> {
-    let is_key = |name: &str| table::broker_key(name).is_some() || image_security::is_known(name);
+fn key_of_file_variable(key: &str) -> Option<String> {
+    let is_key = |name: &str| key_table::broker_key(name).is_some() || container_security::is_known(name);
     let bare = key.strip_suffix(".file")?;
-    (!is_key(key) && (is_key(bare) || unenforced::verdict(bare, "").is_some())).then(|| bare.to_owned())
+    (!is_key(key) && (is_key(bare) || unsupported_keys::handling(bare, "").is_some())).then(|| bare.to_owned())
 }
 
 /// Translates `KAFKA_ADVERTISED_HOST_NAME` and its port variables to listener settings. `KAFKA_ADVERTISED_LISTENERS`
 /// takes precedence if it is set.
-fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<Found>) {
-    let has = |found: &[Found], key: &str| found.iter().any(|setting| setting.key == key);
+fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<EnvSetting>) {
+    let has = |found: &[EnvSetting], key: &str| found.iter().any(|setting| setting.key == key);
     let Some(host) = variables.get(HOST_NAME).filter(|host| !host.is_empty()) else { return };
     let number = |variable| variables.get(variable).copied().filter(|value: &&str| value.parse::<u16>().is_ok());
     found.retain(|setting| ![HOST_NAME, HOST_PORT, LISTEN_PORT].contains(&&*setting.variable));
@@ -211,7 +210,7 @@ fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<Found>)
     let listen_port = number(LISTEN_PORT).unwrap_or("9092");
     let advertised_port = number(HOST_PORT).unwrap_or(listen_port);
     let mut add = |key: &str, value| {
-        found.push(Found { key: key.into(), value, variable: HOST_NAME.into() });
+        found.push(EnvSetting { key: key.into(), value, variable: HOST_NAME.into() });
     };
     add("advertised.listeners", format!("PLAINTEXT://{host}:{advertised_port}"));
     if !variables.contains_key("KAFKA_LISTENERS") && !variables.contains_key("KAFKA_CFG_LISTENERS") {
@@ -220,20 +219,20 @@ fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<Found>)
 }
 
 /// Extracts the path of the JAAS file from JVM options.
-fn login_file(options: &str) -> Option<&str> {
-    let option = options.split_whitespace().find_map(|option| option.strip_prefix("-D")?.strip_prefix(LOGIN_FILE));
+fn jaas_file(options: &str) -> Option<&str> {
+    let option = options.split_whitespace().find_map(|option| option.strip_prefix("-D")?.strip_prefix(JAAS_FILE_KEY));
     option?.strip_prefix('=').map(|path| path.trim_matches(['"', '\''])).filter(|path| !path.is_empty())
 }
 
 /// Returns the key that a variable sets, or `None` if it is not a setting.
-fn key_of(variable: &str, value: &str) -> Option<String> {
+fn key_for_variable(variable: &str, value: &str) -> Option<String> {
     if CLUSTER_ID.contains(&variable) {
         // Confluent's images set it to the empty string by default.
         return (!value.is_empty()).then(|| "ottla.cluster.id".into());
     }
     if is_service_link(variable, value)
-        || NOT_KEYS.contains(&variable)
-        || NOT_KEY_PREFIXES.iter().any(|prefix| variable.starts_with(prefix))
+        || NON_KEY_VARIABLES.contains(&variable)
+        || NON_KEY_PREFIXES.iter().any(|prefix| variable.starts_with(prefix))
     {
         return None;
     }
@@ -243,15 +242,15 @@ fn key_of(variable: &str, value: &str) -> Option<String> {
         return Some("ottla.cluster.id.file".into());
     }
     if let Some(rest) = variable.strip_prefix("KAFKA_CFG_") {
-        return dotted(rest);
+        return to_dotted_key(rest);
     }
     if let Some(rest) = variable.strip_prefix("KAFKA_") {
-        return dotted(rest);
+        return to_dotted_key(rest);
     }
-    variable.strip_prefix("OTTLA_").and_then(dotted).map(|rest| format!("ottla.{rest}"))
+    variable.strip_prefix("OTTLA_").and_then(to_dotted_key).map(|rest| format!("ottla.{rest}"))
 }
 
-fn dotted(rest: &str) -> Option<String> {
+fn to_dotted_key(rest: &str) -> Option<String> {
     let mut key = String::with_capacity(rest.len());
     let mut underscores = 0;
     for c in rest.chars().chain(std::iter::once('\0')) {
@@ -310,12 +309,12 @@ mod tests {
             ("KAFKA_KRAFT_CLUSTER_ID", "ottla.cluster.id"),
             ("KAFKA_ADVERTISED_PORT", "advertised.port"),
         ] {
-            assert_eq!(key_of(variable, "9").as_deref(), Some(key), "{variable}");
+            assert_eq!(key_for_variable(variable, "9").as_deref(), Some(key), "{variable}");
         }
     }
 
     #[test]
-    fn service_links_are_nobodys_settings() {
+    fn kubernetes_service_variables_are_ignored() {
         for (variable, value) in [
             ("KAFKA_PORT", "tcp://10.96.0.7:9092"),
             ("KAFKA_SERVICE_HOST", "10.96.0.7"),
@@ -329,14 +328,14 @@ mod tests {
             ("OTTLA_SERVICE_HOST", "10.96.0.7"),
             ("OTTLA_PORT_8080_UDP", "udp://10.96.0.7:8080"),
         ] {
-            assert_eq!(key_of(variable, value), None, "{variable}");
+            assert_eq!(key_for_variable(variable, value), None, "{variable}");
         }
         // A plain number was set by the user. It is rejected later, with a remedy.
-        assert_eq!(key_of("KAFKA_PORT", "9092").as_deref(), Some("port"));
+        assert_eq!(key_for_variable("KAFKA_PORT", "9092").as_deref(), Some("port"));
     }
 
     #[test]
-    fn the_images_and_the_tools_own_variables_are_not_keys() {
+    fn image_and_tool_variables_are_not_keys() {
         for variable in [
             "OTTLA_BOOTSTRAP_SERVER",
             "OTTLA_CLIENT_CONFIG",
@@ -351,13 +350,13 @@ mod tests {
             "PATH",
             "OTTLA",
         ] {
-            assert_eq!(key_of(variable, "x"), None, "{variable}");
+            assert_eq!(key_for_variable(variable, "x"), None, "{variable}");
         }
     }
 
     fn found(variables: &[(&str, &str)]) -> (BTreeMap<String, String>, Vec<String>) {
         let variables: Vec<_> = variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        let Environment { found, problems, .. } = settings(&variables);
+        let Environment { settings: found, problems, .. } = read_settings(&variables);
         (found.into_iter().map(|setting| (setting.key, setting.value)).collect(), problems)
     }
 
@@ -367,10 +366,10 @@ mod tests {
 
     #[test]
     fn an_advertised_host_name_becomes_a_listener() {
-        let (settings, problems) = found(&[("KAFKA_ADVERTISED_HOST_NAME", "broker.example")]);
+        let (read_settings, problems) = found(&[("KAFKA_ADVERTISED_HOST_NAME", "broker.example")]);
         let expected =
             [("advertised.listeners", "PLAINTEXT://broker.example:9092"), ("listeners", "PLAINTEXT://:9092")];
-        assert_eq!((settings, problems), (map(&expected), vec![]));
+        assert_eq!((read_settings, problems), (map(&expected), vec![]));
 
         let ports = [
             ("KAFKA_ADVERTISED_HOST_NAME", "h"),
@@ -389,9 +388,9 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_refused_with_what_to_set_instead() {
-        let (settings, problems) = found(&[("HOSTNAME_COMMAND", "hostname -i"), ("BROKER_ID_COMMAND", "echo 1")]);
-        assert_eq!(settings, map(&[]));
+    fn command_variables_are_rejected_with_a_replacement() {
+        let (read_settings, problems) = found(&[("HOSTNAME_COMMAND", "hostname -i"), ("BROKER_ID_COMMAND", "echo 1")]);
+        assert_eq!(read_settings, map(&[]));
         assert_eq!(problems.len(), 2);
         assert!(
             problems[0].contains("BROKER_ID_COMMAND is not supported") && problems[0].ends_with("set KAFKA_NODE_ID")
@@ -400,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_variable_may_name_the_file_of_its_value() {
+    fn file_variable_reads_its_value_from_a_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "abc\n").unwrap();
         let path = file.path().to_str().unwrap();
@@ -419,26 +418,26 @@ mod tests {
     }
 
     #[test]
-    fn logins_may_be_written_as_for_a_file_of_properties() {
-        let login = |user: &str, password: &str| format!("C required{user}=\"a\"{password}=\"b\";");
+    fn jaas_config_may_use_properties_file_escapes() {
+        let jaas = |user: &str, password: &str| format!("C required{user}=\"a\"{password}=\"b\";");
         let same = r#"C required username="a" password="b\"c\\";"#;
-        for (written, value) in [
-            ("C required \\\n  username=\"a\" \\\n  password=\"b\";", &*login(" \n  username", " \n  password")),
-            ("C required \\ username=\"a\" \\ password=\"b\";", &login("  username", "  password")),
-            (r#"C required username=\"a\" password=\"b\";"#, &login(" username", " password")),
-            (r#"C required\nusername="a"\tpassword="b";"#, &login(" username", " password")),
+        for (raw, value) in [
+            ("C required \\\n  username=\"a\" \\\n  password=\"b\";", &*jaas(" \n  username", " \n  password")),
+            ("C required \\ username=\"a\" \\ password=\"b\";", &jaas("  username", "  password")),
+            (r#"C required username=\"a\" password=\"b\";"#, &jaas(" username", " password")),
+            (r#"C required\nusername="a"\tpassword="b";"#, &jaas(" username", " password")),
             (same, same),
         ] {
             let key = "listener.name.x.plain.sasl.jaas.config";
-            let variables = [("KAFKA_LISTENER_NAME_X_PLAIN_SASL_JAAS_CONFIG", written)];
-            assert_eq!(found(&variables).0[key], value, "{written}");
+            let variables = [("KAFKA_LISTENER_NAME_X_PLAIN_SASL_JAAS_CONFIG", raw)];
+            assert_eq!(found(&variables).0[key], value, "{raw}");
         }
     }
 
     #[test]
-    fn quotes_of_an_env_file_are_left_out_and_told() {
+    fn env_file_quotes_are_stripped_with_a_warning() {
         let jaas = "org.example.PlainLoginModule required username=\"a\" password=\"b\";";
-        for (written, value) in [
+        for (raw, value) in [
             ("\"/data\"", Some("/data")),
             ("'/data'", Some("/data")),
             (" \"/data\"\r", Some("/data")),
@@ -453,13 +452,13 @@ mod tests {
         ] {
             let variables: Vec<_> =
                 ["KAFKA_LOG_DIRS", "KAFKA_CFG_BROKER_RACK", "OTTLA_TOPICS_FILE", "CLUSTER_ID", "HOME"]
-                    .map(|variable| (variable.to_owned(), written.to_owned()))
+                    .map(|variable| (variable.to_owned(), raw.to_owned()))
                     .into();
-            let Environment { found, warnings, problems } = settings(&variables);
+            let Environment { settings: found, warnings, problems } = read_settings(&variables);
             let is_empty = value == Some("");
-            assert_eq!((found.len(), problems), (if is_empty { 3 } else { 4 }, vec![]), "{written}");
-            assert!(found.iter().all(|setting| setting.value == value.unwrap_or(written)), "{written}: {found:?}");
-            assert_eq!(warnings.len(), if value.is_some() { found.len() } else { 0 }, "{written}: {warnings:?}");
+            assert_eq!((found.len(), problems), (if is_empty { 3 } else { 4 }, vec![]), "{raw}");
+            assert!(found.iter().all(|setting| setting.value == value.unwrap_or(raw)), "{raw}: {found:?}");
+            assert_eq!(warnings.len(), if value.is_some() { found.len() } else { 0 }, "{raw}: {warnings:?}");
         }
         let odd = found(&[("\u{feff}KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_BROKER_RACK ", "r")]).0;
         assert_eq!(odd, map(&[("num.partitions", "3"), ("broker.rack", "r")]));

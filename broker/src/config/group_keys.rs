@@ -9,50 +9,50 @@ use state::cluster::{ApiError, ConfigResource, Image};
 
 use super::broker_config::BrokerConfig;
 use super::describe::{self, ConfigSynonym, DescribedConfig};
-use super::idle_keys::AT_ONCE;
-use super::key::Kind::{Boolean, Int, String as Text};
-use super::key::{Check, ConfigKey as Key, Kind, Value};
-use super::layers::Source;
-use super::unenforced::{SHARE, STREAMS};
+use super::key::ConfigType::{Boolean, Int, String as Text};
+use super::key::{Check, ConfigKey as Key, ConfigType, Value};
+use super::layers::ValueSource;
+use super::no_effect_keys::IMMEDIATE_ASSIGNMENT;
+use super::unsupported_keys::{SHARE, STREAMS};
 
 const SESSION_TIMEOUT_MS: &str = "consumer.session.timeout.ms";
 const HEARTBEAT_INTERVAL_MS: &str = "consumer.heartbeat.interval.ms";
 const SESSION_DOC: &str = "The session timeout for members that use the consumer protocol, in milliseconds.";
 const HEARTBEAT_DOC: &str = "The heartbeat interval for members that use the consumer protocol, in milliseconds.";
-const IDLE_DOC: &str = "No effect; accepted because tools set it.";
+const NO_EFFECT_DOC: &str = "No effect; accepted because tools set it.";
 
-const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
-    Key::broker(name, kind, default, IDLE_DOC).idle(reason)
+const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, reason: &'static str) -> Key {
+    Key::broker(name, kind, default, NO_EFFECT_DOC).no_effect(reason)
 }
 
 /// The keys, sorted by name.
 static KEYS: &[Key] = &[
-    idle("consumer.assignment.interval.ms", Int, "1000", AT_ONCE).at_least(0),
+    no_effect("consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
     Key::broker(SESSION_TIMEOUT_MS, Int, "45000", SESSION_DOC).at_least(1),
-    idle("share.assignment.interval.ms", Int, "1000", SHARE).at_least(0),
-    idle("share.auto.offset.reset", Text, "latest", SHARE)
-        .check(Check::Text(offset_reset, "earliest, latest, by_duration:PnDTnHnMn.nS")),
-    idle("share.delivery.count.limit", Int, "5", SHARE).at_least(2),
-    idle("share.heartbeat.interval.ms", Int, "5000", SHARE).at_least(1),
-    idle("share.isolation.level", Text, "read_uncommitted", SHARE)
+    no_effect("share.assignment.interval.ms", Int, "1000", SHARE).at_least(0),
+    no_effect("share.auto.offset.reset", Text, "latest", SHARE)
+        .check(Check::Text(check_offset_reset, "earliest, latest, by_duration:PnDTnHnMn.nS")),
+    no_effect("share.delivery.count.limit", Int, "5", SHARE).at_least(2),
+    no_effect("share.heartbeat.interval.ms", Int, "5000", SHARE).at_least(1),
+    no_effect("share.isolation.level", Text, "read_uncommitted", SHARE)
         .check(Check::OneOf(&["read_committed", "read_uncommitted"])),
-    idle("share.partition.max.record.locks", Int, "2000", SHARE).at_least(100),
-    idle("share.record.lock.duration.ms", Int, "30000", SHARE).at_least(1000),
-    idle("share.renew.acknowledge.enable", Boolean, "true", SHARE),
-    idle("share.session.timeout.ms", Int, "45000", SHARE).at_least(1),
-    idle("streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
-    idle("streams.heartbeat.interval.ms", Int, "5000", STREAMS).at_least(1),
-    idle("streams.initial.rebalance.delay.ms", Int, "3000", STREAMS).at_least(0),
-    idle("streams.num.standby.replicas", Int, "0", STREAMS).at_least(0),
-    idle("streams.session.timeout.ms", Int, "45000", STREAMS).at_least(1),
+    no_effect("share.partition.max.record.locks", Int, "2000", SHARE).at_least(100),
+    no_effect("share.record.lock.duration.ms", Int, "30000", SHARE).at_least(1000),
+    no_effect("share.renew.acknowledge.enable", Boolean, "true", SHARE),
+    no_effect("share.session.timeout.ms", Int, "45000", SHARE).at_least(1),
+    no_effect("streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
+    no_effect("streams.heartbeat.interval.ms", Int, "5000", STREAMS).at_least(1),
+    no_effect("streams.initial.rebalance.delay.ms", Int, "3000", STREAMS).at_least(0),
+    no_effect("streams.num.standby.replicas", Int, "0", STREAMS).at_least(0),
+    no_effect("streams.session.timeout.ms", Int, "45000", STREAMS).at_least(1),
 ];
 
 /// Keys that have no broker-level default.
-const OF_GROUPS_ALONE: [&str; 3] =
+const GROUP_ONLY_KEYS: [&str; 3] =
     ["share.auto.offset.reset", "share.isolation.level", "share.renew.acknowledge.enable"];
 
-fn offset_reset(text: &str) -> Result<(), String> {
+fn check_offset_reset(text: &str) -> Result<(), String> {
     let is_known = matches!(text, "earliest" | "latest") || text.starts_with("by_duration:P");
     is_known.then_some(()).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
 }
@@ -62,8 +62,8 @@ fn key(name: &str) -> Option<&'static Key> {
 }
 
 /// Returns why this key has no effect, if it has none.
-pub(super) fn idle_reason(name: &str) -> Option<&'static str> {
-    key(name)?.idle
+pub(super) fn no_effect_reason(name: &str) -> Option<&'static str> {
+    key(name)?.no_effect
 }
 
 /// A group's overrides for members that use the consumer protocol.
@@ -74,7 +74,7 @@ pub(crate) struct GroupIntervals {
 }
 
 impl GroupIntervals {
-    fn of(configs: &BTreeMap<String, String>) -> GroupIntervals {
+    fn from_configs(configs: &BTreeMap<String, String>) -> GroupIntervals {
         let number = |name: &str| match key(name)?.parse(configs.get(name)?) {
             Ok(Value::Integer(number)) => i32::try_from(number).ok(),
             _ => None,
@@ -88,7 +88,10 @@ impl GroupIntervals {
 
 /// Returns the intervals that are overridden for a group.
 pub(crate) fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
-    image.configs(&ConfigResource::Group(group_id.to_owned())).map(|set| GroupIntervals::of(set)).unwrap_or_default()
+    image
+        .configs(&ConfigResource::Group(group_id.to_owned()))
+        .map(|set| GroupIntervals::from_configs(set))
+        .unwrap_or_default()
 }
 
 /// Validates the settings of a group.
@@ -104,7 +107,7 @@ pub(crate) fn validate_group_configs(
         let key = key(name).ok_or_else(|| invalid(format!("Unknown group config name: {name}")))?;
         key.parse(text).map_err(invalid)?;
     }
-    let own = GroupIntervals::of(configs);
+    let own = GroupIntervals::from_configs(configs);
     let heartbeat_ms = own.heartbeat_interval_ms.unwrap_or(broker.group.consumer_heartbeat_interval_ms);
     let session_ms = own.session_timeout_ms.unwrap_or(broker.group.consumer_session_timeout_ms);
     if heartbeat_ms >= session_ms {
@@ -119,32 +122,32 @@ pub(crate) fn validate_group_configs(
 pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static Key| {
         let own = configs.get(key.name).and_then(|text| key.parse(text).ok());
-        let row = describe::own_row(key, own, Source::DynamicGroup);
+        let row = describe::dynamic_only_row(key, own, ValueSource::DynamicGroup);
         let mut synonyms = inherited(key, broker);
-        let strongest = synonyms.first().map(|synonym| (synonym.value.clone(), synonym.source));
-        let (value, source) = match (row.source, strongest) {
-            (Source::Default, Some(strongest)) => strongest,
+        let effective = synonyms.first().map(|synonym| (synonym.value.clone(), synonym.source));
+        let (value, source) = match (row.source, effective) {
+            (ValueSource::Default, Some(effective)) => effective,
             _ => (row.value, row.source),
         };
         synonyms.splice(0..0, row.synonyms);
-        DescribedConfig { value, source, is_default: source == Source::Default, synonyms, ..row }
+        DescribedConfig { value, source, is_default: source == ValueSource::Default, synonyms, ..row }
     };
     KEYS.iter().map(describe).collect()
 }
 
 /// Returns the values, with their sources, that apply to a group without an override.
 fn inherited(key: &'static Key, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
-    let name = match OF_GROUPS_ALONE.contains(&key.name) {
+    let name = match GROUP_ONLY_KEYS.contains(&key.name) {
         true => key.name.to_owned(),
         false => format!("group.{}", key.name),
     };
     let synonym = |value, source| ConfigSynonym { name: name.clone().into(), value: Some(value), source };
-    let set: Vec<_> = match super::table::broker_key(&name) {
-        Some(of_brokers) => broker.layers.values(of_brokers),
+    let set: Vec<_> = match super::key_table::broker_key(&name) {
+        Some(broker_key) => broker.layers.values(broker_key),
         None => Vec::new(),
     };
     match set.is_empty() {
-        true => key.default.map(|default| synonym(default.to_owned(), Source::Default)).into_iter().collect(),
+        true => key.default.map(|default| synonym(default.to_owned(), ValueSource::Default)).into_iter().collect(),
         false => set.into_iter().map(|(value, source)| synonym(value.to_string(), source)).collect(),
     }
 }
@@ -158,7 +161,7 @@ mod tests {
     fn broker(set: &[&str]) -> BrokerConfig {
         let set = set.iter().map(|text| text.to_string()).collect();
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        BrokerConfig::build(Layers::fixed(&source)).unwrap()
+        BrokerConfig::build(Layers::static_config(&source)).unwrap()
     }
 
     fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -176,9 +179,9 @@ mod tests {
 
     /// The expected messages are Apache Kafka's.
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_group_configs_are_rejected() {
         let broker = broker(&[]);
-        for (name, value, sentence) in [
+        for (name, value, expected) in [
             ("nope", "1", "Unknown group config name: nope"),
             ("consumer.session.timeout.ms", "abc", "Not a number of type INT"),
             ("consumer.session.timeout.ms", "5000", "must be less than"),
@@ -187,35 +190,41 @@ mod tests {
             ("share.auto.offset.reset", "foo", "earliest"),
             ("share.renew.acknowledge.enable", "maybe", "Expected value to be either true or false"),
         ] {
-            let refusal = validate_group_configs(&broker, &configs(&[(name, value)])).unwrap_err();
-            assert_eq!(refusal.error, ErrorCode::INVALID_CONFIG, "{name}={value}");
-            assert!(refusal.message.contains(sentence), "{name}={value}: {}", refusal.message);
+            let rejection = validate_group_configs(&broker, &configs(&[(name, value)])).unwrap_err();
+            assert_eq!(rejection.error, ErrorCode::INVALID_CONFIG, "{name}={value}");
+            assert!(rejection.message.contains(expected), "{name}={value}: {}", rejection.message);
         }
         let good = [("consumer.session.timeout.ms", "50000"), ("share.auto.offset.reset", "by_duration:PT1H")];
         assert_eq!(validate_group_configs(&broker, &configs(&good)), Ok(()));
     }
 
     #[test]
-    fn a_group_is_shown_with_what_holds_for_all() {
+    fn group_description_includes_broker_defaults() {
         let set = configs(&[("consumer.session.timeout.ms", "50000")]);
         let rows = describe_group(&broker(&["group.consumer.heartbeat.interval.ms=4000"]), &set);
         let shown = |name: &str| {
             let row = rows.iter().find(|row| row.name == name).unwrap();
             let synonyms: Vec<_> =
-                row.synonyms.iter().map(|one| (&*one.name, one.value.as_deref(), one.source)).collect();
+                row.synonyms.iter().map(|synonym| (&*synonym.name, synonym.value.as_deref(), synonym.source)).collect();
             (row.value.as_deref(), row.source, synonyms)
         };
         let session = "consumer.session.timeout.ms";
-        let of_all = "group.consumer.session.timeout.ms";
-        let synonyms = vec![(session, Some("50000"), Source::DynamicGroup), (of_all, Some("45000"), Source::Default)];
-        assert_eq!(shown(session), (Some("50000"), Source::DynamicGroup, synonyms));
+        let broker_key = "group.consumer.session.timeout.ms";
+        let synonyms = vec![
+            (session, Some("50000"), ValueSource::DynamicGroup),
+            (broker_key, Some("45000"), ValueSource::Default),
+        ];
+        assert_eq!(shown(session), (Some("50000"), ValueSource::DynamicGroup, synonyms));
         let heartbeat = shown("consumer.heartbeat.interval.ms");
-        assert_eq!((heartbeat.0, heartbeat.1, heartbeat.2.len()), (Some("4000"), Source::StaticBroker, 2));
+        assert_eq!((heartbeat.0, heartbeat.1, heartbeat.2.len()), (Some("4000"), ValueSource::StaticBroker, 2));
         let reset = "share.auto.offset.reset";
-        assert_eq!(shown(reset), (Some("latest"), Source::Default, vec![(reset, Some("latest"), Source::Default)]));
+        assert_eq!(
+            shown(reset),
+            (Some("latest"), ValueSource::Default, vec![(reset, Some("latest"), ValueSource::Default)])
+        );
         assert_eq!(
             shown("share.delivery.count.limit").2,
-            [("group.share.delivery.count.limit", Some("5"), Source::Default)]
+            [("group.share.delivery.count.limit", Some("5"), ValueSource::Default)]
         );
     }
 }

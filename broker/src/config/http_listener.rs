@@ -5,11 +5,11 @@ mod security;
 use std::fmt;
 use std::sync::Arc;
 
-use super::certificates::MadeCertificates;
+use super::generated_certificates::GeneratedCertificates;
 use super::listeners::{Listener, split_address};
 use super::registry_keys::CorsConfig;
 
-pub(super) use security::HttpWish;
+pub(super) use security::UnresolvedHttpListener;
 
 /// A service offered over HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,30 +18,30 @@ pub(crate) struct HttpService {
     pub(crate) key: &'static str,
     /// The listener name, as used in per-listener settings such as `listener.name.http.ssl.…`.
     pub(super) listener: &'static str,
-    pub(super) usual_port: u16,
-    /// Log text for when the service is enabled (`offers`) or disabled (`lacks`).
-    pub(crate) offers: &'static str,
-    pub(crate) lacks: &'static str,
+    pub(super) default_port: u16,
+    /// Log text for when the service is enabled (`enabled_text`) or disabled (`disabled_text`).
+    pub(crate) enabled_text: &'static str,
+    pub(crate) disabled_text: &'static str,
 }
 
 /// Port 8080 is the conventional choice for Prometheus, Kubernetes and users.
-pub(super) const HEALTH: HttpService = HttpService {
+pub(super) const HEALTH_SERVICE: HttpService = HttpService {
     key: "ottla.http.listener",
     listener: "HTTP",
-    usual_port: 8080,
-    offers: "health and metrics",
-    lacks: "health checks and metrics are disabled",
+    default_port: 8080,
+    enabled_text: "health and metrics",
+    disabled_text: "health checks and metrics are disabled",
 };
 /// Port 8081 is the standard Schema Registry port.
-pub(super) const SCHEMAS: HttpService = HttpService {
+pub(super) const REGISTRY_SERVICE: HttpService = HttpService {
     key: "ottla.registry.listener",
     listener: "REGISTRY",
-    usual_port: 8081,
-    offers: "the Schema Registry",
-    lacks: "the Schema Registry is disabled",
+    default_port: 8081,
+    enabled_text: "the Schema Registry",
+    disabled_text: "the Schema Registry is disabled",
 };
 /// The values of the settings that control HTTP authentication, least strict first.
-pub(super) const LOGINS: &[&str] = &["none", "pages", "all"];
+pub(super) const AUTHN_LEVELS: &[&str] = &["none", "pages", "all"];
 
 /// The address and security settings of an HTTP listener.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,20 +51,20 @@ pub(crate) struct HttpListener {
     pub(crate) listener: Arc<Listener>,
     /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub(crate) is_explicit: bool,
-    login: HttpLogin,
+    authn_level: HttpAuthnLevel,
     /// Host names that browsers may use, in addition to the advertised ones.
     pub(crate) hosts: Vec<String>,
     pub(crate) cors: CorsConfig,
     /// Client certificates are trusted only on behalf of loopback-only Kafka listeners, so remote clients cannot use them.
     pub(crate) has_loopback_only_certificates: bool,
     /// Certificates to generate before the listener opens, if no key store is configured.
-    certificates: Option<MadeCertificates>,
+    certificates: Option<GeneratedCertificates>,
 }
 
 /// The endpoints that require authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum HttpLogin {
-    Nothing,
+pub(super) enum HttpAuthnLevel {
+    Disabled,
     /// All except health checks and metrics.
     Pages,
     /// All except health checks.
@@ -93,23 +93,23 @@ impl fmt::Display for HttpListener {
 
 impl HttpListener {
     /// Whether the listener's pages require authentication.
-    pub(crate) fn asks_for_pages(&self) -> bool {
-        self.login >= HttpLogin::Pages
+    pub(crate) fn pages_require_authn(&self) -> bool {
+        self.authn_level >= HttpAuthnLevel::Pages
     }
 
     /// Whether metrics require authentication.
-    pub(crate) fn asks_for_metrics(&self) -> bool {
-        self.login >= HttpLogin::All
+    pub(crate) fn metrics_require_authn(&self) -> bool {
+        self.authn_level >= HttpAuthnLevel::All
     }
 
     /// Creates a listener without authentication.
-    pub(super) fn open(service: HttpService, address: &HttpAddress, is_explicit: bool) -> HttpListener {
+    pub(super) fn unauthenticated(service: HttpService, address: &HttpAddress, is_explicit: bool) -> HttpListener {
         let listener = Arc::new(Listener::new(service.listener, &address.host, address.port));
         HttpListener {
             service,
             listener,
             is_explicit,
-            login: HttpLogin::Nothing,
+            authn_level: HttpAuthnLevel::Disabled,
             hosts: Vec::new(),
             cors: CorsConfig::default(),
             has_loopback_only_certificates: false,
@@ -118,22 +118,22 @@ impl HttpListener {
     }
 
     /// Sets the additional host names that browsers may use.
-    pub(super) fn by_names(self, hosts: Vec<String>) -> HttpListener {
+    pub(super) fn with_hosts(self, hosts: Vec<String>) -> HttpListener {
         HttpListener { hosts, ..self }
     }
 }
 
-impl HttpLogin {
-    pub(super) fn parse(text: &str) -> Option<HttpLogin> {
-        let place = LOGINS.iter().position(|known| *known == text)?;
-        [HttpLogin::Nothing, HttpLogin::Pages, HttpLogin::All].get(place).copied()
+impl HttpAuthnLevel {
+    pub(super) fn parse(text: &str) -> Option<HttpAuthnLevel> {
+        let index = AUTHN_LEVELS.iter().position(|known| *known == text)?;
+        [HttpAuthnLevel::Disabled, HttpAuthnLevel::Pages, HttpAuthnLevel::All].get(index).copied()
     }
 }
 
 impl HttpAddress {
-    /// Returns `usual_port` on the Kafka listener's host, or port 0 if that listener uses port 0.
-    pub(super) fn beside(kafka: &Listener, usual_port: u16) -> HttpAddress {
-        let port = if kafka.port == 0 { 0 } else { usual_port };
+    /// Returns `default_port` on the Kafka listener's host, or port 0 if that listener uses port 0.
+    pub(super) fn default_for(kafka: &Listener, default_port: u16) -> HttpAddress {
+        let port = if kafka.port == 0 { 0 } else { default_port };
         HttpAddress { host: kafka.host.clone(), port, has_tls: false }
     }
 
@@ -159,7 +159,9 @@ impl HttpAddress {
         };
         match found {
             Ok((host, port)) => Ok(Some(HttpAddress { host, port, has_tls })),
-            Err(why) => Err(format!("{text} is not in the form host:port{why}; use none to disable the listener")),
+            Err(reason) => {
+                Err(format!("{text} is not in the form host:port{reason}; use none to disable the listener"))
+            }
         }
     }
 }
@@ -173,19 +175,19 @@ pub(super) fn check(text: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn place(text: &str) -> Option<(String, u16, bool)> {
+    fn parsed(text: &str) -> Option<(String, u16, bool)> {
         HttpAddress::parse(text).unwrap().map(|address| (address.host, address.port, address.has_tls))
     }
 
     #[test]
-    fn addresses_as_people_write_them() {
-        assert_eq!(place("0.0.0.0:8080"), Some(("0.0.0.0".into(), 8080, false)));
-        assert_eq!(place(":9308"), Some((String::new(), 9308, false)));
-        assert_eq!(place("9308"), Some((String::new(), 9308, false)));
-        assert_eq!(place("http://[::1]:0"), Some(("::1".into(), 0, false)));
-        assert_eq!(place("HTTPS://localhost:8443/"), Some(("localhost".into(), 8443, true)));
-        assert_eq!(place("::1:8080"), Some(("::1".into(), 8080, false)));
-        assert_eq!((place(""), place(" none ")), (None, None));
+    fn parses_common_address_forms() {
+        assert_eq!(parsed("0.0.0.0:8080"), Some(("0.0.0.0".into(), 8080, false)));
+        assert_eq!(parsed(":9308"), Some((String::new(), 9308, false)));
+        assert_eq!(parsed("9308"), Some((String::new(), 9308, false)));
+        assert_eq!(parsed("http://[::1]:0"), Some(("::1".into(), 0, false)));
+        assert_eq!(parsed("HTTPS://localhost:8443/"), Some(("localhost".into(), 8443, true)));
+        assert_eq!(parsed("::1:8080"), Some(("::1".into(), 8080, false)));
+        assert_eq!((parsed(""), parsed(" none ")), (None, None));
         assert!(HttpAddress::parse("fe80::1").unwrap_err().contains("needs brackets and a port"));
         for wrong in ["localhost", "a b:1", "host:70000", "[::1:80", "host:", "ssl://host:1"] {
             assert!(HttpAddress::parse(wrong).is_err(), "{wrong}");
@@ -193,9 +195,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_is_beside_the_kafka_listener() {
-        let default = |port| HttpAddress::beside(&Listener::new("A", "127.0.0.1", port), 8080);
-        assert_eq!(HttpListener::open(HEALTH, &default(9092), false).to_string(), "127.0.0.1:8080");
+    fn default_address_uses_the_kafka_listener_host() {
+        let default = |port| HttpAddress::default_for(&Listener::new("A", "127.0.0.1", port), 8080);
+        assert_eq!(HttpListener::unauthenticated(HEALTH_SERVICE, &default(9092), false).to_string(), "127.0.0.1:8080");
         assert_eq!(default(0).port, 0);
     }
 }

@@ -9,13 +9,13 @@ use std::fmt;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConfigKey {
     pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
+    pub(crate) kind: ConfigType,
     /// The default value. `None` corresponds to Kafka's null.
     pub(crate) default: Option<&'static str>,
     /// Whether `limits.rs` derives the actual default from the memory limit.
-    pub(crate) from_memory: bool,
+    pub(crate) is_sized_by_memory: bool,
     pub(crate) check: Check,
-    pub(crate) update: Update,
+    pub(crate) update: UpdateMode,
     /// For a topic key, the broker keys that provide its default, in order of precedence.
     pub(crate) synonyms: &'static [Synonym],
     /// If set, the reason that only the default is accepted. Used for unimplemented keys that Kafka's tools expect to
@@ -23,7 +23,7 @@ pub(crate) struct ConfigKey {
     pub(crate) default_only: Option<&'static str>,
     /// If set, the reason that the key has no effect. Used for Kafka's dynamic keys, which are still accepted, stored
     /// and described.
-    pub(crate) idle: Option<&'static str>,
+    pub(crate) no_effect: Option<&'static str>,
     /// User documentation, also returned by DescribeConfigs (KIP-569).
     pub(crate) doc: &'static str,
 }
@@ -31,7 +31,7 @@ pub(crate) struct ConfigKey {
 /// The type of a value, numbered as in DescribeConfigs (KIP-569).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i8)]
-pub(crate) enum Kind {
+pub(crate) enum ConfigType {
     Boolean = 1,
     String = 2,
     Int = 3,
@@ -47,7 +47,7 @@ pub(crate) enum Kind {
 
 /// The dynamic update mode of a key (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Update {
+pub(crate) enum UpdateMode {
     /// Static: read only at startup.
     ReadOnly,
     /// Dynamic, per broker or as a cluster-wide default.
@@ -98,24 +98,29 @@ pub(crate) enum Value {
 
 impl ConfigKey {
     /// Creates a broker key that is static unless a builder method makes it dynamic.
-    pub(crate) const fn broker(name: &'static str, kind: Kind, default: &'static str, doc: &'static str) -> ConfigKey {
+    pub(crate) const fn broker(
+        name: &'static str,
+        kind: ConfigType,
+        default: &'static str,
+        doc: &'static str,
+    ) -> ConfigKey {
         let mut key = ConfigKey::unset(name, kind, doc);
         key.default = Some(default);
         key
     }
 
     /// A broker key without a default.
-    pub(crate) const fn unset(name: &'static str, kind: Kind, doc: &'static str) -> ConfigKey {
+    pub(crate) const fn unset(name: &'static str, kind: ConfigType, doc: &'static str) -> ConfigKey {
         ConfigKey {
             name,
             kind,
             default: None,
-            from_memory: false,
+            is_sized_by_memory: false,
             check: Check::Any,
-            update: Update::ReadOnly,
+            update: UpdateMode::ReadOnly,
             synonyms: &[],
             default_only: None,
-            idle: None,
+            no_effect: None,
             doc,
         }
     }
@@ -123,13 +128,13 @@ impl ConfigKey {
     /// A topic key whose default comes from `synonyms`, or else is `default`.
     pub(crate) const fn topic(
         name: &'static str,
-        kind: Kind,
+        kind: ConfigType,
         default: &'static str,
         synonyms: &'static [Synonym],
         doc: &'static str,
     ) -> ConfigKey {
         let mut key = ConfigKey::broker(name, kind, default, doc);
-        key.update = Update::Topic;
+        key.update = UpdateMode::Topic;
         key.synonyms = synonyms;
         key
     }
@@ -139,22 +144,22 @@ impl ConfigKey {
         self
     }
 
-    pub(crate) const fn at_least(self, least: i64) -> ConfigKey {
-        self.check(Check::AtLeast(least))
+    pub(crate) const fn at_least(self, min: i64) -> ConfigKey {
+        self.check(Check::AtLeast(min))
     }
 
     pub(crate) const fn sized_by_memory(mut self) -> ConfigKey {
-        self.from_memory = true;
+        self.is_sized_by_memory = true;
         self
     }
 
     pub(crate) const fn cluster_wide(mut self) -> ConfigKey {
-        self.update = Update::ClusterWide;
+        self.update = UpdateMode::ClusterWide;
         self
     }
 
     pub(crate) const fn per_broker(mut self) -> ConfigKey {
-        self.update = Update::PerBroker;
+        self.update = UpdateMode::PerBroker;
         self
     }
 
@@ -165,8 +170,8 @@ impl ConfigKey {
     }
 
     /// Accepts every value that Kafka accepts, but marks the key as having no effect, for `reason`.
-    pub(crate) const fn idle(mut self, reason: &'static str) -> ConfigKey {
-        self.idle = Some(reason);
+    pub(crate) const fn no_effect(mut self, reason: &'static str) -> ConfigKey {
+        self.no_effect = Some(reason);
         self
     }
 
@@ -175,8 +180,8 @@ impl ConfigKey {
     /// # Errors
     /// Kafka's error message, with the key and the value.
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
-        let mut value = self.kind.parse(text).map_err(|why| self.invalid(&text, &why))?;
-        self.check.test(&value).map_err(|why| self.invalid(&value, &why))?;
+        let mut value = self.kind.parse(text).map_err(|reason| self.invalid(&text, &reason))?;
+        self.check.test(&value).map_err(|reason| self.invalid(&value, &reason))?;
         if let (Check::EachOneOf(_), Value::List(list)) = (self.check, &mut value) {
             let mut seen = BTreeSet::new();
             list.retain(|text| seen.insert(text.clone()));
@@ -198,7 +203,7 @@ impl ConfigKey {
 
     /// Whether the key can be changed at runtime.
     pub(crate) fn is_dynamic(&self) -> bool {
-        self.update != Update::ReadOnly
+        self.update != UpdateMode::ReadOnly
     }
 
     /// Whether `value` equals the key's default.
@@ -206,48 +211,48 @@ impl ConfigKey {
         self.default.and_then(|text| self.kind.parse(text).ok()).is_some_and(|default| default == *value)
     }
 
-    fn invalid(&self, value: &dyn fmt::Display, why: &str) -> String {
-        let value: &dyn fmt::Display = if self.kind == Kind::Password { &"[hidden]" } else { value };
-        format!("Invalid value {value} for configuration {}: {why}", self.name)
+    fn invalid(&self, value: &dyn fmt::Display, reason: &str) -> String {
+        let value: &dyn fmt::Display = if self.kind == ConfigType::Password { &"[hidden]" } else { value };
+        format!("Invalid value {value} for configuration {}: {reason}", self.name)
     }
 }
 
-impl Kind {
+impl ConfigType {
     /// Kafka's name of the type.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Boolean => "BOOLEAN",
-            Kind::String => "STRING",
-            Kind::Int => "INT",
-            Kind::Short => "SHORT",
-            Kind::Long => "LONG",
-            Kind::Double => "DOUBLE",
-            Kind::List => "LIST",
-            Kind::Class => "CLASS",
-            Kind::Password => "PASSWORD",
+            ConfigType::Boolean => "BOOLEAN",
+            ConfigType::String => "STRING",
+            ConfigType::Int => "INT",
+            ConfigType::Short => "SHORT",
+            ConfigType::Long => "LONG",
+            ConfigType::Double => "DOUBLE",
+            ConfigType::List => "LIST",
+            ConfigType::Class => "CLASS",
+            ConfigType::Password => "PASSWORD",
         }
     }
 
     fn parse(self, text: &str) -> Result<Value, String> {
         let text = text.trim();
-        let integer = |least: i64, most: i64| {
-            let number = text.parse::<i64>().ok().filter(|number| (least..=most).contains(number));
+        let integer = |min: i64, max: i64| {
+            let number = text.parse::<i64>().ok().filter(|number| (min..=max).contains(number));
             number.map(Value::Integer).ok_or_else(|| format!("Not a number of type {}", self.name()))
         };
         match self {
-            Kind::Boolean if text.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
-            Kind::Boolean if text.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
-            Kind::Boolean => Err("Expected value to be either true or false".into()),
-            Kind::String | Kind::Class | Kind::Password => Ok(Value::Text(text.into())),
-            Kind::Int => integer(i64::from(i32::MIN), i64::from(i32::MAX)),
-            Kind::Short => integer(i64::from(i16::MIN), i64::from(i16::MAX)),
-            Kind::Long => integer(i64::MIN, i64::MAX),
+            ConfigType::Boolean if text.eq_ignore_ascii_case("true") => Ok(Value::Boolean(true)),
+            ConfigType::Boolean if text.eq_ignore_ascii_case("false") => Ok(Value::Boolean(false)),
+            ConfigType::Boolean => Err("Expected value to be either true or false".into()),
+            ConfigType::String | ConfigType::Class | ConfigType::Password => Ok(Value::Text(text.into())),
+            ConfigType::Int => integer(i64::from(i32::MIN), i64::from(i32::MAX)),
+            ConfigType::Short => integer(i64::from(i16::MIN), i64::from(i16::MAX)),
+            ConfigType::Long => integer(i64::MIN, i64::MAX),
             // Java's float and double literals may have a type suffix.
-            Kind::Double => match text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse::<f64>() {
+            ConfigType::Double => match text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text).parse::<f64>() {
                 Ok(number) if !number.is_nan() => Ok(Value::Double(number)),
                 _ => Err("Not a number of type DOUBLE".into()),
             },
-            Kind::List => Ok(Value::List(split_list(text))),
+            ConfigType::List => Ok(Value::List(split_list(text))),
         }
     }
 }
@@ -262,23 +267,23 @@ impl Check {
     fn test(self, value: &Value) -> Result<(), String> {
         match (self, value) {
             (Check::Any, _) => Ok(()),
-            (Check::AtLeast(least), Value::Integer(number)) => in_range(*number, least, i64::MAX),
-            (Check::Between(least, most), Value::Integer(number)) => in_range(*number, least, most),
-            (Check::BetweenOr(least, most, other), Value::Integer(number)) => {
-                if *number == other || (least..=most).contains(number) {
+            (Check::AtLeast(min), Value::Integer(number)) => in_range(*number, min, i64::MAX),
+            (Check::Between(min, max), Value::Integer(number)) => in_range(*number, min, max),
+            (Check::BetweenOr(min, max, other), Value::Integer(number)) => {
+                if *number == other || (min..=max).contains(number) {
                     return Ok(());
                 }
-                Err(format!("Value must be between {least} and {most} or equal to {other}"))
+                Err(format!("Value must be between {min} and {max} or equal to {other}"))
             }
             (Check::Ratio, Value::Double(number)) if *number < 0.0 => Err("Value must be at least 0".into()),
             (Check::Ratio, Value::Double(number)) if *number > 1.0 => Err("Value must be no more than 1".into()),
             (Check::Ratio, Value::Double(_)) => Ok(()),
             (Check::Number(test, _), Value::Integer(number)) => test(*number),
-            (Check::OneOf(words), Value::Text(text)) => one_of(words, text),
-            (Check::EachOneOf(words), Value::List(list)) => list.iter().try_for_each(|text| one_of(words, text)),
+            (Check::OneOf(choices), Value::Text(text)) => one_of(choices, text),
+            (Check::EachOneOf(choices), Value::List(list)) => list.iter().try_for_each(|text| one_of(choices, text)),
             (Check::Text(test, _), Value::Text(text)) => test(text),
             (Check::Text(test, _), Value::List(list)) => list.iter().try_for_each(|text| test(text)),
-            (check, value) => unreachable!("the table gives {check:?} to a key whose values look like {value:?}"),
+            (check, value) => unreachable!("check {check:?} does not match the key's value type: {value:?}"),
         }
     }
 }
@@ -288,28 +293,28 @@ impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Check::Any => Ok(()),
-            Check::AtLeast(least) => write!(f, "[{least},...]"),
-            Check::Between(least, most) => write!(f, "[{least},...,{most}]"),
-            Check::BetweenOr(least, most, other) => write!(f, "[{least},...,{most}] or {other}"),
+            Check::AtLeast(min) => write!(f, "[{min},...]"),
+            Check::Between(min, max) => write!(f, "[{min},...,{max}]"),
+            Check::BetweenOr(min, max, other) => write!(f, "[{min},...,{max}] or {other}"),
             Check::Ratio => write!(f, "[0,...,1]"),
-            Check::OneOf(words) | Check::EachOneOf(words) => write!(f, "[{}]", words.join(", ")),
+            Check::OneOf(choices) | Check::EachOneOf(choices) => write!(f, "[{}]", choices.join(", ")),
             Check::Number(_, range) | Check::Text(_, range) => f.write_str(range),
         }
     }
 }
 
-fn in_range(number: i64, least: i64, most: i64) -> Result<(), String> {
-    if number < least {
-        Err(format!("Value must be at least {least}"))
-    } else if number > most {
-        Err(format!("Value must be no more than {most}"))
+fn in_range(number: i64, min: i64, max: i64) -> Result<(), String> {
+    if number < min {
+        Err(format!("Value must be at least {min}"))
+    } else if number > max {
+        Err(format!("Value must be no more than {max}"))
     } else {
         Ok(())
     }
 }
 
-fn one_of(words: &[&str], text: &str) -> Result<(), String> {
-    if words.contains(&text) { Ok(()) } else { Err(format!("String must be one of: {}", words.join(", "))) }
+fn one_of(choices: &[&str], text: &str) -> Result<(), String> {
+    if choices.contains(&text) { Ok(()) } else { Err(format!("String must be one of: {}", choices.join(", "))) }
 }
 
 impl fmt::Display for Value {
@@ -333,16 +338,16 @@ mod tests {
         key.parse(text).map(|value| value.to_string())
     }
 
-    fn key(kind: Kind, check: Check) -> ConfigKey {
+    fn key(kind: ConfigType, check: Check) -> ConfigKey {
         ConfigKey::unset("k", kind, "").check(check)
     }
 
     #[test]
-    fn numbers_keep_to_their_type_and_range() {
-        let at_least_one = key(Kind::Int, Check::AtLeast(1));
+    fn numbers_are_checked_against_type_and_range() {
+        let at_least_one = key(ConfigType::Int, Check::AtLeast(1));
         assert_eq!(parsed(at_least_one, " 7 "), Ok("7".into()));
         assert_eq!(parsed(at_least_one, "+7"), Ok("7".into()));
-        let invalid = |why: &str| Err(format!("Invalid value {why}"));
+        let invalid = |reason: &str| Err(format!("Invalid value {reason}"));
         assert_eq!(parsed(at_least_one, "0"), invalid("0 for configuration k: Value must be at least 1"));
         assert_eq!(parsed(at_least_one, "x"), invalid("x for configuration k: Not a number of type INT"));
         assert_eq!(parsed(at_least_one, ""), invalid(" for configuration k: Not a number of type INT"));
@@ -350,19 +355,19 @@ mod tests {
             parsed(at_least_one, "2147483648"),
             invalid("2147483648 for configuration k: Not a number of type INT")
         );
-        let level = key(Kind::Int, Check::BetweenOr(1, 9, -1));
+        let level = key(ConfigType::Int, Check::BetweenOr(1, 9, -1));
         assert_eq!(parsed(level, "-1"), Ok("-1".into()));
         assert_eq!(parsed(level, "0"), invalid("0 for configuration k: Value must be between 1 and 9 or equal to -1"));
-        let short = key(Kind::Short, Check::Between(-5, 22));
+        let short = key(ConfigType::Short, Check::Between(-5, 22));
         assert_eq!(parsed(short, "23"), invalid("23 for configuration k: Value must be no more than 22"));
         assert_eq!(parsed(short, "40000"), invalid("40000 for configuration k: Not a number of type SHORT"));
-        assert_eq!(parsed(key(Kind::Long, Check::Any), "9223372036854775807"), Ok("9223372036854775807".into()));
-        assert!(parsed(key(Kind::Long, Check::Any), "9223372036854775808").is_err());
+        assert_eq!(parsed(key(ConfigType::Long, Check::Any), "9223372036854775807"), Ok("9223372036854775807".into()));
+        assert!(parsed(key(ConfigType::Long, Check::Any), "9223372036854775808").is_err());
     }
 
     #[test]
     fn ratios_print_like_javas_doubles() {
-        let ratio = key(Kind::Double, Check::Ratio);
+        let ratio = key(ConfigType::Double, Check::Ratio);
         assert_eq!(parsed(ratio, "0.50"), Ok("0.5".into()));
         assert_eq!(parsed(ratio, "1"), Ok("1.0".into()));
         assert_eq!(parsed(ratio, ".5d"), Ok("0.5".into()));
@@ -377,18 +382,18 @@ mod tests {
     }
 
     #[test]
-    fn booleans_ignore_case_and_know_no_synonyms() {
-        let flag = key(Kind::Boolean, Check::Any);
+    fn booleans_accept_only_true_or_false_in_any_case() {
+        let flag = key(ConfigType::Boolean, Check::Any);
         assert_eq!(parsed(flag, " TRUE"), Ok("true".into()));
         for wrong in ["yes", "1", ""] {
-            let sentence = "for configuration k: Expected value to be either true or false";
-            assert_eq!(parsed(flag, wrong), Err(format!("Invalid value {wrong} {sentence}")));
+            let expected = "for configuration k: Expected value to be either true or false";
+            assert_eq!(parsed(flag, wrong), Err(format!("Invalid value {wrong} {expected}")));
         }
     }
 
     #[test]
     fn lists_are_trimmed_and_checked_by_element() {
-        let policy = key(Kind::List, Check::EachOneOf(&["compact", "delete"]));
+        let policy = key(ConfigType::List, Check::EachOneOf(&["compact", "delete"]));
         assert_eq!(parsed(policy, "delete, compact"), Ok("delete,compact".into()));
         assert_eq!(parsed(policy, "delete,delete"), Ok("delete".into()));
         assert_eq!(parsed(policy, ""), Ok(String::new()));
@@ -399,8 +404,8 @@ mod tests {
     }
 
     #[test]
-    fn what_we_do_not_act_on_may_only_have_its_default() {
-        let key = ConfigKey::broker("k", Kind::Boolean, "false", "").default_only("There is no tiered storage.");
+    fn default_only_key_rejects_other_values() {
+        let key = ConfigKey::broker("k", ConfigType::Boolean, "false", "").default_only("There is no tiered storage.");
         assert!(key.parse("true").is_ok());
         assert!(key.parse_supported("FALSE").is_ok());
         assert_eq!(

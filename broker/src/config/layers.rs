@@ -5,16 +5,16 @@ use std::fmt;
 
 use state::cluster::{ConfigResource, Image};
 
-use super::key::{ConfigKey, Update, Value};
-use super::one_listener::listener_key;
-use super::size::parse_size;
+use super::byte_size::parse_size;
+use super::key::{ConfigKey, UpdateMode, Value};
+use super::per_listener::listener_key;
 use super::source::ConfigSource;
-use super::{changes, limits, table};
+use super::{change_rules, key_table, limits};
 
 /// The source of a value, numbered as in DescribeConfigs and ordered from highest precedence to lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(i8)]
-pub(crate) enum Source {
+pub(crate) enum ValueSource {
     DynamicTopic = 1,
     DynamicBroker = 2,
     DynamicDefaultBroker = 3,
@@ -31,7 +31,7 @@ pub(crate) struct Layers {
     node: BTreeMap<String, String>,
     /// Dynamic cluster-wide defaults.
     cluster: BTreeMap<String, String>,
-    fixed: ConfigSource,
+    static_config: ConfigSource,
     /// Defaults that depend on the machine and the number of nodes.
     derived: BTreeMap<&'static str, String>,
 }
@@ -45,11 +45,11 @@ impl fmt::Debug for Layers {
 
 impl Layers {
     /// Returns layers with only the static configuration.
-    pub(crate) fn fixed(source: &ConfigSource) -> Layers {
+    pub(crate) fn static_config(source: &ConfigSource) -> Layers {
         let configured = source.get("ottla.memory.limit").and_then(|setting| parse_size(&setting.value));
         let mut derived = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
-        derived.extend(source.defaults_of_clusters());
-        Layers { node: BTreeMap::new(), cluster: BTreeMap::new(), fixed: source.clone(), derived }
+        derived.extend(source.cluster_defaults());
+        Layers { node: BTreeMap::new(), cluster: BTreeMap::new(), static_config: source.clone(), derived }
     }
 
     /// Returns the static configuration plus the dynamic settings in `image` for broker `node_id`.
@@ -58,12 +58,12 @@ impl Layers {
         Layers {
             node: dynamic(ConfigResource::Broker(node_id)),
             cluster: dynamic(ConfigResource::DefaultBroker),
-            ..Layers::fixed(source)
+            ..Layers::static_config(source)
         }
     }
 
     /// Replaces the dynamic settings of `resource` with `configs`.
-    pub(super) fn with(mut self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Layers {
+    pub(super) fn with_dynamic(mut self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Layers {
         match resource {
             ConfigResource::DefaultBroker => self.cluster.clone_from(configs),
             _ => self.node.clone_from(configs),
@@ -72,67 +72,67 @@ impl Layers {
     }
 
     pub(crate) fn source(&self) -> &ConfigSource {
-        &self.fixed
+        &self.static_config
     }
 
     /// Returns the names of all dynamic settings and of unknown static settings, by source, in order of precedence.
-    pub(super) fn names(&self) -> [(BTreeSet<&str>, Source); 3] {
+    pub(super) fn names(&self) -> [(BTreeSet<&str>, ValueSource); 3] {
         [
-            (self.node.keys().map(String::as_str).collect(), Source::DynamicBroker),
-            (self.cluster.keys().map(String::as_str).collect(), Source::DynamicDefaultBroker),
-            (self.fixed.unread.iter().map(String::as_str).collect(), Source::StaticBroker),
+            (self.node.keys().map(String::as_str).collect(), ValueSource::DynamicBroker),
+            (self.cluster.keys().map(String::as_str).collect(), ValueSource::DynamicDefaultBroker),
+            (self.static_config.unknown_keys.iter().map(String::as_str).collect(), ValueSource::StaticBroker),
         ]
     }
 
     /// Returns the names of all per-listener settings.
-    pub(super) fn names_of_listeners(&self) -> BTreeSet<&str> {
+    pub(super) fn listener_setting_names(&self) -> BTreeSet<&str> {
         let dynamic = self.node.keys().chain(self.cluster.keys()).filter(|name| listener_key(name).is_some());
-        dynamic.chain(self.fixed.of_listeners.keys()).map(String::as_str).collect()
+        dynamic.chain(self.static_config.listener_settings.keys()).map(String::as_str).collect()
     }
 
     /// Returns all values of a per-listener setting, in order of precedence.
-    pub(super) fn of_listener(&self, name: &str) -> Vec<(String, Source)> {
+    pub(super) fn listener_values(&self, name: &str) -> Vec<(String, ValueSource)> {
         let layers = [
-            (self.node.get(name), Source::DynamicBroker),
-            (self.cluster.get(name), Source::DynamicDefaultBroker),
-            (self.fixed.of_listeners.get(name).map(|setting| &setting.value), Source::StaticBroker),
+            (self.node.get(name), ValueSource::DynamicBroker),
+            (self.cluster.get(name), ValueSource::DynamicDefaultBroker),
+            (self.static_config.listener_settings.get(name).map(|setting| &setting.value), ValueSource::StaticBroker),
         ];
         layers.into_iter().filter_map(|(text, source)| Some((text?.clone(), source))).collect()
     }
 
     /// Returns all values set for `key` under its own name, the effective one first.
-    pub(crate) fn values(&self, key: &'static ConfigKey) -> Vec<(Value, Source)> {
+    pub(crate) fn values(&self, key: &'static ConfigKey) -> Vec<(Value, ValueSource)> {
         // The metadata may hold values that an older release accepted. Values that are now invalid are ignored.
         let dynamic = |map: &BTreeMap<String, String>| match key.update {
-            Update::ClusterWide => map.get(key.name).and_then(|text| changes::parse(key, text).ok()),
-            Update::PerBroker | Update::ReadOnly | Update::Topic => None,
+            UpdateMode::ClusterWide => map.get(key.name).and_then(|text| change_rules::parse(key, text).ok()),
+            UpdateMode::PerBroker | UpdateMode::ReadOnly | UpdateMode::Topic => None,
         };
-        let fixed = || self.fixed.get(key.name).and_then(|setting| key.parse(&setting.value).ok());
+        let static_value = || self.static_config.get(key.name).and_then(|setting| key.parse(&setting.value).ok());
         let default = || {
             let derived = self.derived.get(key.name).map(String::as_str);
             derived.or(key.default).and_then(|text| key.parse(text).ok())
         };
         let own = match key.update {
-            Update::PerBroker => self.node.get(key.name).and_then(|text| key.parse_supported(text).ok()),
+            UpdateMode::PerBroker => self.node.get(key.name).and_then(|text| key.parse_supported(text).ok()),
             _ => dynamic(&self.node),
         };
         let layers = [
-            (own, Source::DynamicBroker),
-            (dynamic(&self.cluster), Source::DynamicDefaultBroker),
-            (fixed(), Source::StaticBroker),
-            (default(), Source::Default),
+            (own, ValueSource::DynamicBroker),
+            (dynamic(&self.cluster), ValueSource::DynamicDefaultBroker),
+            (static_value(), ValueSource::StaticBroker),
+            (default(), ValueSource::Default),
         ];
         layers.into_iter().filter_map(|(value, source)| Some((value?, source))).collect()
     }
 
     /// Like `values`, but looks the key up by name.
-    pub(crate) fn values_of(&self, name: &'static str) -> Vec<(Value, Source)> {
-        table::broker_key(name).map(|key| self.values(key)).unwrap_or_default()
+    pub(crate) fn values_by_name(&self, name: &'static str) -> Vec<(Value, ValueSource)> {
+        key_table::broker_key(name).map(|key| self.values(key)).unwrap_or_default()
     }
 
     /// Returns the effective value, or `None` where Kafka has null.
     pub(crate) fn value(&self, name: &'static str) -> Option<Value> {
-        let key = table::broker_key(name).expect("callers name keys of the table; a test builds every configuration");
+        let key = key_table::broker_key(name).expect("the key is in the table of broker keys");
         self.values(key).into_iter().next().map(|(value, _)| value)
     }
 
@@ -148,6 +148,6 @@ impl Layers {
             })
         });
         let default = || key.default.and_then(|text| key.parse(text).ok());
-        synonyms.next().or_else(default).expect("every topic key has a default that parses; a test says so")
+        synonyms.next().or_else(default).expect("every topic key has a valid default")
     }
 }

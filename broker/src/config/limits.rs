@@ -7,13 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use super::size::LEAST_MEMORY_BYTES;
+use super::byte_size::MIN_MEMORY_BYTES;
 
 /// Used if there is no configured or cgroup limit. This is the size of a small container.
 const DEFAULT_MEMORY_BYTES: u64 = 256 << 20;
 /// The smallest cgroup limit with which the broker starts. It covers idle usage and the minimum budgets; with less,
 /// the broker would be OOM-killed under its first load.
-const LEAST_CGROUP_BYTES: u64 = 32 << 20;
+const MIN_CGROUP_BYTES: u64 = 32 << 20;
 /// The estimated memory of an idle connection, including a small request.
 const CONNECTION_BYTES: u64 = 32 << 10;
 /// The estimated memory of a group with a few members and offsets.
@@ -26,7 +26,7 @@ const MAX_REQUEST_BYTES: u64 = 100 << 20;
 const MAX_FETCH_BYTES: u64 = 55 << 20;
 const MAX_DEDUPE_BYTES: u64 = 128 << 20;
 /// The maximum uncompressed size of a telemetry push. The data is numeric and compresses by at least 4:1.
-const MAX_PUSH_BYTES: usize = 8 << 20;
+const MAX_TELEMETRY_PUSH_BYTES: usize = 8 << 20;
 /// A record of the default `message.max.bytes` is always handled in memory.
 const MIN_DECOMPRESS_BYTES: usize = 1088 << 10;
 const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
@@ -39,28 +39,28 @@ pub(crate) struct Limits {
     /// Request bodies held in memory, across all connections.
     pub(crate) request_bytes: usize,
     /// The memory held by large responses to readers until they are sent.
-    pub(crate) answer_bytes: usize,
+    pub(crate) large_response_bytes: usize,
     /// Recent batches kept for consumers at the end of a log.
     pub(crate) tail_cache_bytes: usize,
     /// Segments mapped for reading.
     pub(crate) mapped_window_bytes: u64,
     /// The maximum number of groups per coordinator.
-    pub(crate) groups: usize,
+    pub(crate) max_groups: usize,
     /// The maximum number of transactional ids per coordinator.
-    pub(crate) transactional_ids: usize,
+    pub(crate) max_transactional_ids: usize,
     /// Down-converted message sets for old consumers, until they are sent. Also limits the records of one batch during
     /// conversion.
     pub(crate) conversion_bytes: usize,
     /// Metric series pushed by clients.
     pub(crate) client_series_bytes: usize,
     /// The maximum uncompressed size of one telemetry push.
-    pub(crate) push_bytes: usize,
-    pub(crate) shares: Shares,
+    pub(crate) telemetry_push_bytes: usize,
+    pub(crate) shares: MemoryShares,
 }
 
 /// The budgets that have no setting of their own. See `memory::BudgetSizes` for what each covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Shares {
+pub(crate) struct MemoryShares {
     pub(crate) response_bytes: usize,
     pub(crate) pending_bytes: usize,
     pub(crate) work_bytes: usize,
@@ -75,11 +75,11 @@ pub(crate) struct Shares {
     pub(crate) quota_sensors: usize,
 }
 
-impl Shares {
+impl MemoryShares {
     /// Returns the budgets for a configured or cgroup limit.
-    pub(super) fn limited(memory_bytes: u64) -> Shares {
+    pub(super) fn limited(memory_bytes: u64) -> MemoryShares {
         let memory_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
-        Shares {
+        MemoryShares {
             response_bytes: memory_bytes / 16,
             pending_bytes: memory_bytes / 16,
             work_bytes: memory_bytes / 8,
@@ -94,10 +94,10 @@ impl Shares {
 
     /// Returns the budgets when there is no limit. Buffers keep their default sizes, and budgets that grow with the
     /// cluster scale with the machine's memory.
-    pub(super) fn unlimited(machine_bytes: u64) -> Shares {
+    pub(super) fn unlimited(machine_bytes: u64) -> MemoryShares {
         let machine_bytes = machine_bytes.max(DEFAULT_MEMORY_BYTES);
-        let (buffers, machine) = (Shares::limited(DEFAULT_MEMORY_BYTES), Shares::limited(machine_bytes));
-        Shares {
+        let (buffers, machine) = (MemoryShares::limited(DEFAULT_MEMORY_BYTES), MemoryShares::limited(machine_bytes));
+        MemoryShares {
             response_bytes: buffers.response_bytes,
             work_bytes: buffers.work_bytes,
             state_bytes: usize::try_from(machine_bytes).unwrap_or(usize::MAX),
@@ -116,31 +116,31 @@ pub(super) fn machine_bytes() -> u64 {
 
 /// Returns the memory limit: the configured value, or else the cgroup limit, or else the default.
 pub(crate) fn memory_bytes(configured: Option<u64>, cgroup: Option<u64>) -> u64 {
-    configured.or(cgroup).unwrap_or(DEFAULT_MEMORY_BYTES).max(LEAST_MEMORY_BYTES)
+    configured.or(cgroup).unwrap_or(DEFAULT_MEMORY_BYTES).max(MIN_MEMORY_BYTES)
 }
 
 /// A problem with the container's memory limit.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
+pub(crate) enum MemoryLimitProblem {
     /// The limit is too low to start.
-    TooLittle(String),
+    TooLow(String),
     /// The configured limit exceeds the container's, which is only a warning.
-    TooMuch(String),
+    ExceedsCgroup(String),
 }
 
 /// Checks the cgroup limit against the broker's minimum and against the configured limit.
-pub(crate) fn doubt_of_memory(granted: u64, configured: Option<u64>) -> Option<Doubt> {
-    if granted < LEAST_CGROUP_BYTES {
-        let least_mib = LEAST_CGROUP_BYTES >> 20;
-        return Some(Doubt::TooLittle(format!(
-            "this container is limited to {granted} bytes of memory, but a broker needs {LEAST_CGROUP_BYTES}; raise \
-             its memory limit to {least_mib}MiB or more, such as --memory={least_mib}m or resources.limits.memory: \
-             {least_mib}Mi"
+pub(crate) fn check_memory_limit(cgroup_bytes: u64, configured: Option<u64>) -> Option<MemoryLimitProblem> {
+    if cgroup_bytes < MIN_CGROUP_BYTES {
+        let min_mib = MIN_CGROUP_BYTES >> 20;
+        return Some(MemoryLimitProblem::TooLow(format!(
+            "this container is limited to {cgroup_bytes} bytes of memory, but a broker needs {MIN_CGROUP_BYTES}; raise \
+             its memory limit to {min_mib}MiB or more, such as --memory={min_mib}m or resources.limits.memory: \
+             {min_mib}Mi"
         )));
     }
-    let configured = configured.filter(|configured| *configured > granted)?;
-    Some(Doubt::TooMuch(format!(
-        "{configured} bytes exceeds the container's limit of {granted}, so the broker risks being OOM-killed; remove \
+    let configured = configured.filter(|configured| *configured > cgroup_bytes)?;
+    Some(MemoryLimitProblem::ExceedsCgroup(format!(
+        "{configured} bytes exceeds the container's limit of {cgroup_bytes}, so the broker risks being OOM-killed; remove \
          the setting to use the container's limit"
     )))
 }
@@ -165,7 +165,7 @@ pub(crate) fn request_bytes(memory_bytes: u64) -> u64 {
 }
 
 /// Returns the budget for large responses to readers.
-pub(crate) fn answer_bytes(memory_bytes: u64) -> usize {
+pub(crate) fn large_response_bytes(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX)
 }
 
@@ -175,36 +175,36 @@ pub(crate) fn conversion_bytes(memory_bytes: u64) -> usize {
 }
 
 /// Returns the maximum uncompressed size of one telemetry push. Only a few pushes are decoded at a time.
-pub(crate) fn push_bytes(memory_bytes: u64) -> usize {
-    usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX).min(MAX_PUSH_BYTES)
+pub(crate) fn telemetry_push_bytes(memory_bytes: u64) -> usize {
+    usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX).min(MAX_TELEMETRY_PUSH_BYTES)
 }
 
 /// Returns the maximum number of groups per coordinator.
-pub(crate) fn groups(memory_bytes: u64) -> usize {
+pub(crate) fn max_groups(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / GROUP_BYTES).unwrap_or(usize::MAX)
 }
 
 /// Returns the maximum number of transactional ids per coordinator.
-pub(crate) fn transactional_ids(memory_bytes: u64) -> usize {
+pub(crate) fn max_transactional_ids(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / TRANSACTIONAL_ID_BYTES).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::table;
+    use crate::config::key_table;
 
     #[test]
-    fn the_strongest_source_of_the_memory_limit_wins() {
+    fn configured_memory_limit_overrides_cgroup_and_default() {
         assert_eq!(memory_bytes(Some(64 << 20), Some(1 << 30)), 64 << 20);
         assert_eq!(memory_bytes(None, Some(1 << 30)), 1 << 30);
         assert_eq!(memory_bytes(None, None), 256 << 20);
     }
 
     #[test]
-    fn a_container_with_too_little_memory_is_told_how_much_it_needs() {
-        match doubt_of_memory(20_000_000, None) {
-            Some(Doubt::TooLittle(text)) => {
+    fn too_low_cgroup_limit_reports_the_minimum() {
+        match check_memory_limit(20_000_000, None) {
+            Some(MemoryLimitProblem::TooLow(text)) => {
                 assert!(
                     text.contains("20000000") && text.contains("33554432") && text.contains("--memory=32m"),
                     "{text}"
@@ -212,9 +212,9 @@ mod tests {
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!(doubt_of_memory(32 << 20, None), None);
-        assert_eq!(doubt_of_memory(64 << 20, Some(64 << 20)), None);
-        assert!(matches!(doubt_of_memory(64 << 20, Some(65 << 20)), Some(Doubt::TooMuch(_))));
+        assert_eq!(check_memory_limit(32 << 20, None), None);
+        assert_eq!(check_memory_limit(64 << 20, Some(64 << 20)), None);
+        assert!(matches!(check_memory_limit(64 << 20, Some(65 << 20)), Some(MemoryLimitProblem::ExceedsCgroup(_))));
     }
 
     #[test]
@@ -232,13 +232,14 @@ mod tests {
     }
 
     #[test]
-    fn the_table_marks_the_same_keys_and_accepts_the_values() {
-        let marked: Vec<_> = table::broker_keys().filter(|key| key.from_memory).map(|key| key.name).collect();
-        for memory in [LEAST_MEMORY_BYTES, 1 << 40] {
+    fn memory_derived_defaults_match_the_key_table() {
+        let marked: Vec<_> =
+            key_table::broker_keys().filter(|key| key.is_sized_by_memory).map(|key| key.name).collect();
+        for memory in [MIN_MEMORY_BYTES, 1 << 40] {
             let defaults = defaults(memory);
             assert_eq!(defaults.len(), marked.len());
             for name in &marked {
-                table::broker_key(name).unwrap().parse(&defaults[name]).unwrap();
+                key_table::broker_key(name).unwrap().parse(&defaults[name]).unwrap();
             }
         }
     }

@@ -32,7 +32,7 @@ pub(crate) struct SaslSettings {
     /// The session lifetime, after which a client must re-authenticate. `None` means unlimited.
     pub(crate) session_max_ms: Option<u64>,
     /// Per-mechanism overrides of the session lifetime. 0 means unlimited.
-    pub(crate) session_max_ms_of: BTreeMap<Mechanism, u64>,
+    pub(crate) session_max_ms_by_mechanism: BTreeMap<Mechanism, u64>,
     /// The maximum frame size before authentication completes.
     pub(crate) receive_max_bytes: usize,
 }
@@ -55,7 +55,7 @@ impl Default for SaslSettings {
             plain_users: BTreeMap::new(),
             bearer: None,
             session_max_ms: None,
-            session_max_ms_of: BTreeMap::new(),
+            session_max_ms_by_mechanism: BTreeMap::new(),
             receive_max_bytes: RECEIVE_MAX_BYTES,
         }
     }
@@ -64,7 +64,7 @@ impl Default for SaslSettings {
 impl SaslSettings {
     /// Returns the session lifetime for a client that authenticated with `mechanism`.
     pub(crate) fn session_max_ms(&self, mechanism: Mechanism) -> Option<u64> {
-        match self.session_max_ms_of.get(&mechanism) {
+        match self.session_max_ms_by_mechanism.get(&mechanism) {
             Some(ms) => Some(*ms).filter(|ms| *ms > 0),
             None => self.session_max_ms,
         }

@@ -12,8 +12,8 @@ use super::key::split_list;
 use super::listener_security::ListenerSecurity;
 
 /// The default listener. It covers the address documented in the key table and its IPv6 equivalent.
-pub(super) const DEFAULT: &str = "PLAINTEXT://localhost:9092";
-pub(super) const NO_CLIENTS: &str = "no client listener is configured; add one such as PLAINTEXT://:9092";
+pub(super) const DEFAULT_LISTENER: &str = "PLAINTEXT://localhost:9092";
+pub(super) const NO_CLIENT_LISTENER: &str = "no client listener is configured; add one such as PLAINTEXT://:9092";
 
 /// One entry of `listeners`.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,17 +54,17 @@ impl Listener {
     /// # Errors
     /// If the host name cannot be resolved.
     pub(crate) fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
-        let is_everywhere =
+        let is_wildcard =
             self.host.is_empty() || self.host.parse().is_ok_and(|address: IpAddr| address.is_unspecified());
-        let both: [IpAddr; 2] = if is_everywhere {
+        let both: [IpAddr; 2] = if is_wildcard {
             [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]
         } else if self.host.eq_ignore_ascii_case("localhost") {
             [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]
         } else {
             return first_address(&self.host, self.port).map(|address| vec![address]);
         };
-        let is_ours = |address: &IpAddr| !self.shares_port || address.is_ipv6() == self.is_ipv6();
-        Ok(both.into_iter().filter(is_ours).map(|address| SocketAddr::new(address, self.port)).collect())
+        let is_own_family = |address: &IpAddr| !self.shares_port || address.is_ipv6() == self.is_ipv6();
+        Ok(both.into_iter().filter(is_own_family).map(|address| SocketAddr::new(address, self.port)).collect())
     }
 
     /// Whether the host is written as an IPv6 address.
@@ -92,7 +92,7 @@ pub(crate) fn parse_listeners(
     let mut listeners: Vec<Listener> = Vec::new();
     for entry in entries(text) {
         let (name, host, port) = parse_entry(&entry)?;
-        if is_among(unopened, &name) {
+        if contains_name(unopened, &name) {
             continue;
         }
         let protocol = protocol_of(&name, protocols)?;
@@ -112,7 +112,7 @@ pub(crate) fn parse_listeners(
         listeners.push(listener);
     }
     if listeners.is_empty() {
-        return Err(NO_CLIENTS.into());
+        return Err(NO_CLIENT_LISTENER.into());
     }
     Ok(listeners)
 }
@@ -128,7 +128,7 @@ pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[Stri
     for entry in entries(text) {
         let (name, host, port) = parse_entry(&entry)?;
         let Some(listener) = listeners.iter_mut().find(|listener| listener.name == name) else {
-            if is_among(unopened, &name) {
+            if contains_name(unopened, &name) {
                 continue;
             }
             return Err(format!("{name} is not the name of a listener; the listeners are {}", known.join(", ")));
@@ -152,7 +152,7 @@ pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[Stri
     Ok(())
 }
 
-pub(super) fn is_among(names: &[String], name: &str) -> bool {
+pub(super) fn contains_name(names: &[String], name: &str) -> bool {
     names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
@@ -178,11 +178,11 @@ pub(super) fn add_controllers(protocols: &mut BTreeMap<String, String>, controll
 
 /// Derives `listeners` from `advertised.listeners` as Kafka's image does: the same names and ports, on all interfaces.
 pub(crate) fn listeners_for(advertised: &str) -> String {
-    let anywhere = |entry: String| match parse_entry(&entry) {
+    let on_all_interfaces = |entry: String| match parse_entry(&entry) {
         Ok((name, _, port)) => format!("{name}://0.0.0.0:{port}"),
         Err(_) => entry,
     };
-    entries(advertised).map(anywhere).collect::<Vec<_>>().join(",")
+    entries(advertised).map(on_all_interfaces).collect::<Vec<_>>().join(",")
 }
 
 /// Splits a list, ignoring empty entries. Testcontainers for .NET writes a trailing comma.
@@ -202,14 +202,15 @@ pub(super) fn endpoints(text: &str) -> Vec<Listener> {
 }
 
 fn parse_entry(entry: &str) -> Result<(String, String, u16), String> {
-    let malformed = |why: &str| format!("{entry} is not in the form NAME://host:port{why}");
-    let (name, address) = entry.split_once("://").filter(|(name, _)| is_name(name)).ok_or_else(|| malformed(""))?;
+    let malformed = |hint: &str| format!("{entry} is not in the form NAME://host:port{hint}");
+    let (name, address) =
+        entry.split_once("://").filter(|(name, _)| is_listener_name(name)).ok_or_else(|| malformed(""))?;
     let (host, port) = split_address(address).map_err(malformed)?;
     Ok((name.to_uppercase(), host, port))
 }
 
 /// Whether `name` is a valid listener name. A quote indicates that the whole list was quoted by mistake.
-fn is_name(name: &str) -> bool {
+fn is_listener_name(name: &str) -> bool {
     !name.is_empty() && !name.contains(['"', '\'', '“', '”'])
 }
 
@@ -219,19 +220,19 @@ fn is_name(name: &str) -> bool {
 /// A possibly empty hint to append to the caller's error message.
 pub(super) fn split_address(address: &str) -> Result<(String, u16), &'static str> {
     let is_ipv6 = address.matches(':').count() > 1;
-    let why = if is_ipv6 { "; an IPv6 address needs brackets and a port, as in [::1]:9092" } else { "" };
-    let (host, port) = address.rsplit_once(':').ok_or(why)?;
+    let hint = if is_ipv6 { "; an IPv6 address needs brackets and a port, as in [::1]:9092" } else { "" };
+    let (host, port) = address.rsplit_once(':').ok_or(hint)?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let legal = |c: char| c.is_ascii_alphanumeric() || "-%._:".contains(c);
     // The zone id (network interface) follows the percent sign.
     let is_address = |host: &str| host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
     // As in Java, `::ffff:10.0.0.1` is treated as 10.0.0.1.
-    let in_ipv4 =
+    let mapped_ipv4 =
         host.parse().ok().and_then(|address: Ipv6Addr| address.to_ipv4_mapped()).map(|address| address.to_string());
-    let host = in_ipv4.as_deref().unwrap_or(host);
+    let host = mapped_ipv4.as_deref().unwrap_or(host);
     match port.parse() {
         Ok(port) if host.chars().all(legal) && (!host.contains(':') || is_address(host)) => Ok((host.into(), port)),
-        _ => Err(why),
+        _ => Err(hint),
     }
 }
 
@@ -276,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_as_people_write_them() {
+    fn parses_common_listener_forms() {
         assert_eq!(parse("PLAINTEXT://:9092"), Ok(vec![entry("PLAINTEXT", "", 9092)]));
         assert_eq!(parse("plaintext://0.0.0.0:9092,"), Ok(vec![entry("PLAINTEXT", "0.0.0.0", 9092)]));
         assert_eq!(
@@ -296,8 +297,8 @@ mod tests {
     }
 
     #[test]
-    fn listeners_that_make_no_sense() {
-        for (text, word) in [
+    fn invalid_listeners_are_rejected() {
+        for (text, expected) in [
             ("", "no client listener"),
             ("CONTROLLER://:9093", "no client listener"),
             (":9092", "NAME://host:port"),
@@ -317,13 +318,13 @@ mod tests {
             ("OUTER://:9093", "add OUTER:PLAINTEXT to listener.security.protocol.map"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(word), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
         assert!(parse_protocols("A").is_err());
     }
 
     #[test]
-    fn advertised_names_belong_to_listeners() {
+    fn advertised_listeners_are_matched_by_name_and_validated() {
         let advertised = |text: &str| {
             let mut listeners =
                 parse_listeners("PLAINTEXT://:1,INNER://:2", &parse_protocols(MAP).unwrap(), &[]).unwrap();
@@ -339,7 +340,7 @@ mod tests {
             advertised("INNER://fe80::7:9092,controller://localhost:9093"),
             Ok(vec![None, Some(("fe80::7".into(), 9092))])
         );
-        for (text, word) in [
+        for (text, expected) in [
             ("OUTER://x:1", "listeners are PLAINTEXT, INNER"),
             ("PLAINTEXT://0.0.0.0:1", "not an address"),
             ("PLAINTEXT://[::]:1", "not an address"),
@@ -350,12 +351,12 @@ mod tests {
             ("x:1", "NAME://host:port"),
         ] {
             let error: String = advertised(text).unwrap_err();
-            assert!(error.contains(word), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
     #[test]
-    fn listeners_follow_from_what_is_advertised() {
+    fn listeners_are_derived_from_advertised_listeners() {
         assert_eq!(
             listeners_for("PLAINTEXT://kafka:29092,HOST://localhost:9092,"),
             "PLAINTEXT://0.0.0.0:29092,HOST://0.0.0.0:9092"
@@ -367,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn everywhere_and_localhost_are_both_families() {
+    fn wildcard_and_localhost_bind_ipv4_and_ipv6() {
         for host in ["", "0.0.0.0", "::", "0:0:0:0:0:0:0:0"] {
             assert_eq!(addresses(host), ["0.0.0.0:7", "[::]:7"], "{host:?}");
         }
@@ -377,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_may_be_one_listeners_in_ipv4_and_anothers_in_ipv6() {
+    fn ipv4_and_ipv6_listeners_can_share_a_port() {
         let bound = |text: &str| {
             let listeners = parse_listeners(text, &parse_protocols(MAP).unwrap(), &[]).unwrap();
             listeners.iter().flat_map(|l| l.addresses().unwrap()).map(|a| a.to_string()).collect::<Vec<_>>()

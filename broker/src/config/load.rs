@@ -13,13 +13,16 @@ use declared::properties;
 use state::cluster::Image;
 
 use super::broker_config::BrokerConfig;
-use super::key::Kind;
+use super::key::ConfigType;
 use super::layers::Layers;
 use super::peer_security::PeerSecurity;
-use super::roles::{Mode, Roles};
-use super::source::{ConfigSource, Origin, Setting, visible};
-use super::unenforced::{self, Verdict};
-use super::{cgroup, environment, first_topics, image_security, indirect, limits, one_listener, size, table};
+use super::roles::{NodeMode, Roles};
+use super::source::{ConfigSource, Origin, Setting, strip_invisible};
+use super::unsupported_keys::{self, Handling};
+use super::{
+    byte_size, cgroup, container_security, environment, indirect_values, initial_topics, key_table, limits,
+    per_listener,
+};
 
 /// The maximum size of a configuration file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -47,7 +50,7 @@ impl fmt::Debug for ConfigInput {
 
 impl ConfigInput {
     /// Combines the given arguments with this process's environment. `OTTLA_DEFAULTS` names the defaults file.
-    pub fn of_process(set: Vec<String>, file: Option<PathBuf>) -> ConfigInput {
+    pub fn from_process(set: Vec<String>, file: Option<PathBuf>) -> ConfigInput {
         let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
         let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
         let defaults = std::env::var_os("OTTLA_DEFAULTS").filter(|path| !path.is_empty()).map(PathBuf::from);
@@ -60,12 +63,12 @@ impl ConfigInput {
     /// # Errors
     /// If a source cannot be read.
     pub fn settings(&self) -> Result<BTreeMap<String, String>, ConfigError> {
-        let mut reader = Reader::default();
-        let given = reader.collect(self);
-        if !reader.problems.is_empty() {
-            return Err(ConfigError { problems: reader.problems });
+        let mut loader = Loader::default();
+        let raw_settings = loader.collect(self);
+        if !loader.problems.is_empty() {
+            return Err(ConfigError { problems: loader.problems });
         }
-        Ok(given.into_iter().map(|(key, setting)| (key, setting.value)).collect())
+        Ok(raw_settings.into_iter().map(|(key, setting)| (key, setting.value)).collect())
     }
 }
 
@@ -88,44 +91,44 @@ impl ConfigSource {
     /// # Errors
     /// All problems found, not only the first.
     pub fn load(input: &ConfigInput) -> Result<(ConfigSource, Vec<String>), ConfigError> {
-        let mut reader = Reader::default();
-        let mut given = reader.collect(input);
-        reader.problems.extend(image_security::translate(&mut given, &mut reader.config));
-        reader.take_first_topics(&mut given);
-        let listeners = one_listener::names(&given);
-        for (name, setting) in given {
-            match one_listener::canonical(&name, &listeners) {
-                Some(name) => reader.take_of_listener(&name, setting),
-                None => reader.take(&name, setting),
+        let mut loader = Loader::default();
+        let mut raw_settings = loader.collect(input);
+        loader.problems.extend(container_security::translate(&mut raw_settings, &mut loader.config));
+        loader.take_initial_topics(&mut raw_settings);
+        let listeners = per_listener::known_listener_names(&raw_settings);
+        for (name, setting) in raw_settings {
+            match per_listener::canonical(&name, &listeners) {
+                Some(name) => loader.add_listener_setting(&name, setting),
+                None => loader.add_setting(&name, setting),
             }
         }
-        reader.take_users();
-        reader.warn_of_empty_credentials();
-        reader.warn_of_hidden_names();
-        reader.config.cgroup_bytes = cgroup::memory_limit(Path::new("/"));
-        reader.check_memory();
-        if reader.problems.is_empty() {
+        loader.load_users();
+        loader.warn_on_empty_credentials();
+        loader.warn_on_shadowed_synonyms();
+        loader.config.cgroup_bytes = cgroup::memory_limit(Path::new("/"));
+        loader.check_memory();
+        if loader.problems.is_empty() {
             // Run the checks that span several values: listeners, directories and conflicting numbers.
-            match reader.build() {
+            match loader.build() {
                 Ok(config) => {
-                    let [refused, _] = config.strays();
-                    reader.warnings.extend(config.warnings());
-                    reader.problems = config.contradictions().into_iter().chain(refused).collect();
+                    let [errors, _] = config.check_security();
+                    loader.warnings.extend(config.warnings());
+                    loader.problems = config.conflicts().into_iter().chain(errors).collect();
                     if config.listeners.iter().all(|listener| listener.security.sasl.is_none()) {
-                        reader.problems.append(&mut reader.strangers);
+                        loader.problems.append(&mut loader.unsupported_sasl);
                     }
                 }
-                Err(problems) => reader.problems = problems,
+                Err(problems) => loader.problems = problems,
             }
         }
-        let Reader { config, doubts, warnings, strangers, mut problems, .. } = reader;
-        let doubts = doubts.into_iter().chain(strangers);
+        let Loader { config, suspicious, warnings, unsupported_sasl, mut problems, .. } = loader;
+        let suspicious = suspicious.into_iter().chain(unsupported_sasl);
         if problems.is_empty() {
-            return Ok((config, doubts.chain(warnings).collect()));
+            return Ok((config, suspicious.chain(warnings).collect()));
         }
         // Include the suspicious values, which may be the cause: text after a # is part of the value, and an unknown
         // name may be a typo.
-        problems.extend(doubts);
+        problems.extend(suspicious);
         Err(ConfigError { problems })
     }
 
@@ -139,8 +142,8 @@ impl ConfigSource {
 
     /// Returns the static value of a key that is needed before the configuration is built, such as the logging
     /// settings.
-    pub(crate) fn start_text(&self, name: &'static str) -> String {
-        Layers::fixed(self).value(name).map(|value| value.to_string()).unwrap_or_default()
+    pub(crate) fn startup_value(&self, name: &'static str) -> String {
+        Layers::static_config(self).value(name).map(|value| value.to_string()).unwrap_or_default()
     }
 
     /// The addresses of the quorum listener, if this node is controller-only.
@@ -148,7 +151,7 @@ impl ConfigSource {
         if self.running_roles() != Roles::Controller {
             return None;
         }
-        let config = self.clone().find_itself().ok()?.resolve(&Image::default(), -1).ok()?;
+        let config = self.clone().resolve_identity().ok()?.resolve(&Image::default(), -1).ok()?;
         config.membership.as_ref()?.listeners().first()?.addresses().ok()
     }
 
@@ -157,78 +160,78 @@ impl ConfigSource {
     ///
     /// # Errors
     /// If the configuration is invalid, no listener matches, or the listener's host cannot be resolved.
-    pub(crate) fn answering_listener(&self, port: Option<u16>) -> Result<(Vec<SocketAddr>, PeerSecurity), String> {
-        let config = BrokerConfig::build(Layers::fixed(self)).map_err(|problems| problems.join("; "))?;
+    pub(crate) fn health_check_listener(&self, port: Option<u16>) -> Result<(Vec<SocketAddr>, PeerSecurity), String> {
+        let config = BrokerConfig::build(Layers::static_config(self)).map_err(|problems| problems.join("; "))?;
         let listeners = config.listeners.iter().filter(|listener| port.is_none_or(|port| listener.port == port));
-        let in_clear = listeners.clone().find(|listener| listener.security.tls.is_none());
-        let listener = in_clear.or(listeners.clone().next()).ok_or("no matching listener is configured")?;
+        let without_tls = listeners.clone().find(|listener| listener.security.tls.is_none());
+        let listener = without_tls.or(listeners.clone().next()).ok_or("no matching listener is configured")?;
         let addresses = listener.addresses().map_err(|error| format!("{listener}: {error}"))?;
-        Ok((addresses, config.security_of_check(listener)))
+        Ok((addresses, config.health_check_security(listener)))
     }
 }
 
 #[derive(Default)]
-struct Reader {
+struct Loader {
     config: ConfigSource,
     /// Warnings about values that are probably mistakes.
-    doubts: Vec<String>,
+    suspicious: Vec<String>,
     /// Unsupported `sasl.*` settings. They are only warnings if a listener has SASL, because ignoring them grants no
     /// access. Otherwise they are errors.
-    strangers: Vec<String>,
+    unsupported_sasl: Vec<String>,
     /// Settings that config providers have filled in completely.
     provided: Vec<Setting>,
     warnings: Vec<String>,
     problems: Vec<String>,
 }
 
-impl Reader {
+impl Loader {
     /// Builds the configuration in the mode that the settings suggest.
     fn build(&mut self) -> Result<BrokerConfig, Vec<String>> {
         self.config.mode = self.config.apparent_mode();
-        let built = BrokerConfig::build(Layers::fixed(&self.config));
-        if built.is_ok() || self.config.is_alone() || self.config.listed_count() > 1 {
+        let built = BrokerConfig::build(Layers::static_config(&self.config));
+        if built.is_ok() || self.config.is_standalone() || self.config.controller_count() > 1 {
             return built;
         }
         // A data directory that has run standalone must still start. For any other directory, startup reports these
         // problems.
-        self.config.mode = Mode::Standalone;
-        BrokerConfig::build(Layers::fixed(&self.config)).or(built)
+        self.config.mode = NodeMode::Standalone;
+        BrokerConfig::build(Layers::static_config(&self.config)).or(built)
     }
 
     /// Merges all sources, keeping the setting with the highest precedence for each name.
     fn collect(&mut self, input: &ConfigInput) -> BTreeMap<String, Setting> {
-        let mut given = self.read(input.file.as_deref());
-        let environment = environment::settings(&input.environment);
+        let mut raw_settings = self.read(input.file.as_deref());
+        let environment = environment::read_settings(&input.environment);
         self.warnings.extend(environment.warnings);
         self.problems.extend(environment.problems);
-        for environment::Found { key, value, variable } in environment.found {
+        for environment::EnvSetting { key, value, variable } in environment.settings {
             let setting = Setting::new(&value, Origin::Environment(variable));
-            self.doubts.extend(setting.doubt(&key));
-            given.insert(key, setting);
+            self.suspicious.extend(setting.likely_mistake(&key));
+            raw_settings.insert(key, setting);
         }
         for assignment in &input.set {
             match assignment.split_once('=') {
                 Some((key, value)) if !key.trim().is_empty() => {
-                    given.insert(key.trim().into(), Setting::new(value, Origin::CommandLine));
+                    raw_settings.insert(key.trim().into(), Setting::new(value, Origin::CommandLine));
                 }
                 _ => self.problems.push(format!("--set {assignment}: use the form key=value")),
             }
         }
-        let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| given.contains_key(*key));
+        let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| raw_settings.contains_key(*key));
         for (key, mut setting) in self.read(input.defaults.as_deref()) {
             // If `advertised.listeners` is set, `listeners` is derived from it instead.
-            if key == "listeners" && given.contains_key("advertised.listeners") {
+            if key == "listeners" && raw_settings.contains_key("advertised.listeners") {
                 continue;
             }
             if key == "listeners" && has_users {
                 setting.value = setting.value.replace("PLAINTEXT://", "SASL_SSL://");
             }
-            given.entry(key).or_insert(setting);
+            raw_settings.entry(key).or_insert(setting);
         }
-        let resolution = indirect::resolve(&mut given, &input.environment);
+        let resolution = indirect_values::resolve(&mut raw_settings, &input.environment);
         self.provided = resolution.complete;
         self.problems.extend(resolution.problems);
-        given
+        raw_settings
     }
 
     fn read(&mut self, path: Option<&Path>) -> BTreeMap<String, Setting> {
@@ -241,36 +244,36 @@ impl Reader {
         for properties::Property { key, value, line, is_utf8 } in properties {
             let setting = Setting::new(&value, Origin::File(path.into(), line));
             // A crash may leave lines of zeros.
-            if !visible(&key).is_empty() || !setting.value.is_empty() {
-                self.doubts.extend(setting.doubt(&key));
+            if !strip_invisible(&key).is_empty() || !setting.value.is_empty() {
+                self.suspicious.extend(setting.likely_mistake(&key));
                 if !is_utf8 {
-                    let (key, origin) = (visible(&key), &setting.origin);
+                    let (key, origin) = (strip_invisible(&key), &setting.origin);
                     self.warnings.push(format!(
                         "{key} ({origin}) contains invalid UTF-8, which is read as Windows-1252; save the file as \
                          UTF-8"
                     ));
                 }
-                settings.insert(visible(&key), setting);
+                settings.insert(strip_invisible(&key), setting);
             }
         }
         settings
     }
 
     /// Extracts the topics to create at startup.
-    fn take_first_topics(&mut self, given: &mut BTreeMap<String, Setting>) {
-        let [topics, separator] = first_topics::KEYS;
-        let separator = given.remove(separator).map(|setting| setting.value);
-        let Some(Setting { value, origin }) = given.remove(topics) else { return };
-        let (topics, problems) = first_topics::parse(&value, separator.as_deref());
-        self.config.first_topics = topics;
+    fn take_initial_topics(&mut self, raw_settings: &mut BTreeMap<String, Setting>) {
+        let [topics, separator] = initial_topics::KEYS;
+        let separator = raw_settings.remove(separator).map(|setting| setting.value);
+        let Some(Setting { value, origin }) = raw_settings.remove(topics) else { return };
+        let (topics, problems) = initial_topics::parse(&value, separator.as_deref());
+        self.config.initial_topics = topics;
         self.warnings.extend(problems.into_iter().map(|problem| format!("create.topics ({origin}): {problem}")));
     }
 
     /// Reads the configured user accounts.
-    fn take_users(&mut self) {
+    fn load_users(&mut self) {
         match self.config.read_users(&mut self.warnings) {
             Ok(Some(users)) => {
-                self.config.accounts.are_owners = true;
+                self.config.accounts.enables_secure_defaults = true;
                 self.config.accounts.users.extend(users);
             }
             Ok(None) => {}
@@ -280,29 +283,29 @@ impl Reader {
 
     /// Templates set variables to the empty string on purpose, but a shell does the same for one that was never
     /// exported.
-    fn warn_of_empty_credentials(&mut self) {
+    fn warn_on_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
             if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {
                 self.warnings.push(format!(
                     "{} is empty and provides no protection; set it or remove it",
-                    self.config.place(key)
+                    self.config.name_with_origin(key)
                 ));
             }
         }
     }
 
     /// Validates and stores a per-listener setting.
-    fn take_of_listener(&mut self, name: &str, setting: Setting) {
-        let Some(key) = one_listener::own_key(name) else { return };
-        if let Some(why) = key.idle {
-            self.warnings.push(format!("{name} ({}) has no effect: {why}", setting.origin));
+    fn add_listener_setting(&mut self, name: &str, setting: Setting) {
+        let Some(key) = per_listener::per_listener_key(name) else { return };
+        if let Some(reason) = key.no_effect {
+            self.warnings.push(format!("{name} ({}) has no effect: {reason}", setting.origin));
         }
         match key.parse(&setting.value) {
-            _ if key.kind == Kind::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
-                self.problems.push(unfilled(name, &setting))
+            _ if key.kind == ConfigType::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
+                self.problems.push(unresolved_placeholder_error(name, &setting))
             }
             Ok(_) => {
-                self.config.of_listeners.insert(name.to_owned(), setting);
+                self.config.listener_settings.insert(name.to_owned(), setting);
             }
             Err(problem) => self.problems.push(format!("{name} ({}): {problem}", setting.origin)),
         }
@@ -310,37 +313,37 @@ impl Reader {
 
     /// Checks that the cgroup grants enough memory.
     fn check_memory(&mut self) {
-        let Some(granted) = self.config.cgroup_bytes else { return };
+        let Some(cgroup_bytes) = self.config.cgroup_bytes else { return };
         let setting = self.config.get("ottla.memory.limit");
-        let configured = setting.and_then(|setting| size::parse_size(&setting.value));
-        let place = self.config.place("ottla.memory.limit");
-        match limits::doubt_of_memory(granted, configured) {
-            Some(limits::Doubt::TooLittle(text)) => self.problems.push(text),
-            Some(limits::Doubt::TooMuch(text)) => self.warnings.push(format!("{place}: {text}")),
+        let configured = setting.and_then(|setting| byte_size::parse_size(&setting.value));
+        let origin = self.config.name_with_origin("ottla.memory.limit");
+        match limits::check_memory_limit(cgroup_bytes, configured) {
+            Some(limits::MemoryLimitProblem::TooLow(text)) => self.problems.push(text),
+            Some(limits::MemoryLimitProblem::ExceedsCgroup(text)) => self.warnings.push(format!("{origin}: {text}")),
             None => {}
         }
     }
 
-    fn take(&mut self, name: &str, setting: Setting) {
-        let Some(key) = table::broker_key(name) else {
-            self.take_unknown(name, &setting);
-            let of_listener = one_listener::listener_key(name).and_then(table::broker_key);
-            let is_own = one_listener::own_key(name).is_some();
-            if is_own || of_listener.is_some_and(|key| key.parse(&setting.value).is_ok()) {
-                self.config.of_listeners.insert(name.to_owned(), setting);
+    fn add_setting(&mut self, name: &str, setting: Setting) {
+        let Some(key) = key_table::broker_key(name) else {
+            self.add_unknown(name, &setting);
+            let listener_key = per_listener::listener_key(name).and_then(key_table::broker_key);
+            let is_per_listener = per_listener::per_listener_key(name).is_some();
+            if is_per_listener || listener_key.is_some_and(|key| key.parse(&setting.value).is_ok()) {
+                self.config.listener_settings.insert(name.to_owned(), setting);
             }
             return;
         };
-        if let Some(why) = key.idle {
-            self.warnings.push(format!("{name} ({}) has no effect: {why}", setting.origin));
+        if let Some(reason) = key.no_effect {
+            self.warnings.push(format!("{name} ({}) has no effect: {reason}", setting.origin));
             if key.parse(&setting.value).is_ok() {
                 self.config.settings.insert(key.name, setting);
             }
             return;
         }
         match key.parse(&setting.value) {
-            _ if key.kind == Kind::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
-                self.problems.push(unfilled(name, &setting))
+            _ if key.kind == ConfigType::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
+                self.problems.push(unresolved_placeholder_error(name, &setting))
             }
             Err(problem) => self.problems.push(format!("{}: {problem}", setting.origin)),
             Ok(value) => {
@@ -355,22 +358,25 @@ impl Reader {
         }
     }
 
-    fn take_unknown(&mut self, name: &str, setting: &Setting) {
+    fn add_unknown(&mut self, name: &str, setting: &Setting) {
         let Setting { value, origin } = setting;
-        if one_listener::own_key(name).is_some() {
+        if per_listener::per_listener_key(name).is_some() {
             // No listener has this name. That is reported once all listeners are known.
             return;
         }
-        match unenforced::verdict(name, value) {
-            Some(Verdict::NoEffect(why)) => self.warnings.push(format!("{name} ({origin}) has no effect: {why}")),
-            Some(Verdict::RefusedUnless(accepted, _)) if unenforced::is_accepted(accepted, value) => {}
-            Some(Verdict::Refused(cure) | Verdict::RefusedUnless(_, cure)) => {
-                let is_of_logins = one_listener::listener_key(name).unwrap_or(name).starts_with("sasl.");
-                let (heard, what) = match is_of_logins {
-                    true => (&mut self.strangers, "is not applied"),
+        match unsupported_keys::handling(name, value) {
+            Some(Handling::NoEffect(reason)) => {
+                self.warnings.push(format!("{name} ({origin}) has no effect: {reason}"))
+            }
+            Some(Handling::RejectedUnless(accepted, _)) if unsupported_keys::is_accepted(accepted, value) => {}
+            Some(Handling::Rejected(remedy) | Handling::RejectedUnless(_, remedy)) => {
+                let is_sasl = per_listener::listener_key(name).unwrap_or(name).starts_with("sasl.");
+                let (messages, outcome) = match is_sasl {
+                    true => (&mut self.unsupported_sasl, "is not applied"),
                     false => (&mut self.problems, "is not supported"),
                 };
-                heard.push(format!("{name} ({origin}) {what}: {cure}{}", unenforced::typing_error(name)));
+                messages
+                    .push(format!("{name} ({origin}) {outcome}: {remedy}{}", unsupported_keys::typo_suggestion(name)));
             }
             // An environment variable may be meant for the tools or a test, but the other sources are read only by the
             // broker.
@@ -379,15 +385,15 @@ impl Reader {
             }
             None => {
                 self.warnings.push(format!("{name} ({origin}) is unknown and ignored{}", suggestion(name)));
-                self.config.unread.insert(name.to_owned());
+                self.config.unknown_keys.insert(name.to_owned());
             }
         }
     }
 
     /// Warns about settings hidden by a synonym. As in Kafka, the higher-ranking name wins even if it was set in a
     /// source of lower precedence, which is surprising.
-    fn warn_of_hidden_names(&mut self) {
-        for key in table::topic_keys() {
+    fn warn_on_shadowed_synonyms(&mut self) {
+        for key in key_table::topic_keys() {
             let mut set = key
                 .synonyms
                 .iter()
@@ -401,7 +407,7 @@ impl Reader {
 }
 
 /// Returns the error for an unresolved placeholder in a secret.
-fn unfilled(name: &str, setting: &Setting) -> String {
+fn unresolved_placeholder_error(name: &str, setting: &Setting) -> String {
     format!(
         "{name} ({}) contains an unresolved ${{...}} placeholder: replace it with the value, set config.providers, or \
          read the whole value from a file, as in KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/run/secrets/store",
@@ -410,8 +416,9 @@ fn unfilled(name: &str, setting: &Setting) -> String {
 }
 
 fn suggestion(name: &str) -> String {
-    let broker_synonym = table::topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.broker_key);
-    match broker_synonym.or_else(|| table::nearest(name, table::broker_keys().map(|key| key.name))) {
+    let broker_synonym =
+        key_table::topic_key(name).and_then(|key| key.synonyms.first()).map(|synonym| synonym.broker_key);
+    match broker_synonym.or_else(|| key_table::nearest(name, key_table::broker_keys().map(|key| key.name))) {
         Some(known) => format!("; did you mean {known}?"),
         None => String::new(),
     }
@@ -440,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn command_line_then_environment_then_file() {
+    fn command_line_overrides_environment_overrides_file() {
         let file = "num.partitions=3\nmessage.max.bytes=5\nlog.dirs=/f";
         let environment = [("KAFKA_NUM_PARTITIONS", "4"), ("KAFKA_MESSAGE_MAX_BYTES", "6")];
         let (config, warnings) = load(&["num.partitions=5", "num.partitions=6"], &environment, file).unwrap();
@@ -453,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn every_problem_is_told_with_its_place() {
+    fn every_problem_is_reported_with_its_origin() {
         let error = load(
             &["oops", "ottla.memory.limits=1g", "num.partitions=0"],
             &[("KAFKA_SSL_CLIENT_AUTHS", "required"), ("OTTLA_LOG_LEVEL", "loud")],
@@ -479,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_nothing_is_warned_of_by_name() {
+    fn settings_without_effect_warn_by_name() {
         let (config, warnings) = load(
             &["retention.ms=5", "num.partition=2", "made.up=1", "host.name=h", "num.network.threads=0"],
             &[("KAFKA_ZOOKEEPER_CONNECT", "z:2181"), ("KAFKA_PORT", "tcp://1.2.3.4:9092")],
@@ -508,15 +515,15 @@ mod tests {
     }
 
     #[test]
-    fn a_retention_of_nothing_is_refused_under_the_name_that_counts() {
-        let refused = |set: &[&str]| load(set, &[], "").unwrap_err();
+    fn zero_retention_is_rejected_under_the_effective_name() {
+        let error_of = |set: &[&str]| load(set, &[], "").unwrap_err();
         assert_eq!(
-            refused(&["log.retention.hours=0"]),
+            error_of(&["log.retention.hours=0"]),
             "log.retention.hours (--set) is 0, which would delete every record: log.retention.ms must be unlimited \
              (-1) or, greater than or equal to 1"
         );
-        assert!(refused(&["log.retention.minutes=0", "log.retention.hours=5"]).starts_with("log.retention.minutes"));
-        assert!(refused(&["log.retention.ms=0"]).contains("log.retention.ms must be unlimited"));
+        assert!(error_of(&["log.retention.minutes=0", "log.retention.hours=5"]).starts_with("log.retention.minutes"));
+        assert!(error_of(&["log.retention.ms=0"]).contains("log.retention.ms must be unlimited"));
         for set in
             [["log.retention.hours=0", "log.retention.ms=1"], ["log.retention.hours=-7", "log.retention.bytes=0"]]
         {
@@ -525,7 +532,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_is_a_problem() {
+    fn missing_config_file_is_an_error() {
         let input = ConfigInput { file: Some("/no/such/file".into()), ..Default::default() };
         let error = ConfigSource::load(&input).unwrap_err();
         assert!(error.problems[0].starts_with("/no/such/file: "), "{error}");

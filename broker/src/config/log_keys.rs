@@ -1,6 +1,6 @@
 //! Config keys for logs, with Kafka's names: topic defaults and log maintenance.
 
-use super::key::Kind::{Boolean, Double, Int, List, Long, String};
+use super::key::ConfigType::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key};
 use super::topic_keys::{CLEANUP_POLICIES, CODECS, MIN_SEGMENT_BYTES, TIMESTAMP_TYPES};
 

@@ -5,21 +5,23 @@ use state::cluster::SecurityProtocol::{Plaintext, SaslSsl, Ssl};
 
 use super::broker_config::BrokerConfig;
 use super::listeners::Listener;
-use super::membership::{Membership, USUAL_NAME};
-use super::one_listener::OneListener;
-use super::reach;
+use super::membership::{DEFAULT_CONTROLLER_LISTENER, Membership};
+use super::network_config;
+use super::per_listener::ListenerSettings;
 use super::roles::Roles;
-use super::secured::{CLIENT_AUTH, STORES, TRUST};
+use super::security_resolver::{CLIENT_AUTH_KEY, KEYSTORE_KEYS, TRUSTSTORE_KEYS};
 
-const TLS_RULES: [&str; 3] = [CLIENT_AUTH, "ssl.enabled.protocols", "ssl.cipher.suites"];
+const TLS_POLICY_KEYS: [&str; 3] = [CLIENT_AUTH_KEY, "ssl.enabled.protocols", "ssl.cipher.suites"];
 
 impl BrokerConfig {
     /// Whether clients are subject to ACLs, SASL or TLS, which an unauthenticated node would bypass.
     fn restricts_clients(&self) -> bool {
         if self.roles() == Roles::Controller {
             // A controller-only node has no client listeners, but often shares the brokers' settings.
-            let has_mechanisms = OneListener::new(&self.layers, USUAL_NAME).of_all("sasl.enabled.mechanisms").is_some();
-            return self.authorizer.is_some() || has_mechanisms || self.layers.source().accounts.are_some();
+            let has_mechanisms = ListenerSettings::new(&self.layers, DEFAULT_CONTROLLER_LISTENER)
+                .broker_wide("sasl.enabled.mechanisms")
+                .is_some();
+            return self.authorizer.is_some() || has_mechanisms || self.layers.source().accounts.has_any();
         }
         self.authorizer.is_some()
             || self.listeners.iter().any(|listener| listener.security.sasl.is_some())
@@ -56,13 +58,15 @@ impl BrokerConfig {
             );
         }
         for listener in membership.listeners().iter().filter(|listener| listener.security.protocol == SaslSsl) {
-            let own = OneListener::new(&self.layers, &listener.name);
-            if own.own(None, CLIENT_AUTH).is_none() && own.of_all(CLIENT_AUTH).is_some_and(|value| value != "none") {
+            let own = ListenerSettings::new(&self.layers, &listener.name);
+            if own.get_prefixed(None, CLIENT_AUTH_KEY).is_none()
+                && own.broker_wide(CLIENT_AUTH_KEY).is_some_and(|value| value != "none")
+            {
                 warnings.push(format!(
                     "{} does not apply to listener {}, which has SASL: set {} if nodes must present a certificate too",
-                    self.layers.source().place(CLIENT_AUTH),
+                    self.layers.source().name_with_origin(CLIENT_AUTH_KEY),
                     listener.name,
-                    own.to_write(None, CLIENT_AUTH)
+                    own.display_name(None, CLIENT_AUTH_KEY)
                 ));
             }
         }
@@ -92,9 +96,13 @@ impl BrokerConfig {
                 used.name, other.name
             ));
         }
-        let name =
-            self.layers.source().controller_names().first().map_or(USUAL_NAME.to_owned(), |name| name.to_uppercase());
-        let protocols = reach::protocols(&self.layers).unwrap_or_default();
+        let name = self
+            .layers
+            .source()
+            .controller_names()
+            .first()
+            .map_or(DEFAULT_CONTROLLER_LISTENER.to_owned(), |name| name.to_uppercase());
+        let protocols = network_config::protocols(&self.layers).unwrap_or_default();
         let mapped = protocols.get(&name).filter(|protocol| [Ssl.name(), SaslSsl.name()].contains(&protocol.as_str()));
         if let Some(protocol) = mapped.filter(|_| used.security.tls.is_none() && !membership.has_listeners()) {
             conflicts.push(format!(
@@ -110,13 +118,13 @@ impl BrokerConfig {
 
     /// Returns an error for the first TLS setting of a listener that does not use TLS.
     fn unused_tls_setting(&self, name: &str) -> Option<String> {
-        let own = OneListener::new(&self.layers, name);
-        let is_set = |key: &&str| own.own(None, key).is_some_and(|value| value.trim() != "none");
-        let key = STORES.into_iter().chain(TRUST).chain(TLS_RULES).find(is_set)?;
+        let own = ListenerSettings::new(&self.layers, name);
+        let is_set = |key: &&str| own.get_prefixed(None, key).is_some_and(|value| value.trim() != "none");
+        let key = KEYSTORE_KEYS.into_iter().chain(TRUSTSTORE_KEYS).chain(TLS_POLICY_KEYS).find(is_set)?;
         Some(format!(
             "{} has no effect, because nodes do not connect to listener {name} with TLS: remove it, or add {name} to \
              listeners and map it to SSL or SASL_SSL in listener.security.protocol.map",
-            own.to_write(None, key)
+            own.display_name(None, key)
         ))
     }
 }
@@ -188,10 +196,10 @@ mod tests {
     }
 
     #[test]
-    fn tls_settings_between_nodes_that_would_be_ignored_are_refused() {
+    fn ineffective_inter_node_tls_settings_are_rejected() {
         let two = "controller.listener.names=CONTROLLER,OTHER listeners=PLAINTEXT://:9092,CONTROLLER://:9093,OTHER://:9094 \
                    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,OTHER:PLAINTEXT";
-        for (settings, words) in [
+        for (settings, expected) in [
             (format!("{TLS} {two}"), "CONTROLLER and OTHER have different TLS settings"),
             (
                 "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL".to_owned(),
@@ -207,7 +215,7 @@ mod tests {
             ),
         ] {
             let error = load(&settings).err().unwrap_or_default();
-            assert!(error.contains(words), "{settings}: {error}");
+            assert!(error.contains(expected), "{settings}: {error}");
         }
     }
 }

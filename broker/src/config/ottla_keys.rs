@@ -1,10 +1,10 @@
 //! Ottla's own config keys, under `ottla.`. An unknown key with this prefix is rejected, because it cannot be meant
 //! for another broker and must be a typo.
 
-use super::key::Kind::{Boolean, Int, List, Long, Password, String};
+use super::byte_size::{check_memory_size, check_volume_share};
+use super::key::ConfigType::{Boolean, Int, List, Long, Password, String};
 use super::key::{Check, ConfigKey as Key};
-use super::size::{check_size, check_volume_share};
-use super::{connect, http_listener};
+use super::{connect_clusters, http_listener};
 
 /// The keys, sorted by name.
 pub(crate) static OTTLA_KEYS: &[Key] = &[
@@ -28,7 +28,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "The HTTP Basic credentials, as `name:password`, for clusters in `ottla.connect.urls` that require \
          authentication.",
     )
-    .check(Check::Text(connect::check_login, "name:password")),
+    .check(Check::Text(connect_clusters::check_credentials, "name:password")),
     Key::broker(
         "ottla.connect.urls",
         String,
@@ -37,7 +37,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          restart and pause their connectors. HTTPS connections trust the CAs in `ssl.truststore.location`, or \
          otherwise the system's CAs.",
     )
-    .check(Check::Text(connect::check_urls, "comma-separated http or https URLs")),
+    .check(Check::Text(connect_clusters::check_urls, "comma-separated http or https URLs")),
     Key::broker(
         "ottla.disk.stall.timeout.ms",
         Long,
@@ -83,7 +83,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          Schema Registry); or `all` (also metrics and `/version`). The default is `pages` if any of `listeners` \
          authenticates its clients, otherwise `none`.",
     )
-    .check(Check::OneOf(http_listener::LOGINS)),
+    .check(Check::OneOf(http_listener::AUTHN_LEVELS)),
     Key::broker(
         "ottla.log.format",
         String,
@@ -176,7 +176,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          cgroup limit. Without a cgroup limit, buffers are sized for 256MiB and state may grow with the machine's \
          memory. See docs/limits.md.",
     )
-    .check(Check::Text(check_size, "at least 16MiB"))
+    .check(Check::Text(check_memory_size, "at least 16MiB"))
     .sized_by_memory(),
     Key::broker(
         "ottla.oauthbearer.unsecured",

@@ -3,7 +3,7 @@
 //! Each variable is applied, rejected, or reported as having no effect. A variable that would protect the registry is
 //! never ignored.
 
-use super::environment::{Environment, Found, is_service_link};
+use super::environment::{EnvSetting, Environment, is_service_link};
 
 const PREFIX: &str = "SCHEMA_REGISTRY_";
 const TLS_PREFIX: &str = "listener.name.registry.ssl.";
@@ -17,10 +17,10 @@ enum Rule {
     ForClients,
     NoEffect(&'static str),
     /// Accepted only if empty or one of these values, which match the registry's actual behavior.
-    RefusedUnless(&'static [&'static str], &'static str),
+    RejectedUnless(&'static [&'static str], &'static str),
 }
 
-use Rule::{ForClients, NoEffect, RefusedUnless, Sets};
+use Rule::{ForClients, NoEffect, RejectedUnless, Sets};
 
 const OFF: &[&str] = &["false"];
 const ON: &[&str] = &["true"];
@@ -40,80 +40,83 @@ const RULES: &[(&str, Rule)] = &[
     // Security features that are unavailable or configured differently here.
     (
         "AUTHENTICATION_METHOD",
-        RefusedUnless(&["NONE"], "set BASIC; it also accepts the tokens of an OAUTHBEARER listener"),
+        RejectedUnless(&["NONE"], "set BASIC; it also accepts the tokens of an OAUTHBEARER listener"),
     ),
     (
         "AUTHENTICATION_ROLES",
-        RefusedUnless(&["*", "**"], "users have no roles; restrict them with ACLs, and remove it"),
+        RejectedUnless(&["*", "**"], "users have no roles; restrict them with ACLs, and remove it"),
     ),
     (
         "ACCESS_CONTROL_SKIP_OPTIONS",
-        RefusedUnless(ON, "CORS preflight requests are always answered without credentials"),
+        RejectedUnless(ON, "CORS preflight requests are always answered without credentials"),
     ),
-    ("REJECT_OPTIONS_REQUEST", RefusedUnless(OFF, "OPTIONS is always served; reject it in a proxy")),
+    ("REJECT_OPTIONS_REQUEST", RejectedUnless(OFF, "OPTIONS is always served; reject it in a proxy")),
     (
         "CSRF_PREVENTION_ENABLE",
-        RefusedUnless(
+        RejectedUnless(
             OFF,
             "CSRF tokens are not used, because cross-site writes are always rejected based on the Origin header; \
              remove it",
         ),
     ),
-    ("RESPONSE_HTTP_HEADERS_CONFIG", RefusedUnless(&[], "response headers cannot be configured; add them in a proxy")),
-    ("HSTS_HEADER_ENABLE", RefusedUnless(OFF, "Strict-Transport-Security is not sent; add it in a proxy")),
+    ("RESPONSE_HTTP_HEADERS_CONFIG", RejectedUnless(&[], "response headers cannot be configured; add them in a proxy")),
+    ("HSTS_HEADER_ENABLE", RejectedUnless(OFF, "Strict-Transport-Security is not sent; add it in a proxy")),
     (
         "DOS_FILTER_ENABLED DOS_FILTER_TENANT_ENABLED NETWORK_TRAFFIC_RATE_LIMIT_ENABLE",
-        RefusedUnless(OFF, "the registry has no rate limits; apply them in a proxy"),
+        RejectedUnless(OFF, "the registry has no rate limits; apply them in a proxy"),
     ),
     (
         "SERVER_CONNECTION_LIMIT CONNECTOR_CONNECTION_LIMIT",
-        RefusedUnless(&["0"], "the connection limit is derived from ottla.memory.limit; remove it"),
+        RejectedUnless(&["0"], "the connection limit is derived from ottla.memory.limit; remove it"),
     ),
-    ("SIZE_LIMIT_FILTER_ENABLED", RefusedUnless(OFF, "request bodies are always limited to 2 MiB; remove it")),
+    ("SIZE_LIMIT_FILTER_ENABLED", RejectedUnless(OFF, "request bodies are always limited to 2 MiB; remove it")),
     (
         "SNI_CHECK_ENABLED PREFIX_SNI_CHECK_ENABLED REJECT_INVALID_SNI_HEADERS",
-        RefusedUnless(OFF, "the TLS server name is not checked; ottla.registry.hosts checks the Host header"),
+        RejectedUnless(OFF, "the TLS server name is not checked; ottla.registry.hosts checks the Host header"),
     ),
     (
         "PROXY_PROTOCOL_ENABLED",
-        RefusedUnless(OFF, "the PROXY protocol is not supported; disable it in the load balancer"),
+        RejectedUnless(OFF, "the PROXY protocol is not supported; disable it in the load balancer"),
     ),
-    ("ENABLE_FIPS", RefusedUnless(OFF, "the TLS library is not FIPS-validated")),
-    ("SSL_SPIRE_*", RefusedUnless(OFF, "SPIRE is not supported; provide a key store")),
+    ("ENABLE_FIPS", RejectedUnless(OFF, "the TLS library is not FIPS-validated")),
+    ("SSL_SPIRE_*", RejectedUnless(OFF, "SPIRE is not supported; provide a key store")),
     (
         "LISTENER_PROTOCOL_MAP LISTENER_NAME_*",
-        RefusedUnless(&[], "the registry has one unnamed listener; use https:// in its URL and SCHEMA_REGISTRY_SSL_*"),
+        RejectedUnless(&[], "the registry has one unnamed listener; use https:// in its URL and SCHEMA_REGISTRY_SSL_*"),
     ),
     (
         "OAUTHBEARER_* PUBLIC_KEY_PATH",
-        RefusedUnless(
+        RejectedUnless(
             &[],
             "the registry verifies tokens as the broker's OAUTHBEARER listener does; configure that one",
         ),
     ),
     (
         "CONFLUENT_SCHEMA_REGISTRY_* CONFLUENT_METADATA_* CONFLUENT_TOPIC_ACL_* LDAP_*",
-        RefusedUnless(&[], "Confluent's security plug-ins are not available; use ottla.http.login and ACLs"),
+        RejectedUnless(&[], "Confluent's security plug-ins are not available; use ottla.http.login and ACLs"),
     ),
     (
         "RESOURCE_EXTENSION_CLASS* SCHEMA_REGISTRY_RESOURCE_EXTENSION_CLASS INIT_RESOURCE_EXTENSION_CLASS \
          REST_SERVLET_INITIALIZOR_CLASSES WEBSOCKET_SERVLET_INITIALIZOR_CLASSES KAFKASTORE_UPDATE_HANDLERS",
-        RefusedUnless(&[], NO_PLUGINS),
+        RejectedUnless(&[], NO_PLUGINS),
     ),
     (
         "METADATA_ENCODER_SECRET METADATA_ENCODER_OLD_SECRET",
-        RefusedUnless(&[], "sensitive metadata is stored unencrypted; restrict READ on _schemas, and remove it"),
+        RejectedUnless(&[], "sensitive metadata is stored unencrypted; restrict READ on _schemas, and remove it"),
     ),
     (
         "LEADER_ELIGIBILITY MASTER_ELIGIBILITY",
-        RefusedUnless(ON, "the leader of _schemas always accepts writes; set the mode READONLY with PUT /mode instead"),
+        RejectedUnless(
+            ON,
+            "the leader of _schemas always accepts writes; set the mode READONLY with PUT /mode instead",
+        ),
     ),
     (
         "KAFKASTORE_TOPIC",
-        RefusedUnless(&["_schemas"], "schemas are always stored in _schemas; copy your topic to _schemas"),
+        RejectedUnless(&["_schemas"], "schemas are always stored in _schemas; copy your topic to _schemas"),
     ),
-    ("SCHEMA_VALIDATE_FIELDS", RefusedUnless(OFF, "set validateFields with PUT /config instead")),
-    ("SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT", RefusedUnless(OFF, "this check is not implemented")),
+    ("SCHEMA_VALIDATE_FIELDS", RejectedUnless(OFF, "set validateFields with PUT /config instead")),
+    ("SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT", RejectedUnless(OFF, "this check is not implemented")),
     // Settings that are safe to ignore.
     ("AUTHENTICATION_REALM", NoEffect("clients authenticate as the broker's users, not against a JAAS realm")),
     ("AUTHENTICATION_SKIP_PATHS", NoEffect("authentication covers all paths; probe /readyz on the broker's HTTP port")),
@@ -185,14 +188,18 @@ const FEATURE_EXTENSIONS: [&str; 2] = [".RuleSetResourceExtension", ".DekRegistr
 pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
     let Some(name) = variable.strip_prefix(PREFIX).filter(|_| !is_service_link(variable, value)) else { return };
     let mut set = |key: &str, value: &str| {
-        environment.found.push(Found { key: key.to_owned(), value: value.to_owned(), variable: variable.to_owned() });
+        environment.settings.push(EnvSetting {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            variable: variable.to_owned(),
+        });
     };
     let is = |expected: &str| value.trim().eq_ignore_ascii_case(expected);
     let is_feature = |class: &str| FEATURE_EXTENSIONS.iter().any(|known| class.trim().ends_with(known));
     let client_auth = format!("{TLS_PREFIX}client.auth");
     let rule = match name {
         "LISTENERS" if value.contains(',') => {
-            RefusedUnless(&[], "the registry supports only one listener; specify a single URL")
+            RejectedUnless(&[], "the registry supports only one listener; specify a single URL")
         }
         "AUTHENTICATION_METHOD" if is("BASIC") => return set("ottla.http.login", "pages"),
         "SSL_CLIENT_AUTH" if is("true") => return set(&client_auth, "required"),
@@ -215,11 +222,13 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
     match rule {
         Sets(key) => set(key, value),
         ForClients => {}
-        NoEffect(why) => environment.warnings.push(format!("environment variable {variable} has no effect: {why}")),
-        RefusedUnless(accepted, _) if is("") || accepted.iter().any(|accepted| is(accepted)) => {}
+        NoEffect(reason) => {
+            environment.warnings.push(format!("environment variable {variable} has no effect: {reason}"))
+        }
+        RejectedUnless(accepted, _) if is("") || accepted.iter().any(|accepted| is(accepted)) => {}
         // The value may be a secret.
-        RefusedUnless(_, why) => {
-            environment.problems.push(format!("environment variable {variable} is not supported: {why}"))
+        RejectedUnless(_, reason) => {
+            environment.problems.push(format!("environment variable {variable} is not supported: {reason}"))
         }
     }
 }
@@ -246,8 +255,8 @@ mod tests {
     }
 
     #[test]
-    fn what_means_something_here_is_kept() {
-        for (variable, value, key, kept) in [
+    fn supported_variables_map_to_settings() {
+        for (variable, value, key, expected) in [
             ("SCHEMA_REGISTRY_LISTENERS", "http://0.0.0.0:8081", "ottla.registry.listener", "http://0.0.0.0:8081"),
             ("SCHEMA_REGISTRY_SCHEMA_COMPATIBILITY_LEVEL", "full", "schema.compatibility.level", "full"),
             ("SCHEMA_REGISTRY_AUTHENTICATION_METHOD", "BASIC", "ottla.http.login", "pages"),
@@ -258,8 +267,8 @@ mod tests {
                 "/a.jks",
             ),
         ] {
-            let found = read_one(variable, value).found.remove(0);
-            assert_eq!((found.key.as_str(), found.value.as_str()), (key, kept));
+            let found = read_one(variable, value).settings.remove(0);
+            assert_eq!((found.key.as_str(), found.value.as_str()), (key, expected));
         }
         assert_eq!(read_one("SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS", "kafka:9092").warnings.len(), 1);
         assert_eq!(read_one("SCHEMA_REGISTRY_KAFKASTORE_TOPIC", "mine").problems.len(), 1);
@@ -306,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn protection_that_cannot_be_provided_stops_the_start() {
+    fn unsupported_security_variable_fails_startup() {
         for (name, value) in [
             ("AUTHENTICATION_METHOD", "BEARER"),
             ("AUTHENTICATION_ROLES", "admin"),

@@ -1,53 +1,53 @@
 //! Keys of the Schema Registry. `registry_environment.rs` maps Confluent's variables to them.
 
 use super::broker_config::BrokerConfig;
-use super::key::{Check, ConfigKey as Key, Kind, Value, split_list};
+use super::key::{Check, ConfigKey as Key, ConfigType, Value, split_list};
 use super::layers::Layers;
 
 /// The keys, sorted by name.
 pub(crate) static REGISTRY_KEYS: &[Key] = &[
     Key::broker(
         "ottla.registry.cors.exposed.headers",
-        Kind::List,
+        ConfigType::List,
         "",
         "Response headers of the Schema Registry that pages from `ottla.registry.cors.origins` may read, besides the standard ones.",
     ),
     Key::broker(
         "ottla.registry.cors.headers",
-        Kind::List,
+        ConfigType::List,
         "X-Requested-With,Content-Type,Accept,Origin",
         "Request headers that pages from `ottla.registry.cors.origins` may send; `*` allows all.",
     ),
     Key::broker(
         "ottla.registry.cors.methods",
-        Kind::List,
+        ConfigType::List,
         "GET,POST,HEAD",
         "HTTP methods that pages from `ottla.registry.cors.origins` may use; `*` allows all.",
     ),
     Key::broker(
         "ottla.registry.cors.origins",
-        Kind::List,
+        ConfigType::List,
         "",
         "Origins of web pages that may call the Schema Registry (CORS), such as `https://ui.example.org`, \
          `https://*.example.org` or `*`.",
     ),
     Key::broker(
         "ottla.registry.hosts",
-        Kind::List,
+        ConfigType::List,
         "",
         "Host names that are allowed for the Schema Registry only, in addition to `ottla.http.hosts` and in the same \
          format.",
     ),
     Key::broker(
         "ottla.registry.mode.mutability",
-        Kind::Boolean,
+        ConfigType::Boolean,
         "true",
         "Whether clients may change the mode of the Schema Registry or of a subject. Use the same value on every \
          broker.",
     ),
     Key::broker(
         "schema.compatibility.level",
-        Kind::String,
+        ConfigType::String,
         "backward",
         "The default compatibility level of the Schema Registry: `none`, `backward` (the new schema can read old \
      records), `forward` (the old schema can read new records) or `full` (both). Append `_transitive` to any of the \

@@ -1,15 +1,15 @@
 //! SASL config keys, with Kafka's names. Each can be set per listener, and some per mechanism, as in
 //! `listener.name.external.plain.sasl.jaas.config`.
 
-use super::key::Kind::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
-use super::key::{Check, ConfigKey as Key, Kind};
-use super::topic_keys::IDLE;
+use super::key::ConfigType::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
+use super::key::{Check, ConfigKey as Key, ConfigType};
+use super::topic_keys::NO_EFFECT_DOC;
 
 const KERBEROS: &str = "Kerberos is not supported";
 const NO_REFRESH: &str = "brokers refresh their tokens after 80% of the token lifetime";
 
-const fn idle(name: &'static str, kind: Kind, default: &'static str, reason: &'static str) -> Key {
-    Key::broker(name, kind, default, IDLE).per_broker().idle(reason)
+const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, reason: &'static str) -> Key {
+    Key::broker(name, kind, default, NO_EFFECT_DOC).per_broker().no_effect(reason)
 }
 
 /// The keys, sorted by name.
@@ -40,16 +40,16 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         "The JAAS login configuration, which holds the PLAIN users and this broker's inter-broker credentials. It \
          applies only with a listener and mechanism prefix, as in `listener.name.external.plain.sasl.jaas.config`.",
     ),
-    idle("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", KERBEROS),
-    idle("sasl.kerberos.min.time.before.relogin", Long, "60000", KERBEROS),
-    idle("sasl.kerberos.principal.to.local.rules", List, "DEFAULT", KERBEROS),
-    Key::unset("sasl.kerberos.service.name", String, IDLE).per_broker().idle(KERBEROS),
-    idle("sasl.kerberos.ticket.renew.jitter", Double, "0.05", KERBEROS),
-    idle("sasl.kerberos.ticket.renew.window.factor", Double, "0.8", KERBEROS),
-    idle("sasl.login.refresh.buffer.seconds", Short, "300", NO_REFRESH),
-    idle("sasl.login.refresh.min.period.seconds", Short, "60", NO_REFRESH),
-    idle("sasl.login.refresh.window.factor", Double, "0.8", NO_REFRESH),
-    idle("sasl.login.refresh.window.jitter", Double, "0.05", NO_REFRESH),
+    no_effect("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", KERBEROS),
+    no_effect("sasl.kerberos.min.time.before.relogin", Long, "60000", KERBEROS),
+    no_effect("sasl.kerberos.principal.to.local.rules", List, "DEFAULT", KERBEROS),
+    Key::unset("sasl.kerberos.service.name", String, NO_EFFECT_DOC).per_broker().no_effect(KERBEROS),
+    no_effect("sasl.kerberos.ticket.renew.jitter", Double, "0.05", KERBEROS),
+    no_effect("sasl.kerberos.ticket.renew.window.factor", Double, "0.8", KERBEROS),
+    no_effect("sasl.login.refresh.buffer.seconds", Short, "300", NO_REFRESH),
+    no_effect("sasl.login.refresh.min.period.seconds", Short, "60", NO_REFRESH),
+    no_effect("sasl.login.refresh.window.factor", Double, "0.8", NO_REFRESH),
+    no_effect("sasl.login.refresh.window.jitter", Double, "0.05", NO_REFRESH),
     Key::broker(
         "sasl.mechanism.controller.protocol",
         String,
@@ -127,7 +127,7 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         Class,
         "Only Kafka's built-in validator classes are accepted. Tokens are always verified against the JWKS.",
     )
-    .check(Check::Text(jwt_validator, "")),
+    .check(Check::Text(check_jwt_validator, "")),
     Key::unset("sasl.oauthbearer.scope", String, "The scope that this broker requests with its tokens."),
     Key::broker(
         "sasl.oauthbearer.scope.claim.name",
@@ -152,7 +152,7 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         "Kafka's built-in handler classes are accepted and have no effect; other classes are rejected. It applies \
          only with a listener and mechanism prefix.",
     )
-    .check(Check::Text(callback_handler, "")),
+    .check(Check::Text(check_callback_handler, "")),
     Key::broker(
         "sasl.server.max.receive.size",
         Int,
@@ -161,9 +161,9 @@ pub(crate) static SASL_KEYS: &[Key] = &[
     ),
 ];
 
-fn jwt_validator(class: &str) -> Result<(), std::string::String> {
+fn check_jwt_validator(class: &str) -> Result<(), std::string::String> {
     const KNOWN: &[&str] = &["", "DefaultJwtValidator", "BrokerJwtValidator"];
-    known_class(
+    check_known_class(
         class,
         KNOWN,
         "Java classes cannot be loaded; remove it to use the built-in validator, which checks tokens as Kafka \
@@ -171,7 +171,7 @@ fn jwt_validator(class: &str) -> Result<(), std::string::String> {
     )
 }
 
-fn callback_handler(class: &str) -> Result<(), std::string::String> {
+fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
     // The unsecured token handler is Kafka's default. Configuring it leads to an error that points to
     // `ottla.oauthbearer.unsecured`.
     const KNOWN: &[&str] = &[
@@ -181,17 +181,17 @@ fn callback_handler(class: &str) -> Result<(), std::string::String> {
         "PlainServerCallbackHandler",
         "ScramServerCallbackHandler",
     ];
-    let cure = "Java classes cannot be loaded; define PLAIN users in sasl.jaas.config or ottla.users, and set \
+    let remedy = "Java classes cannot be loaded; define PLAIN users in sasl.jaas.config or ottla.users, and set \
          sasl.oauthbearer.jwks.endpoint.url for OAUTHBEARER";
-    known_class(class, KNOWN, cure)
+    check_known_class(class, KNOWN, remedy)
 }
 
 /// Accepts a known class name in any Kafka package, because these classes have moved between packages.
-fn known_class(class: &str, known: &[&str], cure: &str) -> Result<(), std::string::String> {
+fn check_known_class(class: &str, known: &[&str], remedy: &str) -> Result<(), std::string::String> {
     let (package, name) = class.rsplit_once('.').unwrap_or(("org.apache.kafka.", class));
     if known.contains(&name) && format!("{package}.").starts_with("org.apache.kafka.") {
         Ok(())
     } else {
-        Err(cure.into())
+        Err(remedy.into())
     }
 }

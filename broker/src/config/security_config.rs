@@ -8,18 +8,18 @@ use std::time::Duration;
 use security::Secret;
 use state::cluster::SecurityProtocol::{Plaintext, Ssl};
 
-use super::access_config::{AuthorizerConfig, TokenConfig};
-use super::certificates::MadeCertificates;
+use super::authz_config::{AuthorizerConfig, DelegationTokenConfig};
+use super::generated_certificates::GeneratedCertificates;
 use super::key::Value;
 use super::layers::Layers;
 use super::listener_security::ListenerSecurity;
 use super::listeners::Listener;
 use super::membership::Membership;
-use super::one_listener::OneListener;
 use super::peer_security::PeerSecurity;
-use super::secured::{CLIENT_AUTH, Secured};
+use super::per_listener::ListenerSettings;
+use super::security_resolver::{CLIENT_AUTH_KEY, SecurityResolver};
 
-const OF_ONE_AUTHORITY: &str = "\
+const SHARED_CA_REQUIRED: &str = "\
     the nodes of a cluster need certificates signed by the same CA: create one certificate for all nodes with \
     `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
 
@@ -33,17 +33,17 @@ pub(crate) struct SecurityConfig {
     /// The delay before responding to a failed authentication.
     pub(crate) failed_authentication_delay: Duration,
     /// `None` if delegation tokens are disabled.
-    pub(crate) tokens: Option<TokenConfig>,
+    pub(crate) tokens: Option<DelegationTokenConfig>,
     /// The client security settings for connections to other brokers.
     pub(crate) inter_broker: PeerSecurity,
     /// Certificates to generate before the listeners open.
-    pub(crate) certificates: Option<MadeCertificates>,
+    pub(crate) certificates: Option<GeneratedCertificates>,
 }
 
 /// The broker's listeners, before their security settings are filled in.
-pub(super) struct Listeners<'a> {
-    pub(super) of_clients: &'a mut Vec<Listener>,
-    pub(super) of_controllers: &'a mut Vec<Listener>,
+pub(super) struct UnresolvedListeners<'a> {
+    pub(super) clients: &'a mut Vec<Listener>,
+    pub(super) controllers: &'a mut Vec<Listener>,
     /// The name of the inter-broker listener. `None` means the first listener.
     pub(super) inter_broker: Option<&'a str>,
 }
@@ -53,21 +53,24 @@ impl SecurityConfig {
     /// remedy.
     pub(super) fn read(
         layers: &Layers,
-        mut listeners: Listeners<'_>,
+        mut listeners: UnresolvedListeners<'_>,
         data_dir: &Path,
         problems: &mut Vec<String>,
     ) -> SecurityConfig {
         let source = layers.source();
-        let certificates =
-            source.accounts.are_owners.then(|| MadeCertificates::for_listeners(data_dir, listeners.of_clients.iter()));
-        let secured = Secured { layers, certificates: certificates.as_ref() };
+        let certificates = source
+            .accounts
+            .enables_secure_defaults
+            .then(|| GeneratedCertificates::for_listeners(data_dir, listeners.clients.iter()));
+        let resolver = SecurityResolver { layers, certificates: certificates.as_ref() };
         let before = problems.len();
-        problems.extend(listeners.iter_mut().filter_map(|listener| secured.secure(listener).err()));
+        problems.extend(listeners.iter_mut().filter_map(|listener| resolver.secure(listener).err()));
         let (mut users, mut inter_broker) = (source.accounts.users.clone(), PeerSecurity::default());
-        let needs_certificates = listeners.iter_mut().any(|listener| secured.has_made(listener));
+        let needs_certificates = listeners.iter_mut().any(|listener| resolver.uses_generated_certificate(listener));
         if source.nodes().is_ok_and(|nodes| !nodes.is_empty()) && problems.len() == before {
-            match listeners.reached_by_brokers().map(|listener| secured.inter_broker(listener, has_secret(layers))) {
-                _ if needs_certificates => problems.push(OF_ONE_AUTHORITY.to_owned()),
+            match listeners.inter_broker_listener().map(|listener| resolver.inter_broker(listener, has_secret(layers)))
+            {
+                _ if needs_certificates => problems.push(SHARED_CA_REQUIRED.to_owned()),
                 Some(Ok(peers)) => inter_broker = peers,
                 Some(Err(problem)) => problems.push(problem),
                 None => {}
@@ -89,21 +92,21 @@ impl SecurityConfig {
             authorizer,
             users,
             failed_authentication_delay: Duration::from_millis(delay_ms),
-            tokens: TokenConfig::read(layers),
+            tokens: DelegationTokenConfig::read(layers),
             inter_broker,
             certificates: certificates.filter(|_| needs_certificates),
         }
     }
 }
 
-impl Listeners<'_> {
+impl UnresolvedListeners<'_> {
     fn iter_mut(&mut self) -> impl Iterator<Item = &mut Listener> {
-        self.of_clients.iter_mut().chain(self.of_controllers.iter_mut())
+        self.clients.iter_mut().chain(self.controllers.iter_mut())
     }
 
-    fn reached_by_brokers(&self) -> Option<&Listener> {
-        let named = self.of_clients.iter().find(|listener| Some(&*listener.name) == self.inter_broker);
-        named.or(self.of_clients.first())
+    fn inter_broker_listener(&self) -> Option<&Listener> {
+        let named = self.clients.iter().find(|listener| Some(&*listener.name) == self.inter_broker);
+        named.or(self.clients.first())
     }
 }
 
@@ -118,20 +121,20 @@ impl Membership {
     /// # Errors
     /// A message that names the missing key.
     pub(super) fn secure(&mut self, layers: &Layers) -> Result<(), String> {
-        let secured = Secured { layers, certificates: None };
-        let usual = &mut self.usual;
+        let resolver = SecurityResolver { layers, certificates: None };
+        let default_listener = &mut self.default_listener;
         if self.listeners.is_empty() {
-            if usual.security.protocol == Plaintext && layers.source().accounts.are_owners {
+            if default_listener.security.protocol == Plaintext && layers.source().accounts.enables_secure_defaults {
                 // With `ottla.users`, quorum traffic is encrypted too.
-                usual.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
+                default_listener.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
             }
-            secured.secure_outgoing(usual)?;
+            resolver.secure_outgoing(default_listener)?;
         }
-        let listener = self.listeners.first().unwrap_or(usual);
-        let is_default = OneListener::new(layers, &listener.name).get(CLIENT_AUTH).is_none();
+        let listener = self.listeners.first().unwrap_or(default_listener);
+        let is_default = ListenerSettings::new(layers, &listener.name).get(CLIENT_AUTH_KEY).is_none();
         self.requires_certificates =
             listener.security.tls.as_ref().is_some_and(|tls| is_default || tls.requires_certificate());
-        let (security, password) = secured.controllers(listener, self.secret.is_some())?;
+        let (security, password) = resolver.controllers(listener, self.secret.is_some())?;
         self.security = security;
         self.password = password.map(Secret::new);
         self.secret = self.secret.take().or_else(|| self.password.clone());

@@ -13,12 +13,12 @@ use super::{ConfigInput, ConfigSource, ListenerSecurity};
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 
-struct Loaded {
+struct LoadedConfig {
     config: BrokerConfig,
     warnings: Vec<String>,
 }
 
-impl Loaded {
+impl LoadedConfig {
     #[track_caller]
     fn security(&self, name: &str) -> &ListenerSecurity {
         let listener = self.config.listeners.iter().find(|listener| listener.name == name);
@@ -33,25 +33,25 @@ impl Loaded {
         self.security(name).sasl.iter().flat_map(|sasl| &sasl.mechanisms).map(|mechanism| mechanism.name()).collect()
     }
 
-    fn told(&self, words: &str) -> bool {
-        self.warnings.iter().any(|warning| warning.contains(words))
+    fn has_warning(&self, expected: &str) -> bool {
+        self.warnings.iter().any(|warning| warning.contains(expected))
     }
 }
 
-fn load(file: &str, environment: &[(&str, &str)]) -> Result<Loaded, String> {
+fn load(file: &str, environment: &[(&str, &str)]) -> Result<LoadedConfig, String> {
     let on_disk = tempfile::NamedTempFile::new().unwrap();
     fs::write(on_disk.path(), file).unwrap();
     let environment = environment.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
     let input = ConfigInput { environment, file: Some(on_disk.path().into()), ..ConfigInput::default() };
     let (source, warnings) = ConfigSource::load(&input).map_err(|error| error.to_string())?;
     assert!(!format!("{source:?}{input:?}").contains("-secret"), "secrets are shown");
-    let config = BrokerConfig::build(Layers::fixed(&source)).map_err(|problems| problems.join("\n"))?;
-    Ok(Loaded { config, warnings })
+    let config = BrokerConfig::build(Layers::static_config(&source)).map_err(|problems| problems.join("\n"))?;
+    Ok(LoadedConfig { config, warnings })
 }
 
 /// A broker with one listener per kind of client, configured as in Kafka's documentation.
 #[test]
-fn each_listener_has_its_own_settings_or_those_of_all() {
+fn listener_settings_override_broker_wide_settings() {
     let file = format!(
         "listeners=PLAINTEXT://:9092,SASL_SSL://:9093,PARTNER://:9094,CERTS://:9095\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL,PARTNER:SASL_PLAINTEXT,CERTS:SSL\n\
@@ -75,13 +75,13 @@ fn each_listener_has_its_own_settings_or_those_of_all() {
     assert_eq!(sasl.plain_users["bob"], Secret::new("bob-secret"));
     let sessions = [Mechanism::Plain, Mechanism::ScramSha256].map(|mechanism| sasl.session_max_ms(mechanism));
     assert_eq!(sessions, [None, Some(1000)]);
-    assert!(loaded.told("listener PARTNER uses SASL_PLAINTEXT"), "{:?}", loaded.warnings);
+    assert!(loaded.has_warning("listener PARTNER uses SASL_PLAINTEXT"), "{:?}", loaded.warnings);
 }
 
 #[test]
-fn half_a_set_up_is_refused_with_what_is_missing() {
+fn incomplete_security_setup_is_rejected_naming_the_missing_key() {
     let sasl = "listeners=SASL_PLAINTEXT://:9092\n";
-    for (file, words) in [
+    for (file, expected) in [
         ("listeners=SSL://:9092".to_owned(), "ssl.keystore.location"),
         (sasl.to_owned(), "set sasl.enabled.mechanisms=SCRAM-SHA-512,PLAIN"),
         (format!("{sasl}sasl.enabled.mechanisms=GSSAPI"), "GSSAPI (Kerberos) is not supported"),
@@ -135,7 +135,7 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
         ("sasl.mechanism=PLAIN".to_owned(), "line 1) is not applied: the broker has no such security setting"),
     ] {
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
-        assert!(error.contains(words) && !error.contains("a-secret"), "{file}\n{error}");
+        assert!(error.contains(expected) && !error.contains("a-secret"), "{file}\n{error}");
     }
     // If the settings come from the environment, the error names the variable.
     let variables = [("KAFKA_LISTENERS", "SASL_PLAINTEXT://:9092"), ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN")];
@@ -145,11 +145,11 @@ fn half_a_set_up_is_refused_with_what_is_missing() {
 
 /// Kafka starts with these redundant settings, so this broker does too.
 #[test]
-fn what_is_too_much_is_told() {
+fn redundant_security_settings_only_warn() {
     let directory = tempfile::tempdir().unwrap();
-    let logins = directory.path().join("jaas.conf");
-    fs::write(&logins, format!("KafkaServer {{ {PLAIN} user_ann=\"ann-secret\"; }};")).unwrap();
-    let options = format!("-Djava.security.auth.login.config={}", logins.display());
+    let jaas_file = directory.path().join("jaas.conf");
+    fs::write(&jaas_file, format!("KafkaServer {{ {PLAIN} user_ann=\"ann-secret\"; }};")).unwrap();
+    let options = format!("-Djava.security.auth.login.config={}", jaas_file.display());
     let file = format!(
         "listeners=OUTER://:9092,CONTROLLER://:9093\nlistener.security.protocol.map=OUTER:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          sasl.enabled.mechanisms=PLAIN\nsasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN} username=\"ann\" password=\"ann-secret\";\n\
@@ -159,27 +159,27 @@ fn what_is_too_much_is_told() {
     let loaded = load(&file, &[("KAFKA_OPTS", &options)]).unwrap();
     assert_eq!(loaded.listeners(), ["OUTER://:9092"], "clients log in, and controllers do not come here");
     assert_eq!(loaded.security("OUTER").sasl.as_ref().unwrap().plain_users["ann"], Secret::new("ann-secret"));
-    for words in [
+    for expected in [
         "sasl.mechanism (",
         "sasl.jaas.config (",
         "no listener has that name; the listeners are OUTER, CONTROLLER",
         "ssl.keystore.location",
     ] {
-        assert!(loaded.told(words), "{words}: {:?}", loaded.warnings);
+        assert!(loaded.has_warning(expected), "{expected}: {:?}", loaded.warnings);
     }
     let file = format!(
         "listeners=SASL_SSL://:9092\nssl.keystore.location=/k\nssl.truststore.location=/t\nssl.client.auth=required\n\
          sasl.enabled.mechanisms=PLAIN\nlistener.name.sasl_ssl.plain.sasl.jaas.config={PLAIN} user_a=\"a-secret\";\n"
     );
     let loaded = load(&file, &[]).unwrap();
-    assert!(loaded.told("set listener.name.sasl_ssl.ssl.client.auth"), "{:?}", loaded.warnings);
+    assert!(loaded.has_warning("set listener.name.sasl_ssl.ssl.client.auth"), "{:?}", loaded.warnings);
 }
 
 #[test]
-fn rules_are_asked_when_an_authorizer_is_named() {
+fn authorizer_class_enables_acls() {
     let open = load("super.users=User:admin\nallow.everyone.if.no.acl.found=true", &[]).unwrap();
     assert!(
-        open.config.authorizer.is_none() && open.told("super.users"),
+        open.config.authorizer.is_none() && open.has_warning("super.users"),
         "Bitnami's chart says so: {:?}",
         open.warnings
     );
@@ -188,19 +188,19 @@ fn rules_are_asked_when_an_authorizer_is_named() {
                 delegation.token.secret.key=a-secret";
     let loaded = load(file, &[]).unwrap();
     let authorizer = loaded.config.authorizer.as_ref().unwrap();
-    assert!(authorizer.everyone_if_no_acl_found);
+    assert!(authorizer.allow_everyone_if_no_acl_found);
     assert_eq!(authorizer.super_users.iter().collect::<Vec<_>>(), ["User:CN=a,OU=b", "User:admin"]);
     assert_eq!(loaded.config.tokens.as_ref().unwrap().expiry_ms, 86_400_000);
-    assert!(loaded.told("User:ANONYMOUS"), "{:?}", loaded.warnings);
+    assert!(loaded.has_warning("User:ANONYMOUS"), "{:?}", loaded.warnings);
 }
 
 #[test]
-fn one_line_is_safe() {
+fn ottla_users_enables_tls_sasl_and_acls() {
     let loaded = load("", &[("OTTLA_USERS", "alice:a-secret,bob:b-secret")]).unwrap();
     assert_eq!(loaded.listeners(), ["SASL_SSL://:9092"]);
     assert_eq!(loaded.mechanisms("SASL_SSL"), ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]);
-    let made = loaded.config.certificates.as_ref().unwrap();
-    assert_eq!(made.authority(), Path::new("ottla-data/certificates/ca.pem"));
+    let generated = loaded.config.certificates.as_ref().unwrap();
+    assert_eq!(generated.ca_path(), Path::new("ottla-data/certificates/ca.pem"));
     assert_eq!(loaded.config.users["alice"], Secret::new("a-secret"));
     let users = &loaded.config.authorizer.as_ref().unwrap().super_users;
     assert_eq!(users.iter().collect::<Vec<_>>(), ["User:alice", "User:bob"]);
@@ -221,13 +221,13 @@ fn one_line_is_safe() {
 
 /// The image's defaults bind all interfaces, and have the lowest precedence.
 #[test]
-fn one_line_is_safe_in_a_container() {
+fn ottla_users_secures_the_container_defaults() {
     let defaults = tempfile::NamedTempFile::new().unwrap();
     fs::write(defaults.path(), "listeners=PLAINTEXT://:9092\nlog.dirs=/data\n").unwrap();
     let environment = vec![("OTTLA_USERS".to_owned(), "alice:a-secret".to_owned())];
     let input = ConfigInput { environment, defaults: Some(defaults.path().into()), ..ConfigInput::default() };
     let (source, _) = ConfigSource::load(&input).unwrap();
-    let config = BrokerConfig::build(Layers::fixed(&source)).unwrap();
+    let config = BrokerConfig::build(Layers::static_config(&source)).unwrap();
     assert_eq!(config.listeners[0].to_string(), "SASL_SSL://:9092");
     assert_eq!(config.http.unwrap().listener.host, "", "the kubelet looks there");
 }
@@ -238,13 +238,13 @@ const CLUSTER: &str = "controller.quorum.bootstrap.servers=a,b,c\nlistener.secur
                        sasl.enabled.mechanisms=PLAIN\n";
 
 #[test]
-fn nodes_log_in_to_each_other() {
+fn nodes_authenticate_with_jaas_credentials_or_the_cluster_secret() {
     let mechanisms = "sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n";
     let jaas = |listener: &str, more: &str| {
         format!("listener.name.{listener}.plain.sasl.jaas.config={PLAIN} {more} user_x=\"x-secret\";\n")
     };
-    let login = "username=\"admin\" password=\"admin-secret\"";
-    let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", login), jaas("controller", login));
+    let credentials = "username=\"admin\" password=\"admin-secret\"";
+    let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", credentials), jaas("controller", credentials));
     let loaded = load(&file, &[]).unwrap();
     let peers = &loaded.config.inter_broker;
     let values = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password", "ssl.truststore.location"];
@@ -261,7 +261,7 @@ fn nodes_log_in_to_each_other() {
     let loaded = load(&format!("{file}{}", jaas("controller", "")), &[]).unwrap();
     assert_eq!(loaded.config.inter_broker.get("sasl.username"), None);
 
-    for (more, words) in [
+    for (more, expected) in [
         (String::new(), "set ottla.cluster.secret"),
         (mechanisms.replace("PLAIN", "SCRAM-SHA-512"), "sasl.jaas.config has no credentials"),
         (mechanisms.to_owned(), "listener.name.inner.plain.sasl.jaas.config has no credentials"),
@@ -269,10 +269,10 @@ fn nodes_log_in_to_each_other() {
     ] {
         let file = format!("{CLUSTER}{}{}{more}", jaas("inner", ""), jaas("controller", ""));
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
-        assert!(error.contains(words), "{more}{error}");
+        assert!(error.contains(expected), "{more}{error}");
     }
-    let two = format!("{login} user_admin=\"b-secret\"");
-    let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", &two), jaas("controller", login));
+    let two = format!("{credentials} user_admin=\"b-secret\"");
+    let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", &two), jaas("controller", credentials));
     let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
     assert!(
         error.contains("as admin, but that user has a different password there") && !error.contains("-secret"),
@@ -281,12 +281,12 @@ fn nodes_log_in_to_each_other() {
 }
 
 #[test]
-fn who_asks_acls_hears_that_controllers_ask_nobody() {
+fn acls_without_a_cluster_secret_warn_about_node_authentication() {
     let file = "controller.quorum.bootstrap.servers=a,b,c\nlisteners=PLAINTEXT://:9092\nsuper.users=User:ANONYMOUS\n\
                 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
-    let words = "nodes authenticate each other only by address";
-    assert!(load(file, &[]).unwrap().told(words));
-    assert!(!load(&format!("{file}ottla.cluster.secret=x-secret"), &[]).unwrap().told(words));
+    let expected = "nodes authenticate each other only by address";
+    assert!(load(file, &[]).unwrap().has_warning(expected));
+    assert!(!load(&format!("{file}ottla.cluster.secret=x-secret"), &[]).unwrap().has_warning(expected));
 }
 
 #[test]
@@ -303,16 +303,16 @@ fn a_cluster_with_users_is_encrypted_throughout() {
 }
 
 #[test]
-fn variables_of_images() {
+fn security_variables_of_kafka_images_are_translated() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str, text: &str| {
         fs::write(directory.path().join(name), text).unwrap();
         directory.path().join(name).display().to_string()
     };
     let credentials = path("creds", "store-secret\n");
-    let logins =
+    let jaas_file =
         path("jaas.conf", &format!("KafkaServer {{\n {PLAIN}\n user_ann=\"ann-secret\";\n}};\nClient {{}};\n"));
-    let options = format!("-Xlog:gc -Djava.security.auth.login.config={logins} -Dx=y");
+    let options = format!("-Xlog:gc -Djava.security.auth.login.config={jaas_file} -Dx=y");
     let apache = [
         ("KAFKA_ADVERTISED_LISTENERS", "SASL_SSL://kafka:9093"),
         ("KAFKA_SSL_KEYSTORE_FILENAME", "kafka.keystore.jks"),
@@ -366,7 +366,7 @@ fn variables_of_images() {
 /// The image's own example does not set `controller.listener.names`, and its CONTROLLER listener must not serve
 /// clients.
 #[test]
-fn variables_of_bitnami_say_little() {
+fn minimal_bitnami_variables_keep_clients_off_the_controller_listener() {
     let variables = [
         ("KAFKA_CFG_LISTENERS", "SASL_SSL://:9092,CONTROLLER://:9093"),
         ("KAFKA_CFG_SSL_KEYSTORE_LOCATION", "/k"),

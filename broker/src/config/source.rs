@@ -9,9 +9,9 @@ use raft::MemberAddress;
 use security::JaasModule;
 
 use super::accounts::Accounts;
-use super::first_topics::FirstTopic;
-use super::membership::Unlisted;
-use super::roles::Mode;
+use super::initial_topics::InitialTopic;
+use super::membership::UnlistedEndpoint;
+use super::roles::NodeMode;
 
 const TYPOGRAPHIC_QUOTES: [char; 9] = ['“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 /// No-break spaces and zero-width characters.
@@ -25,9 +25,9 @@ pub(crate) enum Origin {
     Environment(String),
     File(PathBuf, usize),
     /// Derived from the cluster's node list.
-    Nodes,
+    NodeList,
     /// Implied by an image's convention, because this file exists.
-    Image(PathBuf),
+    ImageConvention(PathBuf),
 }
 
 impl fmt::Display for Origin {
@@ -36,8 +36,8 @@ impl fmt::Display for Origin {
             Origin::CommandLine => f.write_str("--set"),
             Origin::Environment(variable) => write!(f, "environment variable {variable}"),
             Origin::File(path, line) => write!(f, "{} line {line}", path.display()),
-            Origin::Nodes => f.write_str("derived from the node list"),
-            Origin::Image(path) => write!(f, "because {} exists", path.display()),
+            Origin::NodeList => f.write_str("derived from the node list"),
+            Origin::ImageConvention(path) => write!(f, "because {} exists", path.display()),
         }
     }
 }
@@ -78,13 +78,13 @@ impl Setting {
 
     /// Returns a warning if the key or value contains a likely mistake. As in Kafka, the value is still used
     /// literally.
-    pub(crate) fn doubt(&self, key: &str) -> Option<String> {
+    pub(crate) fn likely_mistake(&self, key: &str) -> Option<String> {
         let Setting { value, origin } = self;
         let is_quoted = |quote: char| value.len() > 1 && value.starts_with(quote) && value.ends_with(quote);
         // `${env:NAME}` is for a config provider; `${NAME}` and `${NAME:-default}` are not.
         let is_for_shell =
             |rest: &str| rest.split('}').next().is_some_and(|name| !name.contains(':') || name.contains(":-"));
-        let what = if value.contains(TYPOGRAPHIC_QUOTES) {
+        let mistake = if value.contains(TYPOGRAPHIC_QUOTES) {
             "typographic quotes, which are treated as part of its value"
         } else if is_quoted('"') || is_quoted('\'') {
             "quotes around its value, which are treated as part of it"
@@ -98,12 +98,12 @@ impl Setting {
         } else {
             return None;
         };
-        Some(format!("{} ({origin}) has {what}; correct it if that is not intended", visible(key)))
+        Some(format!("{} ({origin}) has {mistake}; correct it if that is not intended", strip_invisible(key)))
     }
 }
 
 /// Removes whitespace and invisible characters, which no key contains.
-pub(crate) fn visible(key: &str) -> String {
+pub(crate) fn strip_invisible(key: &str) -> String {
     key.replace(|c| c <= ' ' || INVISIBLE.contains(&c), "")
 }
 
@@ -114,21 +114,21 @@ pub struct ConfigSource {
     /// Settings of known keys, each with a valid value.
     pub(super) settings: BTreeMap<&'static str, Setting>,
     /// Settings under `listener.name.`. Only the security keys take effect; other keys always apply to all listeners.
-    pub(super) of_listeners: BTreeMap<String, Setting>,
-    pub(super) mode: Mode,
+    pub(super) listener_settings: BTreeMap<String, Setting>,
+    pub(super) mode: NodeMode,
     /// This node's entry in the controller list, and its machine's host name. Both are empty on a single node.
     pub(super) own_node: Option<MemberAddress>,
-    pub(super) machine: String,
+    pub(super) hostname: String,
     /// The quorum listener of a member that is not in the controller list.
-    pub(super) unlisted: Option<Unlisted>,
+    pub(super) unlisted: Option<UnlistedEndpoint>,
     /// The accounts defined in the configuration.
     pub(super) accounts: Accounts,
     /// The entries of the JAAS file.
     pub(super) jaas_entries: Arc<BTreeMap<String, Vec<JaasModule>>>,
     /// Unknown names. They appear in DescribeConfigs and have no other effect.
-    pub(super) unread: BTreeSet<String>,
+    pub(super) unknown_keys: BTreeSet<String>,
     /// The topics listed in `create.topics`.
-    pub(crate) first_topics: Vec<FirstTopic>,
+    pub(crate) initial_topics: Vec<InitialTopic>,
     /// The cgroup memory limit, if any.
     pub(crate) cgroup_bytes: Option<u64>,
     /// Whether this member authenticates other nodes only by address. Set at startup, for DescribeConfigs.
@@ -141,7 +141,7 @@ impl ConfigSource {
     }
 
     /// Formats `name` for a message, with its origin if it is set.
-    pub(crate) fn place(&self, name: &str) -> String {
+    pub(crate) fn name_with_origin(&self, name: &str) -> String {
         match self.get(name) {
             Some(setting) => format!("{name} ({})", setting.origin),
             None => name.into(),
@@ -154,9 +154,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_seen_is_named_with_its_key_and_place() {
-        let doubt = |key: &str, value: &str| Setting::new(value, Origin::File("f".into(), 3)).doubt(key);
-        for (key, value, words) in [
+    fn likely_mistakes_are_reported_with_key_and_origin() {
+        let likely_mistake =
+            |key: &str, value: &str| Setting::new(value, Origin::File("f".into(), 3)).likely_mistake(key);
+        for (key, value, expected) in [
             ("log.dirs", "“/data”", "log.dirs (f line 3) has typographic quotes"),
             ("log.dirs", "\"/data\"", "log.dirs (f line 3) has quotes around"),
             ("log.dirs", "/data # here", "log.dirs (f line 3) has a # after a space"),
@@ -165,18 +166,18 @@ mod tests {
             ("log.dirs", "/a\u{a0}b", "log.dirs (f line 3) has a no-break space"),
             ("num.partitions\u{a0}", "3", "num.partitions (f line 3) has a no-break space"),
         ] {
-            let told = doubt(key, value).unwrap_or_default();
-            assert!(told.starts_with(words), "{key}={value}: {told}");
+            let warning = likely_mistake(key, value).unwrap_or_default();
+            assert!(warning.starts_with(expected), "{key}={value}: {warning}");
         }
         let jaas = "org.example.PlainLoginModule required username=\"a\" password=\"b\";";
         for value in ["/data", " a b\t", "3\0", "\"", "", jaas] {
-            assert_eq!(doubt("key", value), None, "{value:?}");
+            assert_eq!(likely_mistake("key", value), None, "{value:?}");
         }
-        assert_eq!(visible("\u{a0}\0a.b_c-d\u{feff}"), "a.b_c-d");
+        assert_eq!(strip_invisible("\u{a0}\0a.b_c-d\u{feff}"), "a.b_c-d");
     }
 
     #[test]
-    fn what_nothing_fills_in_is_seen() {
+    fn unresolved_placeholders_are_detected() {
         let has_placeholder = |value: &str| Setting::new(value, Origin::CommandLine).has_placeholder();
         for value in ["${file:/run/secrets/kafka:password}", "user_a=\"${KAFKA_PASSWORD}\"", "${a}${env:B}"] {
             assert!(has_placeholder(value), "{value}");

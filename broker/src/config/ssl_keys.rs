@@ -1,13 +1,13 @@
 //! TLS config keys, with Kafka's names. Each can be set per listener, as in
 //! `listener.name.external.ssl.keystore.location`.
 
-use super::key::Kind::{Boolean, Class, List, Password, String};
+use super::key::ConfigType::{Boolean, Class, List, Password, String};
 use super::key::{Check, ConfigKey as Key};
-use super::topic_keys::IDLE;
+use super::topic_keys::NO_EFFECT_DOC;
 
 const JVM: &str = "it selects a JVM component";
 /// Kafka's default SSL engine factory.
-const ENGINE: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
+const DEFAULT_ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
 
 /// The keys, sorted by name.
 pub(crate) static SSL_KEYS: &[Key] = &[
@@ -67,7 +67,7 @@ pub(crate) static SSL_KEYS: &[Key] = &[
         Class,
         "Custom SSL engine factories are rejected, because Java classes cannot be loaded.",
     )
-    .check(Check::Text(no_engine, ""))
+    .check(Check::Text(check_engine_factory, ""))
     .per_broker(),
     Key::unset("ssl.key.location", String, "The PEM file with the private key for `ssl.certificate.location`.")
         .per_broker(),
@@ -76,7 +76,7 @@ pub(crate) static SSL_KEYS: &[Key] = &[
         Password,
         "The password of the private key, if it differs from the key store password.",
     ),
-    Key::broker("ssl.keymanager.algorithm", String, "SunX509", IDLE).per_broker().idle(JVM),
+    Key::broker("ssl.keymanager.algorithm", String, "SunX509", NO_EFFECT_DOC).per_broker().no_effect(JVM),
     Key::unset(
         "ssl.keystore.certificate.chain",
         Password,
@@ -120,9 +120,9 @@ pub(crate) static SSL_KEYS: &[Key] = &[
          the TLS versions.",
     )
     .per_broker(),
-    Key::unset("ssl.provider", String, IDLE).per_broker().idle(JVM),
-    Key::unset("ssl.secure.random.implementation", String, IDLE).per_broker().idle(JVM),
-    Key::broker("ssl.trustmanager.algorithm", String, "PKIX", IDLE).per_broker().idle(JVM),
+    Key::unset("ssl.provider", String, NO_EFFECT_DOC).per_broker().no_effect(JVM),
+    Key::unset("ssl.secure.random.implementation", String, NO_EFFECT_DOC).per_broker().no_effect(JVM),
+    Key::broker("ssl.trustmanager.algorithm", String, "PKIX", NO_EFFECT_DOC).per_broker().no_effect(JVM),
     Key::unset(
         "ssl.truststore.certificates",
         Password,
@@ -150,6 +150,10 @@ pub(crate) static SSL_KEYS: &[Key] = &[
     .per_broker(),
 ];
 
-fn no_engine(class: &str) -> Result<(), std::string::String> {
-    if ["", ENGINE].contains(&class) { Ok(()) } else { Err("Java classes cannot be loaded; remove it".into()) }
+fn check_engine_factory(class: &str) -> Result<(), std::string::String> {
+    if ["", DEFAULT_ENGINE_FACTORY].contains(&class) {
+        Ok(())
+    } else {
+        Err("Java classes cannot be loaded; remove it".into())
+    }
 }

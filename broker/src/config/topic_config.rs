@@ -6,8 +6,8 @@ use protocol::records::{Codec, TimestampType};
 use storage::LogConfig;
 
 use super::key::Value;
+use super::key_table;
 use super::layers::Layers;
-use super::table;
 use super::topic_keys::{RECORD_NAME_STRATEGY, TOPIC_RECORD_NAME_STRATEGY};
 
 /// The codec of stored batches (`compression.type` and its level).
@@ -21,7 +21,7 @@ pub(crate) enum TopicCompression {
 
 /// The subject naming strategy, which determines where a record's schema must be registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SubjectNames {
+pub(crate) enum SubjectNameStrategy {
     /// `orders-value`.
     Topic,
     /// `com.acme.Order`.
@@ -33,8 +33,8 @@ pub(crate) enum SubjectNames {
 /// Schema validation for keys and values. Both are off by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SchemaValidation {
-    pub(crate) of_keys: Option<SubjectNames>,
-    pub(crate) of_values: Option<SubjectNames>,
+    pub(crate) keys: Option<SubjectNameStrategy>,
+    pub(crate) values: Option<SubjectNameStrategy>,
 }
 
 /// The settings of a topic. Sizes are in bytes and times in milliseconds. `None` means unlimited.
@@ -80,7 +80,7 @@ pub(crate) type TopicValues = BTreeMap<&'static str, Value>;
 impl TopicConfig {
     /// Returns this broker's defaults for all topic keys.
     pub(crate) fn default_values(layers: &Layers) -> TopicValues {
-        table::topic_keys().map(|key| (key.name, layers.topic_default(key))).collect()
+        key_table::topic_keys().map(|key| (key.name, layers.topic_default(key))).collect()
     }
 
     /// Returns the settings that the log enforces.
@@ -114,7 +114,7 @@ impl TopicConfig {
     }
 
     /// Builds the typed configuration. `values` must have a value for every key.
-    pub(crate) fn of(values: &TopicValues, producer_id_expiration_ms: u64) -> TopicConfig {
+    pub(crate) fn from_values(values: &TopicValues, producer_id_expiration_ms: u64) -> TopicConfig {
         let values = Values(values);
         TopicConfig {
             compact: values.has("cleanup.policy", "compact"),
@@ -126,12 +126,12 @@ impl TopicConfig {
             min_compaction_lag_ms: values.unsigned("min.compaction.lag.ms"),
             compression: compression(&values),
             schema_validation: SchemaValidation {
-                of_keys: subject_names(
+                keys: subject_name_strategy(
                     &values,
                     "confluent.key.schema.validation",
                     "confluent.key.subject.name.strategy",
                 ),
-                of_values: subject_names(
+                values: subject_name_strategy(
                     &values,
                     "confluent.value.schema.validation",
                     "confluent.value.subject.name.strategy",
@@ -160,11 +160,15 @@ impl TopicConfig {
     }
 }
 
-fn subject_names(values: &Values<'_>, validation: &'static str, strategy: &'static str) -> Option<SubjectNames> {
+fn subject_name_strategy(
+    values: &Values<'_>,
+    validation: &'static str,
+    strategy: &'static str,
+) -> Option<SubjectNameStrategy> {
     values.flag(validation).then(|| match values.text(strategy) {
-        RECORD_NAME_STRATEGY => SubjectNames::Record,
-        TOPIC_RECORD_NAME_STRATEGY => SubjectNames::TopicAndRecord,
-        _ => SubjectNames::Topic,
+        RECORD_NAME_STRATEGY => SubjectNameStrategy::Record,
+        TOPIC_RECORD_NAME_STRATEGY => SubjectNameStrategy::TopicAndRecord,
+        _ => SubjectNameStrategy::Topic,
     })
 }
 
@@ -228,7 +232,7 @@ impl Values<'_> {
         }
     }
 
-    fn has(&self, name: &'static str, word: &str) -> bool {
-        matches!(self.get(name), Value::List(list) if list.iter().any(|element| element == word))
+    fn has(&self, name: &'static str, item: &str) -> bool {
+        matches!(self.get(name), Value::List(list) if list.iter().any(|element| element == item))
     }
 }

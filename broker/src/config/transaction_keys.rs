@@ -1,7 +1,7 @@
 //! Config keys for transactions, with Kafka's names.
 
 use super::key::ConfigKey as Key;
-use super::key::Kind::{Boolean, Int, Short};
+use super::key::ConfigType::{Boolean, Int, Short};
 
 /// Keys for transactional ids, transactions and `__transaction_state`.
 pub(crate) static TRANSACTION_KEYS: &[Key] = &[

@@ -7,12 +7,12 @@ use security::{ServerTls, TlsSettings};
 use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image};
 
 use super::broker_config::BrokerConfig;
-use super::key::{ConfigKey, Kind, Update, Value};
+use super::key::{ConfigKey, ConfigType, UpdateMode, Value};
 use super::layers::Layers;
-use super::one_listener::{OneListener, listener_key, listener_of, own_key};
+use super::per_listener::{ListenerSettings, listener_key, listener_name, per_listener_key};
 use super::topic_config::TopicConfig;
-use super::unenforced::{self, ONE_LISTENER, Verdict};
-use super::{changes, group_keys, table, unread};
+use super::unsupported_keys::{self, Handling, NOT_PER_LISTENER};
+use super::{change_rules, group_keys, key_table, unknown_keys};
 
 /// Validates the overrides of a topic.
 ///
@@ -24,16 +24,18 @@ pub(crate) fn validate_topic_configs(
 ) -> Result<(), ApiError> {
     let mut values = broker.topic_values.clone();
     for (name, text) in overrides {
-        let key = table::topic_key(name).ok_or_else(|| no_topic_key(name))?;
-        values.insert(key.name, key.parse_supported(text).map_err(invalid)?);
+        let key = key_table::topic_key(name).ok_or_else(|| unknown_topic_key(name))?;
+        values.insert(key.name, key.parse_supported(text).map_err(invalid_config)?);
     }
-    if let (Some(Value::Integer(least)), Some(Value::Integer(most))) =
+    if let (Some(Value::Integer(min_lag)), Some(Value::Integer(max_lag))) =
         (values.get("min.compaction.lag.ms"), values.get("max.compaction.lag.ms"))
-        && least > most
+        && min_lag > max_lag
     {
-        return Err(invalid(format!("min.compaction.lag.ms={least} is larger than max.compaction.lag.ms={most}")));
+        return Err(invalid_config(format!(
+            "min.compaction.lag.ms={min_lag} is larger than max.compaction.lag.ms={max_lag}"
+        )));
     }
-    let config = TopicConfig::of(&values, broker.producer_id_expiration_ms);
+    let config = TopicConfig::from_values(&values, broker.producer_id_expiration_ms);
     if !config.compact && !config.delete && overrides.get("cleanup.policy").is_some_and(|text| text.trim().is_empty()) {
         return Ok(());
     }
@@ -49,7 +51,7 @@ pub(crate) fn validate_topic_configs(
 }
 
 /// The proposed dynamic settings of one broker or of the cluster-wide default.
-pub(crate) struct BrokerChange<'a> {
+pub(crate) struct BrokerConfigChange<'a> {
     /// This broker's current configuration.
     pub(crate) config: &'a BrokerConfig,
     pub(crate) image: &'a Image,
@@ -58,14 +60,14 @@ pub(crate) struct BrokerChange<'a> {
 }
 
 /// The per-listener keys that can also be set as cluster-wide defaults.
-const OF_LISTENERS_EVERYWHERE: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
+const CLUSTER_WIDE_LISTENER_KEYS: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
 /// The reason that passwords and private keys cannot be set dynamically.
 const NO_SECRETS: &str = "\
     secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
     password is reloaded automatically";
 
-impl BrokerChange<'_> {
+impl BrokerConfigChange<'_> {
     /// Validates the proposed settings.
     ///
     /// # Errors
@@ -75,23 +77,24 @@ impl BrokerChange<'_> {
         let (source, node_id) = (self.config.layers.source(), self.config.node_id);
         let before = Layers::new(source, self.image, node_id);
         // Another broker's settings are validated as if they were this broker's.
-        let held = self.image.configs(self.resource).map(|configs| (**configs).clone()).unwrap_or_default();
-        let (before, layers) = (before.clone().with(self.resource, &held), before.with(self.resource, self.configs));
+        let current = self.image.configs(self.resource).map(|configs| (**configs).clone()).unwrap_or_default();
+        let (before, layers) =
+            (before.clone().with_dynamic(self.resource, &current), before.with_dynamic(self.resource, self.configs));
         let problems = match BrokerConfig::build(layers) {
             Ok(config) => {
-                let objections = config.contradictions().into_iter().chain(changes::objections(&before, &config));
-                objections.chain(self.unreadable_stores(&config)).collect()
+                let violations = config.conflicts().into_iter().chain(change_rules::violations(&before, &config));
+                violations.chain(self.unreadable_stores(&config)).collect()
             }
             Err(problems) => problems,
         };
-        if problems.is_empty() { Ok(()) } else { Err(refused(problems.join("; "))) }
+        if problems.is_empty() { Ok(()) } else { Err(invalid_request(problems.join("; "))) }
     }
 
     /// Returns the errors from loading this broker's changed TLS stores. The listener would not reload such a store,
     /// and the next startup would fail.
     fn unreadable_stores(&self, config: &BrokerConfig) -> Vec<String> {
-        let of_stores = |name: &String| listener_key(name).unwrap_or(name).starts_with("ssl.");
-        if !self.configs.keys().any(of_stores) || *self.resource != ConfigResource::Broker(config.node_id) {
+        let is_tls_key = |name: &String| listener_key(name).unwrap_or(name).starts_with("ssl.");
+        if !self.configs.keys().any(is_tls_key) || *self.resource != ConfigResource::Broker(config.node_id) {
             return Vec::new();
         }
         let listeners = self.config.listeners.iter().zip(&config.listeners);
@@ -103,31 +106,31 @@ impl BrokerChange<'_> {
 
     fn check(&self, name: &str, text: &str) -> Result<(), ApiError> {
         if is_secret(name) {
-            return Err(refused(format!("Cannot update these configs dynamically: {name}; {NO_SECRETS}")));
+            return Err(invalid_request(format!("Cannot update these configs dynamically: {name}; {NO_SECRETS}")));
         }
         let base = listener_key(name).unwrap_or(name);
-        let Some(key) = table::broker_key(base) else { return no_key(name, text) };
-        let is_everywhere = *self.resource == ConfigResource::DefaultBroker;
-        let is_of_one = match key.update {
-            _ if base != name && own_key(name).is_none() => !OF_LISTENERS_EVERYWHERE.contains(&base),
-            Update::ClusterWide => false,
-            Update::PerBroker => true,
-            Update::ReadOnly | Update::Topic => {
-                return Err(refused(format!("Cannot update these configs dynamically: {name}")));
+        let Some(key) = key_table::broker_key(base) else { return check_unknown_key(name, text) };
+        let is_cluster_default = *self.resource == ConfigResource::DefaultBroker;
+        let is_per_broker = match key.update {
+            _ if base != name && per_listener_key(name).is_none() => !CLUSTER_WIDE_LISTENER_KEYS.contains(&base),
+            UpdateMode::ClusterWide => false,
+            UpdateMode::PerBroker => true,
+            UpdateMode::ReadOnly | UpdateMode::Topic => {
+                return Err(invalid_request(format!("Cannot update these configs dynamically: {name}")));
             }
         };
-        if is_of_one && is_everywhere {
-            let why = "Cannot update these configs at default cluster level, broker id must be specified";
-            return Err(refused(format!("{why}: {name}")));
+        if is_per_broker && is_cluster_default {
+            let reason = "Cannot update these configs at default cluster level, broker id must be specified";
+            return Err(invalid_request(format!("{reason}: {name}")));
         }
-        changes::parse(key, text).map_err(refused)?;
+        change_rules::parse(key, text).map_err(invalid_request)?;
         if name == "advertised.listeners" {
             if self.config.membership.is_some() {
                 // The other brokers advertise the address with which this broker registered.
-                let cure = "set it in the node's startup configuration";
-                return Err(refused(format!("Cannot update these configs dynamically: {name}; {cure}")));
+                let remedy = "set it in the node's startup configuration";
+                return Err(invalid_request(format!("Cannot update these configs dynamically: {name}; {remedy}")));
             }
-            self.config.check_advertised(text).map_err(|problem| refused(format!("{name}: {problem}")))?;
+            self.config.check_advertised(text).map_err(|problem| invalid_request(format!("{name}: {problem}")))?;
         }
         Ok(())
     }
@@ -138,24 +141,24 @@ impl BrokerChange<'_> {
 fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_named = |key: &str| name.strip_suffix(key).is_some_and(|before| before.is_empty() || before.ends_with('.'));
-    table::broker_keys().any(|key| key.kind == Kind::Password && !key.is_dynamic() && is_named(key.name))
+    key_table::broker_keys().any(|key| key.kind == ConfigType::Password && !key.is_dynamic() && is_named(key.name))
 }
 
 impl BrokerConfig {
     /// Removes passwords that match the current configuration from a change. Kafka's examples set a renewed store
     /// together with its passwords, which must not be written to the metadata.
-    pub(crate) fn leave_known_passwords_out(&self, alteration: &mut ConfigAlteration) {
+    pub(crate) fn remove_unchanged_passwords(&self, alteration: &mut ConfigAlteration) {
         if !matches!(alteration.resource, ConfigResource::Broker(_)) {
             return;
         }
         match &mut alteration.change {
             ConfigChange::Update(operations) => operations
-                .retain(|name, done| !matches!(done, ConfigOperation::Set(text) if self.knows_password(name, text))),
-            ConfigChange::Replace(values) => values.retain(|name, text| !self.knows_password(name, text)),
+                .retain(|name, operation| !matches!(operation, ConfigOperation::Set(text) if self.is_current_password(name, text))),
+            ConfigChange::Replace(values) => values.retain(|name, text| !self.is_current_password(name, text)),
         }
     }
 
-    fn knows_password(&self, name: &str, text: &str) -> bool {
+    fn is_current_password(&self, name: &str, text: &str) -> bool {
         let key = listener_key(name).unwrap_or(name);
         // The key password defaults to the key store password.
         let keys: &[&str] = match key {
@@ -163,7 +166,7 @@ impl BrokerConfig {
             "ssl.keystore.password" | "ssl.truststore.password" => &[key],
             _ => return false,
         };
-        let own = OneListener::new(&self.layers, listener_of(name).unwrap_or_default());
+        let own = ListenerSettings::new(&self.layers, listener_name(name).unwrap_or_default());
         keys.iter().any(|key| own.get(key).is_some_and(|known| known == text))
     }
 }
@@ -179,37 +182,41 @@ fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(),
 }
 
 /// Validates a name that is not in the key table. Only names that are stored as unknown keys are accepted.
-fn no_key(name: &str, text: &str) -> Result<(), ApiError> {
-    if unread::is_unread(name) {
+fn check_unknown_key(name: &str, text: &str) -> Result<(), ApiError> {
+    if unknown_keys::is_unknown_key(name) {
         return Ok(());
     }
-    Err(match unenforced::verdict(name, text) {
-        Some(Verdict::NoEffect(_)) => refused(format!("Cannot update these configs dynamically: {name}")),
-        Some(Verdict::Refused(cure) | Verdict::RefusedUnless(_, cure)) => {
-            refused(format!("{name} is not supported: {cure}"))
+    Err(match unsupported_keys::handling(name, text) {
+        Some(Handling::NoEffect(_)) => invalid_request(format!("Cannot update these configs dynamically: {name}")),
+        Some(Handling::Rejected(remedy) | Handling::RejectedUnless(_, remedy)) => {
+            invalid_request(format!("{name} is not supported: {remedy}"))
         }
-        None => unknown("broker", name, &mut table::broker_keys()),
+        None => unknown_key("broker", name, &mut key_table::broker_keys()),
     })
 }
 
 /// Returns the keys in an alteration that have no effect, each with the reason.
-pub(crate) fn idle_changes(alteration: &ConfigAlteration) -> Vec<(&str, String)> {
+pub(crate) fn no_effect_changes(alteration: &ConfigAlteration) -> Vec<(&str, String)> {
     let names: Vec<&String> = match &alteration.change {
-        ConfigChange::Update(operations) => {
-            operations.iter().filter(|(_, done)| **done != ConfigOperation::Delete).map(|(name, _)| name).collect()
-        }
+        ConfigChange::Update(operations) => operations
+            .iter()
+            .filter(|(_, operation)| **operation != ConfigOperation::Delete)
+            .map(|(name, _)| name)
+            .collect(),
         ConfigChange::Replace(values) => values.keys().collect(),
     };
     let reason = |name: &String| match &alteration.resource {
-        ConfigResource::Topic(_) => table::topic_key(name)?.idle.map(str::to_owned),
-        ConfigResource::Broker(_) | ConfigResource::DefaultBroker if unread::is_unread(name) => {
-            Some(unread::reason(name))
+        ConfigResource::Topic(_) => key_table::topic_key(name)?.no_effect.map(str::to_owned),
+        ConfigResource::Broker(_) | ConfigResource::DefaultBroker if unknown_keys::is_unknown_key(name) => {
+            Some(unknown_keys::reason(name))
         }
         ConfigResource::Broker(_) | ConfigResource::DefaultBroker if listener_key(name).is_some() => {
-            own_key(name).is_none().then(|| ONE_LISTENER.to_owned())
+            per_listener_key(name).is_none().then(|| NOT_PER_LISTENER.to_owned())
         }
-        ConfigResource::Broker(_) | ConfigResource::DefaultBroker => table::broker_key(name)?.idle.map(str::to_owned),
-        ConfigResource::Group(_) => group_keys::idle_reason(name).map(str::to_owned),
+        ConfigResource::Broker(_) | ConfigResource::DefaultBroker => {
+            key_table::broker_key(name)?.no_effect.map(str::to_owned)
+        }
+        ConfigResource::Group(_) => group_keys::no_effect_reason(name).map(str::to_owned),
         ConfigResource::ClientMetrics(_) => None,
     };
     names.into_iter().filter_map(|name| Some((name.as_str(), reason(name)?))).collect()
@@ -217,33 +224,33 @@ pub(crate) fn idle_changes(alteration: &ConfigAlteration) -> Vec<(&str, String)>
 
 /// Whether a topic or broker key holds a list, which APPEND and SUBTRACT need.
 pub(crate) fn is_list(name: &str) -> bool {
-    table::topic_key(name).or_else(|| table::broker_key(name)).is_some_and(|key| key.kind == Kind::List)
+    key_table::topic_key(name).or_else(|| key_table::broker_key(name)).is_some_and(|key| key.kind == ConfigType::List)
 }
 
 /// Returns the default value of a topic or broker list key.
-pub(crate) fn default_of_list(config: &BrokerConfig, name: &str) -> String {
-    let of_brokers = || table::broker_key(name).and_then(|key| key.default).unwrap_or_default().to_owned();
-    config.topic_values.get(name).map_or_else(of_brokers, ToString::to_string)
+pub(crate) fn list_default(config: &BrokerConfig, name: &str) -> String {
+    let broker_default = || key_table::broker_key(name).and_then(|key| key.default).unwrap_or_default().to_owned();
+    config.topic_values.get(name).map_or_else(broker_default, ToString::to_string)
 }
 
-fn refused(message: String) -> ApiError {
+fn invalid_request(message: String) -> ApiError {
     ApiError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn invalid(message: String) -> ApiError {
+fn invalid_config(message: String) -> ApiError {
     ApiError::new(ErrorCode::INVALID_CONFIG, message)
 }
 
-fn no_topic_key(name: &str) -> ApiError {
-    match unenforced::refused_topic_key(name) {
-        Some(cure) => invalid(format!("Unknown topic config name: {name}; {cure}")),
-        None => unknown("topic", name, &mut table::topic_keys()),
+fn unknown_topic_key(name: &str) -> ApiError {
+    match unsupported_keys::unsupported_topic_key(name) {
+        Some(remedy) => invalid_config(format!("Unknown topic config name: {name}; {remedy}")),
+        None => unknown_key("topic", name, &mut key_table::topic_keys()),
     }
 }
 
-fn unknown(kind: &str, name: &str, keys: &mut dyn Iterator<Item = &'static ConfigKey>) -> ApiError {
-    let nearest = table::nearest(name, keys.map(|key| key.name)).map(|known| format!("; did you mean {known}?"));
-    invalid(format!("Unknown {kind} config name: {name}{}", nearest.unwrap_or_default()))
+fn unknown_key(kind: &str, name: &str, keys: &mut dyn Iterator<Item = &'static ConfigKey>) -> ApiError {
+    let nearest = key_table::nearest(name, keys.map(|key| key.name)).map(|known| format!("; did you mean {known}?"));
+    invalid_config(format!("Unknown {kind} config name: {name}{}", nearest.unwrap_or_default()))
 }
 
 #[cfg(test)]
@@ -256,8 +263,8 @@ mod tests {
     }
 
     #[test]
-    fn topics_take_what_is_enforced() {
-        let broker = BrokerConfig::build(Layers::fixed(&ConfigSource::default())).unwrap();
+    fn topic_overrides_are_validated() {
+        let broker = BrokerConfig::build(Layers::static_config(&ConfigSource::default())).unwrap();
         let check = |pairs: &[(&str, &str)]| validate_topic_configs(&broker, &overrides(pairs));
         assert_eq!(check(&[("retention.ms", "-1"), ("cleanup.policy", "delete")]), Ok(()));
         let error = check(&[("retention.mss", "1")]).unwrap_err();
@@ -271,26 +278,26 @@ mod tests {
     fn broker(set: &[&str]) -> BrokerConfig {
         let set = set.iter().map(|text| text.to_string()).collect();
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        BrokerConfig::build(Layers::fixed(&source)).unwrap()
+        BrokerConfig::build(Layers::static_config(&source)).unwrap()
     }
 
     fn change(config: &BrokerConfig, resource: &ConfigResource, pairs: &[(&str, &str)]) -> Result<(), ApiError> {
         let (image, configs) = (Image::default(), overrides(pairs));
-        BrokerChange { config, image: &image, resource, configs: &configs }.validate()
+        BrokerConfigChange { config, image: &image, resource, configs: &configs }.validate()
     }
 
     #[test]
-    fn brokers_change_only_what_may_change_while_they_run() {
+    fn only_dynamic_broker_keys_can_be_altered() {
         let broker = broker(&[]);
         let check = |pairs: &[(&str, &str)]| change(&broker, &ConfigResource::Broker(1), pairs);
         assert_eq!(check(&[("log.retention.ms", "5")]), Ok(()));
         assert_eq!(check(&[("advertised.listeners", "PLAINTEXT://kafka:32768")]), Ok(()));
-        let stranger = check(&[("advertised.listeners", "BROKER://kafka:1")]).unwrap_err();
-        assert!(stranger.message.contains("listeners are PLAINTEXT"), "{}", stranger.message);
-        let everywhere = [("advertised.listeners", "PLAINTEXT://kafka:1")];
-        let refusal = change(&broker, &ConfigResource::DefaultBroker, &everywhere).unwrap_err();
-        assert!(refusal.message.contains("default cluster level"));
-        for (name, code, words) in [
+        let unknown_listener = check(&[("advertised.listeners", "BROKER://kafka:1")]).unwrap_err();
+        assert!(unknown_listener.message.contains("listeners are PLAINTEXT"), "{}", unknown_listener.message);
+        let advertised = [("advertised.listeners", "PLAINTEXT://kafka:1")];
+        let rejection = change(&broker, &ConfigResource::DefaultBroker, &advertised).unwrap_err();
+        assert!(rejection.message.contains("default cluster level"));
+        for (name, code, expected) in [
             ("log.dirs", ErrorCode::INVALID_REQUEST, "Cannot update these configs dynamically"),
             ("queued.max.requests", ErrorCode::INVALID_REQUEST, "Cannot update these configs dynamically"),
             ("listener.name.internal.plain.sasl.jaas.config", ErrorCode::INVALID_REQUEST, "Cannot update"),
@@ -298,24 +305,24 @@ mod tests {
             ("sasl.oauthbearer.jwks.endpoint.url", ErrorCode::INVALID_REQUEST, "Cannot update"),
             ("ottla.no.such.key", ErrorCode::INVALID_CONFIG, "Unknown broker config name"),
         ] {
-            let refusal = check(&[(name, "5")]).unwrap_err();
-            assert!(refusal.error == code && refusal.message.contains(words), "{name}: {}", refusal.message);
+            let rejection = check(&[(name, "5")]).unwrap_err();
+            assert!(rejection.error == code && rejection.message.contains(expected), "{name}: {}", rejection.message);
         }
     }
 
     #[test]
-    fn a_secret_is_one_under_any_prefix() {
+    fn secrets_cannot_be_altered_under_any_prefix() {
         let broker = broker(&[]);
-        let secrets = table::broker_keys().filter(|key| key.kind == Kind::Password && !key.is_dynamic());
+        let secrets = key_table::broker_keys().filter(|key| key.kind == ConfigType::Password && !key.is_dynamic());
         let names: Vec<&str> = secrets.map(|key| key.name).collect();
         assert!(names.contains(&"ottla.users") && names.contains(&"ssl.key.password"), "{names:?}");
         for name in names {
             for prefix in ["", "listener.name.x.", "listener.name.x.plain.", "listener.name.x.scram-sha-1.", "my."] {
                 for name in [format!("{prefix}{name}"), format!("{prefix}{}", name.to_uppercase())] {
                     for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
-                        let refusal = change(&broker, &resource, &[(name.as_str(), "a:b")]).unwrap_err();
-                        assert_eq!(refusal.error, ErrorCode::INVALID_REQUEST, "{name}");
-                        assert!(refusal.message.contains("secrets are not stored"), "{name}: {}", refusal.message);
+                        let rejection = change(&broker, &resource, &[(name.as_str(), "a:b")]).unwrap_err();
+                        assert_eq!(rejection.error, ErrorCode::INVALID_REQUEST, "{name}");
+                        assert!(rejection.message.contains("secrets are not stored"), "{name}: {}", rejection.message);
                     }
                 }
             }
@@ -325,14 +332,14 @@ mod tests {
     }
 
     #[test]
-    fn passwords_that_are_known_need_not_be_kept() {
+    fn unchanged_passwords_are_removed_from_an_alteration() {
         let broker = broker(&["ssl.keystore.password=a", "listener.name.x.ssl.truststore.password=b"]);
-        let left = |pairs: &[(&str, &str)]| {
+        let remaining = |pairs: &[(&str, &str)]| {
             let operations =
                 pairs.iter().map(|(name, text)| (name.to_string(), ConfigOperation::Set(text.to_string())));
             let change = ConfigChange::Update(operations.collect());
             let mut alteration = ConfigAlteration { resource: ConfigResource::Broker(1), change };
-            broker.leave_known_passwords_out(&mut alteration);
+            broker.remove_unchanged_passwords(&mut alteration);
             let ConfigChange::Update(operations) = alteration.change else { unreachable!("it was one") };
             operations.into_keys().collect::<Vec<_>>()
         };
@@ -341,31 +348,31 @@ mod tests {
             ("ssl.key.password", "a"),
             ("listener.name.x.ssl.truststore.password", "b"),
         ];
-        assert_eq!(left(&known), [""; 0]);
+        assert_eq!(remaining(&known), [""; 0]);
         let others = [
             ("listener.name.y.ssl.truststore.password", "b"),
             ("ssl.keystore.location", "a"),
             ("ssl.keystore.password", "b"),
         ];
-        assert_eq!(left(&others), others.map(|(name, _)| name));
+        assert_eq!(remaining(&others), others.map(|(name, _)| name));
     }
 
     #[test]
-    fn stores_have_to_be_there_and_for_the_names_that_clients_know() {
+    fn new_keystore_must_exist_and_keep_its_host_names() {
         let directory = tempfile::tempdir().unwrap();
-        let authority = security::CertificateAuthority::create("Tests", 30).unwrap();
+        let ca = security::CertificateAuthority::create("Tests", 30).unwrap();
         let store = |file: &str, names: &[&str]| {
             let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-            let made = authority.issue("broker", &names, 30).unwrap();
+            let issued = ca.issue("broker", &names, 30).unwrap();
             let path = directory.path().join(file);
-            std::fs::write(&path, format!("{}{}", made.key_pem.reveal(), made.certificate_pem)).unwrap();
+            std::fs::write(&path, format!("{}{}", issued.key_pem.reveal(), issued.certificate_pem)).unwrap();
             path.display().to_string()
         };
         let old = store("old", &["localhost", "kafka"]);
         let broker = broker(&["listeners=SSL://:9093", &format!("ssl.keystore.location={old}")]);
         let check = |path: &str| {
             let name = "listener.name.ssl.ssl.keystore.location";
-            change(&broker, &ConfigResource::Broker(1), &[(name, path)]).map_err(|refusal| refusal.message)
+            change(&broker, &ConfigResource::Broker(1), &[(name, path)]).map_err(|rejection| rejection.message)
         };
         assert_eq!(check(&store("new", &["localhost", "kafka", "more"])), Ok(()));
         assert!(check(&store("less", &["localhost"])).unwrap_err().contains("kafka"));
@@ -374,7 +381,7 @@ mod tests {
 
     /// Apache Kafka stores unknown keys too, because plug-ins may read them.
     #[test]
-    fn keys_that_nobody_knows_are_kept_and_said_to_do_nothing() {
+    fn unknown_keys_are_accepted_and_reported_as_having_no_effect() {
         let broker = broker(&[]);
         let names = ["my.key", "log.retention.mss", "listener.name.internal.my.key"];
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
@@ -382,11 +389,11 @@ mod tests {
                 assert_eq!(change(&broker, &resource, &[(name, "5")]), Ok(()), "{name}");
             }
             let change = ConfigChange::Replace(overrides(&names.map(|name| (name, "5"))));
-            let told = ConfigAlteration { resource, change };
-            let told = idle_changes(&told);
-            assert_eq!(told.len(), names.len());
-            assert!(told.contains(&("my.key", "it is not a known setting".to_owned())), "{told:?}");
-            assert!(told.contains(&(
+            let alteration = ConfigAlteration { resource, change };
+            let alteration = no_effect_changes(&alteration);
+            assert_eq!(alteration.len(), names.len());
+            assert!(alteration.contains(&("my.key", "it is not a known setting".to_owned())), "{alteration:?}");
+            assert!(alteration.contains(&(
                 "log.retention.mss",
                 "it is not a known setting; did you mean log.retention.ms?".to_owned()
             )));
@@ -394,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changes_nothing_is_taken_in_kafkas_range() {
+    fn no_effect_keys_are_validated_against_kafka_ranges() {
         let broker = broker(&[]);
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
             for (name, good, bad) in [
@@ -410,12 +417,15 @@ mod tests {
         let operations = [("num.io.threads", "1"), ("log.retention.ms", "1")].into_iter();
         let operations = operations.map(|(name, value)| (name.to_owned(), ConfigOperation::Set(value.to_owned())));
         let change = ConfigChange::Update(operations.collect());
-        let told = ConfigAlteration { resource: ConfigResource::DefaultBroker, change };
-        assert_eq!(idle_changes(&told).iter().map(|(name, _)| *name).collect::<Vec<_>>(), ["num.io.threads"]);
+        let alteration = ConfigAlteration { resource: ConfigResource::DefaultBroker, change };
+        assert_eq!(
+            no_effect_changes(&alteration).iter().map(|(name, _)| *name).collect::<Vec<_>>(),
+            ["num.io.threads"]
+        );
     }
 
     #[test]
-    fn settings_are_checked_with_those_that_are_in_force() {
+    fn alteration_is_validated_against_the_effective_config() {
         let broker = broker(&["log.cleaner.max.compaction.lag.ms=100"]);
         let check = |pairs: &[(&str, &str)]| change(&broker, &ConfigResource::Broker(1), pairs);
         assert_eq!(check(&[("log.cleaner.min.compaction.lag.ms", "100")]), Ok(()));

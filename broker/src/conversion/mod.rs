@@ -15,12 +15,12 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use crate::config::Limits;
 
-pub(crate) use fetch::OldFetch;
+pub(crate) use fetch::LegacyFetch;
 
 /// The budget counts in units of this many bytes.
 const UNIT_BYTES: usize = 1024;
 /// The number of maximum-size responses that fit in the budget.
-const ANSWERS: usize = 4;
+const MAX_SIZE_RESPONSES: usize = 4;
 /// The cap on the uncompressed size of one batch or message set, regardless of available memory. Matches the storage
 /// limit.
 const MAX_UNCOMPRESSED_BYTES: usize = 128 << 20;
@@ -34,12 +34,12 @@ const FIRST_BATCH_FETCH_VERSION: i16 = 4;
 const FIRST_V1_FETCH_VERSION: i16 = 2;
 
 /// Whether a producer of this version may send message sets.
-pub(crate) fn may_produce_sets(version: i16) -> bool {
+pub(crate) fn may_produce_message_sets(version: i16) -> bool {
     version < FIRST_BATCH_PRODUCE_VERSION
 }
 
 /// The message format for this Fetch version; `None` for record batches.
-pub(crate) fn fetched_format(version: i16) -> Option<MessageFormat> {
+pub(crate) fn legacy_fetch_format(version: i16) -> Option<MessageFormat> {
     match version {
         FIRST_BATCH_FETCH_VERSION.. => None,
         FIRST_V1_FETCH_VERSION.. => Some(MessageFormat::V1),
@@ -58,7 +58,7 @@ pub(crate) struct Conversions {
 impl Conversions {
     pub(crate) fn new(limits: &Limits) -> Conversions {
         let threads = if limits.memory_bytes < TWO_THREADS_FROM_BYTES { 1 } else { 2 };
-        let budget_units = (limits.conversion_bytes / UNIT_BYTES).clamp(ANSWERS, Semaphore::MAX_PERMITS);
+        let budget_units = (limits.conversion_bytes / UNIT_BYTES).clamp(MAX_SIZE_RESPONSES, Semaphore::MAX_PERMITS);
         Conversions {
             threads: Arc::new(Semaphore::new(threads)),
             budget: Arc::new(Semaphore::new(budget_units)),
@@ -72,7 +72,7 @@ impl Conversions {
     /// # Errors
     /// Fails if `work` panics or the runtime shuts down.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-        let permit = Arc::clone(&self.threads).acquire_owned().await.expect("it is never closed");
+        let permit = Arc::clone(&self.threads).acquire_owned().await.expect("never closed");
         spawn_blocking(move || {
             let _permit = permit;
             work()
@@ -82,37 +82,37 @@ impl Conversions {
 
     /// Reserves up to `wanted_bytes`, capped at the per-response maximum. Waits until earlier responses are sent; a
     /// client that does not read its responses is eventually disconnected.
-    async fn room(&self, wanted_bytes: usize) -> Room {
-        let units = wanted_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / ANSWERS);
+    async fn reserve(&self, wanted_bytes: usize) -> ConversionReservation {
+        let units = wanted_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / MAX_SIZE_RESPONSES);
         let permits = u32::try_from(units).unwrap_or(u32::MAX);
-        let permit = Arc::clone(&self.budget).acquire_many_owned(permits).await.expect("it is never closed");
-        Room { bytes: units * UNIT_BYTES, permit }
+        let permit = Arc::clone(&self.budget).acquire_many_owned(permits).await.expect("never closed");
+        ConversionReservation { bytes: units * UNIT_BYTES, permit }
     }
 }
 
 /// A reservation from the conversion budget.
-struct Room {
+struct ConversionReservation {
     bytes: usize,
     permit: OwnedSemaphorePermit,
 }
 
-impl Room {
+impl ConversionReservation {
     /// Wraps a message set in `Bytes` that hold their part of the reservation until the last reference is dropped.
-    fn occupy(&mut self, set: Vec<u8>) -> Bytes {
+    fn attach(&mut self, set: Vec<u8>) -> Bytes {
         let units = set.capacity().div_ceil(UNIT_BYTES).min(self.permit.num_permits());
         match self.permit.split(units) {
-            Some(permit) => Bytes::from_owner(Occupied { set, _permit: permit }),
+            Some(permit) => Bytes::from_owner(ReservedBytes { set, _permit: permit }),
             None => Bytes::from(set),
         }
     }
 }
 
-struct Occupied {
+struct ReservedBytes {
     set: Vec<u8>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl AsRef<[u8]> for Occupied {
+impl AsRef<[u8]> for ReservedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.set
     }
@@ -128,14 +128,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_holds_what_it_takes_until_it_is_gone() {
+    async fn converted_response_holds_its_reservation_until_dropped() {
         let conversions = conversions(64 << 10);
-        let mut room = conversions.room(1 << 30).await;
-        assert_eq!(room.bytes, 16 << 10);
+        let mut reservation = conversions.reserve(1 << 30).await;
+        assert_eq!(reservation.bytes, 16 << 10);
         let mut set = Vec::with_capacity(3 << 10);
         set.extend_from_slice(b"messages");
-        let bytes = room.occupy(set);
-        drop(room);
+        let bytes = reservation.attach(set);
+        drop(reservation);
         assert_eq!(&bytes[..], b"messages");
         assert_eq!(conversions.budget.available_permits(), 61);
         let slice = bytes.slice(3..);
@@ -146,11 +146,11 @@ mod tests {
     }
 
     #[test]
-    fn formats_follow_the_version() {
+    fn message_format_depends_on_the_api_version() {
         assert_eq!(
-            (0..5).map(fetched_format).collect::<Vec<_>>(),
+            (0..5).map(legacy_fetch_format).collect::<Vec<_>>(),
             [Some(MessageFormat::V0), Some(MessageFormat::V0), Some(MessageFormat::V1), Some(MessageFormat::V1), None]
         );
-        assert!(may_produce_sets(2) && !may_produce_sets(3));
+        assert!(may_produce_message_sets(2) && !may_produce_message_sets(3));
     }
 }

@@ -10,30 +10,30 @@ use tracing::warn;
 
 use super::Conversions;
 use crate::error::AppendFailure;
-use crate::partition::{Flow, Partition};
+use crate::partition::{Partition, TrafficMetric};
 
 /// The position of the magic byte, which is the same in v2 batches and legacy messages.
-const MAGIC_AT: usize = 16;
+const MAGIC_OFFSET: usize = 16;
 
 /// The converted batch, or `None` for an empty message set.
-pub(crate) type Converted = Result<Option<Bytes>, AppendFailure>;
+pub(crate) type ConversionResult = Result<Option<Bytes>, AppendFailure>;
 
 impl Conversions {
     /// Converts each partition's message set to one batch. A v2 batch, which old Produce versions may also carry, is
     /// passed through.
-    pub(crate) async fn to_batches(&self, sets: Vec<(Arc<Partition>, Bytes)>) -> Vec<Converted> {
+    pub(crate) async fn to_batches(&self, sets: Vec<(Arc<Partition>, Bytes)>) -> Vec<ConversionResult> {
         let (count, max_uncompressed_bytes) = (sets.len(), self.max_uncompressed_bytes);
         let convert = move |(partition, set): (Arc<Partition>, Bytes)| {
             let size_bytes = set.len();
             convert(&partition, set, max_uncompressed_bytes).map_err(|error| {
-                partition.traffic().count(Flow::ProduceRequests, 1);
-                partition.traffic().count(Flow::FailedProduceRequests, 1);
-                partition.traffic().count(Flow::BytesRejected, size_bytes as u64);
+                partition.traffic().count(TrafficMetric::ProduceRequests, 1);
+                partition.traffic().count(TrafficMetric::FailedProduceRequests, 1);
+                partition.traffic().count(TrafficMetric::BytesRejected, size_bytes as u64);
                 warn!(
                     %partition, %error,
                     "rejected invalid messages from an old producer; check the producer and the network"
                 );
-                AppendFailure::new(code(&error), error.to_string())
+                AppendFailure::new(error_code(&error), error.to_string())
             })
         };
         let converted = self.run(move || sets.into_iter().map(convert).collect()).await;
@@ -45,7 +45,7 @@ impl Conversions {
 }
 
 fn convert(partition: &Partition, set: Bytes, max_uncompressed_bytes: usize) -> Result<Option<Bytes>, MessageError> {
-    if set.get(MAGIC_AT) == Some(&2) {
+    if set.get(MAGIC_OFFSET) == Some(&2) {
         return Ok(Some(set));
     }
     let config = partition.log().config();
@@ -56,11 +56,11 @@ fn convert(partition: &Partition, set: Bytes, max_uncompressed_bytes: usize) -> 
     if size_bytes > max_message_bytes {
         return Err(MessageError::TooLarge { size_bytes, max_bytes: max_message_bytes });
     }
-    partition.traffic().count(Flow::ProduceConversions, converted.record_count as u64);
+    partition.traffic().count(TrafficMetric::ProduceConversions, converted.record_count as u64);
     Ok(Some(converted.batch.freeze()))
 }
 
-fn code(error: &MessageError) -> ErrorCode {
+fn error_code(error: &MessageError) -> ErrorCode {
     match error {
         MessageError::TooLarge { .. } | MessageError::Compression(CodecError::TooLarge { .. }) => {
             ErrorCode::MESSAGE_TOO_LARGE

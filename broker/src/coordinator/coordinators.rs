@@ -8,13 +8,13 @@ use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, NO_LEADER, Topic};
 use state::machine::Machine;
 
-use super::door::{Awaited, Coordinator};
-use super::runtime::Led;
+use super::handle::{CoordinatorHandle, CoordinatorResponseFuture};
+use super::runtime::PartitionLeadership;
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 
 /// Starts a coordinator on a partition with the current configuration.
-type Start<M> = dyn Fn(&Cluster, Led) -> Coordinator<M> + Send + Sync;
+type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> + Send + Sync;
 
 /// The running coordinators. Each starts on its first request, or eagerly if its log has records, and stops when this
 /// broker no longer leads the partition in that leader epoch.
@@ -22,15 +22,15 @@ pub(super) struct Coordinators<M: Machine> {
     cluster: Arc<Cluster>,
     /// The name of the internal topic.
     topic: &'static str,
-    start: Box<Start<M>>,
-    running: DashMap<(Uuid, i32), Coordinator<M>>,
+    start: Box<StartFn<M>>,
+    running: DashMap<(Uuid, i32), CoordinatorHandle<M>>,
 }
 
 impl<M: Machine> Coordinators<M> {
     pub(super) fn new(
         cluster: Arc<Cluster>,
         topic: &'static str,
-        start: impl Fn(&Cluster, Led) -> Coordinator<M> + Send + Sync + 'static,
+        start: impl Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> + Send + Sync + 'static,
     ) -> Coordinators<M> {
         Coordinators { cluster, topic, start: Box::new(start), running: DashMap::new() }
     }
@@ -49,82 +49,88 @@ impl<M: Machine> Coordinators<M> {
     ///
     /// # Errors
     /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
-    pub(super) async fn broker_of(&self, id: &str) -> Result<i32, ErrorCode> {
+    pub(super) async fn coordinator_broker(&self, id: &str) -> Result<i32, ErrorCode> {
         let topic = self.topic().await?;
-        leader_of(&topic, id).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        leader_for_id(&topic, id).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Returns the partition that stores `id`, if this broker leads it.
     ///
     /// # Errors
     /// `NOT_COORDINATOR`, or `COORDINATOR_NOT_AVAILABLE` if the log is corrupt.
-    pub(super) fn partition_of(&self, topic: &Topic, id: &str) -> Result<Arc<Partition>, ErrorCode> {
-        self.led(topic, index_of(id, topic))
+    pub(super) fn partition_for(&self, topic: &Topic, id: &str) -> Result<Arc<Partition>, ErrorCode> {
+        self.led_partition(topic, partition_index_for_id(id, topic))
     }
 
     /// The coordinator of `id`.
     ///
     /// # Errors
-    /// As [`Coordinators::partition_of`].
-    pub(super) fn of(&self, topic: &Topic, id: &str) -> Result<Coordinator<M>, ErrorCode> {
-        self.on(topic, index_of(id, topic))
+    /// As [`Coordinators::partition_for`].
+    pub(super) fn for_id(&self, topic: &Topic, id: &str) -> Result<CoordinatorHandle<M>, ErrorCode> {
+        self.for_partition(topic, partition_index_for_id(id, topic))
     }
 
     /// Returns the coordinator of partition `index`, starting it if necessary.
     ///
     /// # Errors
-    /// As [`Coordinators::partition_of`].
-    pub(super) fn on(&self, topic: &Topic, index: i32) -> Result<Coordinator<M>, ErrorCode> {
-        let led = Led::now(self.led(topic, index)?);
-        let (key, leader_epoch) = ((topic.id, index), led.leader_epoch);
-        if let Some(running) = self.running.get(&key).filter(|running| running.serves(leader_epoch)) {
+    /// As [`Coordinators::partition_for`].
+    pub(super) fn for_partition(&self, topic: &Topic, index: i32) -> Result<CoordinatorHandle<M>, ErrorCode> {
+        let leadership = PartitionLeadership::current(self.led_partition(topic, index)?);
+        let (key, leader_epoch) = ((topic.id, index), leadership.leader_epoch);
+        if let Some(running) = self.running.get(&key).filter(|running| running.is_running_for_epoch(leader_epoch)) {
             return Ok(running.clone());
         }
         let coordinator = match self.running.entry(key) {
-            Entry::Occupied(running) if running.get().serves(leader_epoch) => return Ok(running.get().clone()),
+            Entry::Occupied(running) if running.get().is_running_for_epoch(leader_epoch) => {
+                return Ok(running.get().clone());
+            }
             Entry::Occupied(mut older) => {
-                let coordinator = (self.start)(&self.cluster, led);
+                let coordinator = (self.start)(&self.cluster, leadership);
                 older.insert(coordinator.clone()).term.end();
                 coordinator
             }
-            Entry::Vacant(vacant) => vacant.insert((self.start)(&self.cluster, led)).clone(),
+            Entry::Vacant(vacant) => vacant.insert((self.start)(&self.cluster, leadership)).clone(),
         };
-        // If leadership was lost after the lookup above, `follow` may have missed this coordinator.
+        // If leadership was lost after the lookup above, `apply_image` may have missed this coordinator.
         if self.leads(&self.cluster.image(), key, leader_epoch) {
             return Ok(coordinator);
         }
-        self.end(key, leader_epoch);
+        self.stop_coordinator(key, leader_epoch);
         Err(ErrorCode::NOT_COORDINATOR)
     }
 
     /// Submits a request to every local coordinator that is running or has a non-empty log.
-    pub(super) async fn submit_to_all(&self, request: impl Fn() -> M::Request) -> Vec<Awaited<M::Response>> {
-        let mut answers = Vec::new();
+    pub(super) async fn submit_to_all(
+        &self,
+        request: impl Fn() -> M::Request,
+    ) -> Vec<CoordinatorResponseFuture<M::Response>> {
+        let mut responses = Vec::new();
         for coordinator in self.start_existing() {
-            answers.push(coordinator.submit(request()).await);
+            responses.push(coordinator.submit(request()).await);
         }
-        answers
+        responses
     }
 
     /// Stops coordinators whose leader epoch has ended and starts those with a non-empty log. `image` must already be
     /// visible to requests. Returns false if the caller must retry because the image makes this broker leader but it
     /// has no lease yet.
-    pub(super) fn follow(&self, image: &Image) -> bool {
-        let running: Vec<_> = self.running.iter().map(|one| (*one.key(), one.term.leader_epoch)).collect();
+    pub(super) fn apply_image(&self, image: &Image) -> bool {
+        let running: Vec<_> = self.running.iter().map(|entry| (*entry.key(), entry.term.leader_epoch)).collect();
         for (key, leader_epoch) in running {
             if !self.leads(image, key, leader_epoch) {
-                self.end(key, leader_epoch);
+                self.stop_coordinator(key, leader_epoch);
             }
         }
         let Some(topic) = image.topic(self.topic) else { return true };
-        let led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader == self.cluster.node_id());
-        let start = |index| match self.led(topic, index) {
-            Ok(partition) if partition.log_end_offset() > 0 => self.on(topic, index).err(),
+        let led_partitions =
+            (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader == self.cluster.node_id());
+        let start = |index| match self.led_partition(topic, index) {
+            Ok(partition) if partition.log_end_offset() > 0 => self.for_partition(topic, index).err(),
             Ok(_) => None,
             Err(code) => Some(code),
         };
-        let refused: Vec<_> = led.filter_map(|(index, _)| start(index)).collect();
-        !refused.contains(&ErrorCode::NOT_COORDINATOR)
+        let errors: Vec<_> = led_partitions.filter_map(|(index, _)| start(index)).collect();
+        !errors.contains(&ErrorCode::NOT_COORDINATOR)
     }
 
     #[cfg(test)]
@@ -135,11 +141,11 @@ impl<M: Machine> Coordinators<M> {
     /// Whether this broker leads a partition in this epoch.
     fn leads(&self, image: &Image, (topic_id, index): (Uuid, i32), leader_epoch: i32) -> bool {
         let partition = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-        partition.is_some_and(|now| (now.leader, now.leader_epoch) == (self.cluster.node_id(), leader_epoch))
+        partition.is_some_and(|state| (state.leader, state.leader_epoch) == (self.cluster.node_id(), leader_epoch))
     }
 
     /// Stops a partition's coordinator unless it belongs to a later epoch.
-    fn end(&self, key: (Uuid, i32), leader_epoch: i32) {
+    fn stop_coordinator(&self, key: (Uuid, i32), leader_epoch: i32) {
         let ended = self.running.remove_if(&key, |_, running| running.term.leader_epoch <= leader_epoch);
         if let Some((_, coordinator)) = ended {
             coordinator.term.end();
@@ -148,18 +154,18 @@ impl<M: Machine> Coordinators<M> {
 
     /// Starts coordinators with a non-empty log, so that their timers run without any request. Returns all running
     /// coordinators.
-    pub(super) fn start_existing(&self) -> Vec<Coordinator<M>> {
+    pub(super) fn start_existing(&self) -> Vec<CoordinatorHandle<M>> {
         let Some(topic) = self.existing_topic() else { return Vec::new() };
         let exists = |index: &i32| {
             self.running.contains_key(&(topic.id, *index))
-                || self.led(&topic, *index).is_ok_and(|partition| partition.log_end_offset() > 0)
+                || self.led_partition(&topic, *index).is_ok_and(|partition| partition.log_end_offset() > 0)
         };
         // An error means a corrupt log, which is already logged. Requests for that partition get the error code.
-        let start = |index| self.on(&topic, index).ok();
+        let start = |index| self.for_partition(&topic, index).ok();
         (0..topic.partition_count()).filter(exists).filter_map(start).collect()
     }
 
-    fn led(&self, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    fn led_partition(&self, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         self.cluster.partitions().leader_by_id(topic.id, index).map_err(|code| match code {
             ErrorCode::KAFKA_STORAGE_ERROR => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             _ => ErrorCode::NOT_COORDINATOR,
@@ -168,7 +174,7 @@ impl<M: Machine> Coordinators<M> {
 }
 
 /// Unwraps the expected response variant. Any other variant is a bug and becomes `UNKNOWN_SERVER_ERROR`.
-macro_rules! expected {
+macro_rules! expect_response {
     ($answer:expr, $kind:path) => {
         match $answer {
             Ok($kind(inside)) => Ok(inside),
@@ -177,15 +183,15 @@ macro_rules! expected {
         }
     };
 }
-pub(crate) use expected;
+pub(crate) use expect_response;
 
 /// The leader of the partition that stores `id`, if there is one.
-pub(super) fn leader_of(topic: &Topic, id: &str) -> Option<i32> {
-    let leader = topic.partition(index_of(id, topic))?.leader;
+pub(super) fn leader_for_id(topic: &Topic, id: &str) -> Option<i32> {
+    let leader = topic.partition(partition_index_for_id(id, topic))?.leader;
     (leader != NO_LEADER).then_some(leader)
 }
 
 /// The index of the partition that stores a group or transactional id.
-pub(super) fn index_of(id: &str, topic: &Topic) -> i32 {
+pub(super) fn partition_index_for_id(id: &str, topic: &Topic) -> i32 {
     partition_for_id(id, topic.partition_count())
 }

@@ -12,21 +12,21 @@ use state::group::{
 use storage::TxnMarker;
 use tracing::info;
 
-use super::coordinators::{Coordinators, index_of};
-use super::door::{Awaited, InTransaction};
+use super::coordinators::{Coordinators, partition_index_for_id};
+use super::handle::{CoordinatorResponseFuture, TransactionalRequest};
 use super::loading::{LoadTimes, RecordCodec};
-use super::runtime::{self, Led};
+use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::memory::StateKind;
 use crate::partition::Partition;
 
 /// Load times of group coordinators.
-pub(crate) static GROUP_LOADS: LoadTimes = LoadTimes::new();
+pub(crate) static GROUP_LOAD_TIMES: LoadTimes = LoadTimes::new();
 
-struct GroupRecords;
+struct GroupRecordCodec;
 
-impl RecordCodec<GroupRecord> for GroupRecords {
+impl RecordCodec<GroupRecord> for GroupRecordCodec {
     fn encode(&self, record: &GroupRecord) -> Option<(Bytes, Option<Bytes>)> {
         record.encode()
     }
@@ -41,98 +41,101 @@ impl RecordCodec<GroupRecord> for GroupRecords {
 }
 
 /// The group coordinators of this broker.
-pub(crate) struct Groups {
+pub(crate) struct GroupCoordinators {
     coordinators: Coordinators<GroupCoordinator>,
 }
 
-impl Groups {
-    pub(crate) fn new(cluster: Arc<Cluster>, clock: Clock) -> Arc<Groups> {
-        let start = move |cluster: &Cluster, led: Led| {
+impl GroupCoordinators {
+    pub(crate) fn new(cluster: Arc<Cluster>, clock: Clock) -> Arc<GroupCoordinators> {
+        let start = move |cluster: &Cluster, leadership: PartitionLeadership| {
             let config = cluster.config().group.clone();
             runtime::spawn(
-                led.charged_to(cluster.memory().state.account(StateKind::Groups)),
+                leadership.charged_to(cluster.memory().state.account(StateKind::Groups)),
                 clock,
-                GroupRecords,
-                move || GroupCoordinator::new(config.clone()).with_patterns(matcher),
-                |machine, now, took| {
-                    GROUP_LOADS.took(took);
+                GroupRecordCodec,
+                move || GroupCoordinator::new(config.clone()).with_patterns(compile_topic_matcher),
+                |machine, now, load_time| {
+                    GROUP_LOAD_TIMES.record(load_time);
                     machine.on_loaded(now);
                 },
                 |event, _, _| log_rebalance(&event),
             )
         };
-        Arc::new(Groups { coordinators: Coordinators::new(cluster, OFFSETS_TOPIC, start) })
+        Arc::new(GroupCoordinators { coordinators: Coordinators::new(cluster, OFFSETS_TOPIC, start) })
     }
 
     /// Returns the broker that coordinates `group_id`. Creates the offsets topic if necessary.
     ///
     /// # Errors
     /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
-    pub(crate) async fn coordinator_of(&self, group_id: &str) -> Result<i32, ErrorCode> {
-        self.coordinators.broker_of(group_id).await
+    pub(crate) async fn coordinator_broker(&self, group_id: &str) -> Result<i32, ErrorCode> {
+        self.coordinators.coordinator_broker(group_id).await
     }
 
     /// Submits a request to the coordinator of `group_id`.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR`, or as [`Groups::coordinator_of`].
+    /// `NOT_COORDINATOR`, or as [`GroupCoordinators::coordinator_broker`].
     pub(crate) async fn submit(
         &self,
         group_id: &str,
         request: GroupRequest,
-    ) -> Result<Awaited<GroupResponse>, ErrorCode> {
+    ) -> Result<CoordinatorResponseFuture<GroupResponse>, ErrorCode> {
         let topic = self.coordinators.topic().await?;
-        Ok(self.coordinators.of(&topic, group_id)?.submit(request).await)
+        Ok(self.coordinators.for_id(&topic, group_id)?.submit(request).await)
     }
 
     /// Submits a request about `group_id` whose records are part of a transaction.
     ///
     /// # Errors
-    /// As [`Groups::submit`].
+    /// As [`GroupCoordinators::submit`].
     pub(crate) async fn submit_in_transaction(
         &self,
         group_id: &str,
-        asked: InTransaction<GroupCoordinator>,
-    ) -> Result<Awaited<GroupResponse>, ErrorCode> {
+        request: TransactionalRequest<GroupCoordinator>,
+    ) -> Result<CoordinatorResponseFuture<GroupResponse>, ErrorCode> {
         let topic = self.coordinators.topic().await?;
-        Ok(self.coordinators.of(&topic, group_id)?.submit_in_transaction(asked).await)
+        Ok(self.coordinators.for_id(&topic, group_id)?.submit_in_transaction(request).await)
     }
 
     /// Returns the locally led partition that stores `group_id`.
     ///
     /// # Errors
-    /// As [`Groups::submit`].
-    pub(crate) async fn partition_of(&self, group_id: &str) -> Result<Arc<Partition>, ErrorCode> {
+    /// As [`GroupCoordinators::submit`].
+    pub(crate) async fn partition_for(&self, group_id: &str) -> Result<Arc<Partition>, ErrorCode> {
         let topic = self.coordinators.topic().await?;
-        self.coordinators.partition_of(&topic, group_id)
+        self.coordinators.partition_for(&topic, group_id)
     }
 
     /// Returns the index of the offsets partition for `group_id`, regardless of its leader.
     ///
     /// # Errors
     /// The topic creation error.
-    pub(crate) async fn partition_index_of(&self, group_id: &str) -> Result<i32, ErrorCode> {
+    pub(crate) async fn partition_index_for(&self, group_id: &str) -> Result<i32, ErrorCode> {
         let topic = self.coordinators.topic().await?;
-        Ok(index_of(group_id, &topic))
+        Ok(partition_index_for_id(group_id, &topic))
     }
 
     /// Writes a transaction marker to partition `index` of the offsets topic. The response arrives once the marker is
     /// durable.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC_OR_PARTITION`, or as [`Groups::submit`].
+    /// `UNKNOWN_TOPIC_OR_PARTITION`, or as [`GroupCoordinators::submit`].
     pub(super) async fn submit_marker(
         &self,
         index: i32,
         marker: TxnMarker,
-    ) -> Result<Awaited<Result<(), ErrorCode>>, ErrorCode> {
+    ) -> Result<CoordinatorResponseFuture<Result<(), ErrorCode>>, ErrorCode> {
         let topic = self.coordinators.existing_topic().filter(|topic| topic.partition(index).is_some());
         let topic = topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        Ok(self.coordinators.on(&topic, index)?.submit_marker(marker).await)
+        Ok(self.coordinators.for_partition(&topic, index)?.submit_marker(marker).await)
     }
 
     /// Submits a request to every local coordinator that has state.
-    pub(crate) async fn submit_to_all(&self, request: impl Fn() -> GroupRequest) -> Vec<Awaited<GroupResponse>> {
+    pub(crate) async fn submit_to_all(
+        &self,
+        request: impl Fn() -> GroupRequest,
+    ) -> Vec<CoordinatorResponseFuture<GroupResponse>> {
         self.coordinators.submit_to_all(request).await
     }
 
@@ -144,8 +147,8 @@ impl Groups {
 
     /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
     /// Returns false if the caller must retry.
-    pub(super) fn follow(&self, image: &Image) -> bool {
-        self.coordinators.follow(image)
+    pub(super) fn apply_image(&self, image: &Image) -> bool {
+        self.coordinators.apply_image(image)
     }
 
     #[cfg(test)]
@@ -154,7 +157,7 @@ impl Groups {
     }
 
     /// Removes the committed offsets of deleted topics in the background.
-    pub(super) fn forget_topics(&self, topics: &[(String, Uuid)]) {
+    pub(super) fn spawn_offset_deletion(&self, topics: &[(String, Uuid)]) {
         for coordinator in self.coordinators.start_existing() {
             let request = GroupRequest::TopicsDeleted(topics.to_vec());
             tokio::spawn(async move { drop(coordinator.submit(request).await) });
@@ -162,7 +165,7 @@ impl Groups {
     }
 
     /// Removes the committed offsets of deleted topics and waits for every coordinator.
-    pub(crate) async fn topics_deleted(&self, topics: Vec<(String, Uuid)>) {
+    pub(crate) async fn delete_topic_offsets(&self, topics: Vec<(String, Uuid)>) {
         for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
             // As in Kafka, a coordinator that has to reload keeps the offsets until they expire. They are never
             // returned.
@@ -185,7 +188,7 @@ fn log_rebalance(event: &RebalanceEvent) {
 }
 
 /// Compiles a subscription's topic pattern.
-fn matcher(pattern: &str) -> Result<TopicMatcher, String> {
+fn compile_topic_matcher(pattern: &str) -> Result<TopicMatcher, String> {
     let pattern = Pattern::new(pattern)?;
     Ok(Box::new(move |name| pattern.matches(name)))
 }

@@ -8,31 +8,31 @@ use state::cluster::{Change, Image, changes};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::{Groups, Transactions};
+use super::{GroupCoordinators, TransactionCoordinators};
 
 /// The retry interval for coordinators that cannot start yet.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Tracks the images visible to requests until `stop` changes.
-pub(crate) async fn follow_leadership(
-    groups: Arc<Groups>,
-    transactions: Arc<Transactions>,
+pub(crate) async fn track_leadership(
+    groups: Arc<GroupCoordinators>,
+    transactions: Arc<TransactionCoordinators>,
     mut images: watch::Receiver<Arc<Image>>,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut image = Arc::clone(&images.borrow_and_update());
     loop {
         // `&` does not short-circuit, so both calls run.
-        let is_done = groups.follow(&image) & transactions.follow(&image);
+        let is_done = groups.apply_image(&image) & transactions.apply_image(&image);
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
-            () = sleep(RETRY_PAUSE), if !is_done => {}
+            () = sleep(RETRY_BACKOFF), if !is_done => {}
             _ = stop.changed() => return,
         }
         let next = Arc::clone(&images.borrow_and_update());
         let deleted = deleted_topics(&image, &next);
         if !deleted.is_empty() {
-            groups.forget_topics(&deleted);
+            groups.spawn_offset_deletion(&deleted);
         }
         image = next;
     }

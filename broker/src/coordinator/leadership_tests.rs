@@ -13,7 +13,7 @@ use crate::start::start;
 
 const GROUP: &str = "readers";
 /// A generous timeout for every wait in these tests.
-const LONG: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn commit(topic: &state::cluster::Topic) -> GroupRequest {
     let partition = CommitPartition {
@@ -33,16 +33,16 @@ fn commit(topic: &state::cluster::Topic) -> GroupRequest {
 }
 
 /// The current image with this broker fenced.
-fn without(broker: &Arc<Broker>) -> Image {
+fn image_with_broker_fenced(broker: &Arc<Broker>) -> Image {
     let mut image = Image::clone(&broker.image());
     let broker_id = broker.node_id();
-    let run = BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch };
-    image.apply(&Command::FenceBroker(run)).into_items().remove(0).unwrap();
+    let incarnation = BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch };
+    image.apply(&Command::FenceBroker(incarnation)).into_items().remove(0).unwrap();
     image
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_leads_no_more_coordinates_no_more_and_whoever_leads_again_begins_again() {
+async fn coordinator_stops_on_losing_leadership_and_restarts_on_regaining_it() {
     let dir = tempfile::tempdir().unwrap();
     let set = vec![
         format!("log.dirs={}", dir.path().display()),
@@ -52,15 +52,15 @@ async fn who_leads_no_more_coordinates_no_more_and_whoever_leads_again_begins_ag
     ];
     let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
     let running = start(source).await.unwrap();
-    let broker = running.inside();
+    let broker = running.broker();
     let topic = broker.cluster().internal_topic(OFFSETS_TOPIC).await.unwrap();
     let groups = broker.groups();
-    timeout(LONG, groups.submit(GROUP, commit(&topic)).await.unwrap()).await.unwrap().unwrap();
+    timeout(TIMEOUT, groups.submit(GROUP, commit(&topic)).await.unwrap()).await.unwrap().unwrap();
     assert_eq!(groups.running_count(), 1);
 
-    assert!(groups.follow(&without(broker)));
+    assert!(groups.apply_image(&image_with_broker_fenced(broker)));
     assert_eq!(groups.running_count(), 0);
-    assert!(groups.follow(&broker.image()));
+    assert!(groups.apply_image(&broker.image()));
     assert_eq!(groups.running_count(), 1, "its log has records, so it runs before anybody asks");
     running.stop().await.unwrap();
 }

@@ -14,7 +14,7 @@ use crate::error::PartitionError;
 use crate::partition::Partition;
 
 /// The size of each log read.
-const LOAD_BYTES: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 /// The limit on a batch's uncompressed size, far above what a coordinator writes.
 pub(super) const RECORDS_MAX_BYTES: usize = 64 << 20;
 
@@ -31,7 +31,7 @@ impl LoadTimes {
         LoadTimes { count: AtomicU64::new(0), sum_us: AtomicU64::new(0), max_us: AtomicU64::new(0) }
     }
 
-    pub(super) fn took(&self, time: Duration) {
+    pub(super) fn record(&self, time: Duration) {
         let us = time.as_micros() as u64;
         self.count.fetch_add(1, Ordering::Relaxed);
         self.sum_us.fetch_add(us, Ordering::Relaxed);
@@ -68,7 +68,7 @@ const SLOW_LOAD_MS: u64 = 100;
 
 /// Record counts of one load.
 #[derive(Default)]
-struct Loaded {
+struct LoadCounts {
     applied: u64,
     skipped: u64,
 }
@@ -84,20 +84,20 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
 ) -> Result<(), PartitionError> {
     let started = Instant::now();
     let mut offset = partition.log_start_offset();
-    let mut loaded = Loaded::default();
+    let mut counts = LoadCounts::default();
     while offset < partition.log_end_offset() {
-        let read = partition.read_all(offset, LOAD_BYTES).await?;
+        let read = partition.read_uncommitted(offset, READ_BYTES).await?;
         let before = offset;
         for chunk in read.chunks() {
             for batch in records::batches(chunk) {
-                let damaged = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
-                let batch = batch.map_err(|error| damaged(error.to_string()))?;
+                let corrupt = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
+                let batch = batch.map_err(|error| corrupt(error.to_string()))?;
                 // Verify the checksum here: unlike fetched data, no client checks it later.
                 if !batch.is_crc_valid() {
-                    return Err(damaged("checksum mismatch".to_owned()));
+                    return Err(corrupt("checksum mismatch".to_owned()));
                 }
                 offset = batch.next_offset();
-                take(&batch, codec, machine, &mut loaded);
+                apply_batch(&batch, codec, machine, &mut counts);
             }
         }
         if offset == before {
@@ -105,7 +105,7 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
         }
         tokio::task::yield_now().await;
     }
-    let Loaded { applied, skipped } = loaded;
+    let LoadCounts { applied, skipped } = counts;
     let ms = started.elapsed().as_millis() as u64;
     // A broker loads up to a hundred of these at startup, so only the unusual ones are worth a line.
     if skipped > 0 || ms >= SLOW_LOAD_MS {
@@ -116,7 +116,12 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
     Ok(())
 }
 
-fn take<M: Machine, C: RecordCodec<M::Record>>(batch: &Batch<'_>, codec: &C, machine: &mut M, loaded: &mut Loaded) {
+fn apply_batch<M: Machine, C: RecordCodec<M::Record>>(
+    batch: &Batch<'_>,
+    codec: &C,
+    machine: &mut M,
+    counts: &mut LoadCounts,
+) {
     if batch.is_control() {
         let marker = batch.end_txn_marker();
         if let Some(end) = marker.and_then(|marker| codec.transaction_end(batch.producer_id(), marker.committed)) {
@@ -126,16 +131,16 @@ fn take<M: Machine, C: RecordCodec<M::Record>>(batch: &Batch<'_>, codec: &C, mac
     }
     let producer = batch.is_transactional().then(|| (batch.producer_id(), batch.producer_epoch()));
     let Ok(set) = batch.records(RECORDS_MAX_BYTES) else {
-        loaded.skipped += 1;
+        counts.skipped += 1;
         return;
     };
     for record in set.iter() {
         match record.ok().and_then(|record| codec.decode(record.key?, record.value, producer)) {
             Some(record) => {
                 machine.apply(&record);
-                loaded.applied += 1;
+                counts.applied += 1;
             }
-            None => loaded.skipped += 1,
+            None => counts.skipped += 1,
         }
     }
 }

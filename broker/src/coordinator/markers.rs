@@ -11,28 +11,28 @@ use storage::TxnMarker;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::admission::each_partition;
-use super::elsewhere;
-use super::transaction::Transactions;
-use crate::error::{AppendRefusal, append_failure};
-use crate::partition::{Durable, append_markers};
+use super::remote;
+use super::transaction::TransactionCoordinators;
+use super::verification::each_partition;
+use crate::error::{AppendRejection, append_failure};
+use crate::partition::{DurabilityResult, append_markers};
 
 /// How long to wait for a marker to commit; the caller retries. After a longer wait, a remote caller would close the
 /// connection and fail all other requests on it.
-const PATIENCE: Duration = Duration::from_secs(15);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The topic, partition and result of one marker.
-type Told = (String, i32, MarkerResult);
+type PartitionMarkerResult = (String, i32, MarkerResult);
 
-impl Transactions {
+impl TransactionCoordinators {
     /// Writes a marker to each partition, local or remote. A partition missing from the result may not have received
     /// it.
-    pub(super) async fn tell_partitions(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<Told> {
+    pub(super) async fn send_markers(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<PartitionMarkerResult> {
         let image = self.cluster.image();
-        let (mut told, mut by_leader) = (Vec::new(), BTreeMap::<i32, Partitions>::new());
+        let (mut results, mut by_leader) = (Vec::new(), BTreeMap::<i32, Partitions>::new());
         for (topic, index) in each_partition(partitions) {
             match image.topic(topic).and_then(|topic| topic.partition(index)).map(|partition| partition.leader) {
-                None => told.push((topic.to_owned(), index, MarkerResult::PartitionDeleted)),
+                None => results.push((topic.to_owned(), index, MarkerResult::PartitionDeleted)),
                 // Retried once the partition has a leader.
                 Some(NO_LEADER) => {}
                 Some(leader) => {
@@ -40,12 +40,12 @@ impl Transactions {
                 }
             }
         }
-        let here = by_leader.remove(&self.cluster.node_id()).unwrap_or_default();
+        let local = by_leader.remove(&self.cluster.node_id()).unwrap_or_default();
         let send = |(leader, partitions)| {
-            tokio::spawn(elsewhere::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))
+            tokio::spawn(remote::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))
         };
-        let elsewhere: Vec<_> = by_leader.into_iter().map(send).collect();
-        told.extend(self.write_markers(marker, &here).await.into_iter().map(|(topic, index, code)| {
+        let remote_sends: Vec<_> = by_leader.into_iter().map(send).collect();
+        results.extend(self.write_local_markers(marker, &local).await.into_iter().map(|(topic, index, code)| {
             let result = match code {
                 // This came from the current local metadata, so the partition is really gone.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
@@ -53,37 +53,38 @@ impl Transactions {
             };
             (topic, index, result)
         }));
-        for answer in elsewhere {
+        for response in remote_sends {
             // The panic hook has already reported any panic.
-            let written = answer.await.unwrap_or_default();
-            told.extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));
+            let written = response.await.unwrap_or_default();
+            results
+                .extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));
         }
-        told
+        results
     }
 
     /// Writes a marker to locally led partitions and waits until the written markers are durable.
     ///
     /// Returns an error code per partition: `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist, and `REQUEST_TIMED_OUT`
     /// for all partitions if any of them cannot commit.
-    pub(crate) async fn write_markers(
+    pub(crate) async fn write_local_markers(
         &self,
         marker: TxnMarker,
         partitions: &Partitions,
     ) -> Vec<(String, i32, ErrorCode)> {
-        timeout(PATIENCE, self.write_and_wait(marker, partitions)).await.unwrap_or_else(|_| {
-            let late = |(topic, index): (&str, i32)| (topic.to_owned(), index, ErrorCode::REQUEST_TIMED_OUT);
-            each_partition(partitions).map(late).collect()
+        timeout(COMMIT_TIMEOUT, self.write_and_wait(marker, partitions)).await.unwrap_or_else(|_| {
+            let timed_out = |(topic, index): (&str, i32)| (topic.to_owned(), index, ErrorCode::REQUEST_TIMED_OUT);
+            each_partition(partitions).map(timed_out).collect()
         })
     }
 
     async fn write_and_wait(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<(String, i32, ErrorCode)> {
         let mut outcomes = BTreeMap::new();
-        let (mut logs, mut places, mut of_groups) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut logs, mut topic_partitions, mut group_markers) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, index) in each_partition(partitions).map(|(topic, index)| (topic.to_owned(), index)) {
             if topic == OFFSETS_TOPIC {
                 // The group coordinator is the log's only writer, and offsets take effect when it applies the marker.
                 match self.groups.submit_marker(index, marker).await {
-                    Ok(answer) => of_groups.push((index, answer)),
+                    Ok(response) => group_markers.push((index, response)),
                     Err(code) => drop(outcomes.insert((topic, index), code)),
                 }
                 continue;
@@ -91,21 +92,21 @@ impl Transactions {
             match self.cluster.partitions().leader_by_name(&topic, index) {
                 Ok(partition) => {
                     logs.push(partition);
-                    places.push((topic, index));
+                    topic_partitions.push((topic, index));
                 }
                 Err(code) => drop(outcomes.insert((topic, index), code)),
             }
         }
         let written = append_markers(logs.clone(), marker).await;
-        for ((place, partition), marked) in places.into_iter().zip(&logs).zip(written) {
-            let code = match marked {
-                Ok(durable) => durability(durable).await,
-                Err(error) => append_failure(partition, &AppendRefusal::Log(error)).code,
+        for ((topic_partition, partition), appended) in topic_partitions.into_iter().zip(&logs).zip(written) {
+            let code = match appended {
+                Ok(durable) => await_commit(durable).await,
+                Err(error) => append_failure(partition, &AppendRejection::Log(error)).code,
             };
-            outcomes.insert(place, code);
+            outcomes.insert(topic_partition, code);
         }
-        for (index, answer) in of_groups {
-            let code = match answer.await {
+        for (index, response) in group_markers {
+            let code = match response.await {
                 Ok(Ok(())) => ErrorCode::NONE,
                 Ok(Err(code)) | Err(code) => code,
             };
@@ -115,7 +116,7 @@ impl Transactions {
     }
 }
 
-async fn durability(durable: oneshot::Receiver<Durable>) -> ErrorCode {
+async fn await_commit(durable: oneshot::Receiver<DurabilityResult>) -> ErrorCode {
     match durable.await {
         Ok(Ok(())) => ErrorCode::NONE,
         Ok(Err(code)) => code,

@@ -1,30 +1,30 @@
 //! Runs the coordinator state machines of the `state` crate on partitions of internal topics.
 //!
-//! `runtime.rs` drives a state machine and `door.rs` provides its handles. `coordinators.rs` starts and stops
+//! `runtime.rs` drives a state machine and `handle.rs` provides its handles. `coordinators.rs` starts and stops
 //! coordinators as leadership changes. The rest of the broker uses `group.rs` and `transaction.rs`.
 
-mod admission;
-#[cfg(test)]
-mod admission_tests;
 mod coordinators;
-mod door;
-mod elsewhere;
 mod group;
+mod handle;
 mod leadership;
 #[cfg(test)]
 mod leadership_tests;
 mod loading;
-mod log_time;
 mod markers;
+mod pausable_clock;
+mod remote;
 mod runtime;
 mod transaction;
 #[cfg(test)]
 mod transactional_tests;
+mod verification;
+#[cfg(test)]
+mod verification_tests;
 
-pub(crate) use admission::{PartitionCodes, Understanding, Writer, each_partition};
-pub(crate) use coordinators::expected;
-pub(crate) use door::{Awaited, InTransaction};
-pub(crate) use group::{GROUP_LOADS, Groups};
-pub(crate) use leadership::follow_leadership;
+pub(crate) use coordinators::expect_response;
+pub(crate) use group::{GROUP_LOAD_TIMES, GroupCoordinators};
+pub(crate) use handle::{CoordinatorResponseFuture, TransactionalRequest};
+pub(crate) use leadership::track_leadership;
 pub(crate) use loading::LoadTimes;
-pub(crate) use transaction::{TRANSACTION_LOADS, Transactions};
+pub(crate) use transaction::{TRANSACTION_LOAD_TIMES, TransactionCoordinators};
+pub(crate) use verification::{PartitionCodes, TxnProducer, TxnSupport, each_partition};

@@ -16,13 +16,13 @@ use storage::{AppendError, TransactionCheck, TxnMarker, Verification, Verificati
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
 
-use super::door::{Coordinator, InTransaction, Performing, Submission, Term, WeakCoordinator};
+use super::handle::{CoordinatorHandle, EffectGuard, Submission, Term, TransactionalRequest, WeakCoordinatorHandle};
 use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
-use super::log_time::LogTime;
-use crate::clock::{Age, Clock};
-use crate::error::{AppendRefusal, PartitionError, append_failure};
+use super::pausable_clock::PausableClock;
+use crate::clock::{Clock, ExpiryClock};
+use crate::error::{AppendRejection, PartitionError, append_failure};
 use crate::memory::StateAccount;
-use crate::partition::{Durable, Partition};
+use crate::partition::{DurabilityResult, Partition};
 
 /// The capacity of a coordinator's queue. Further requests wait in their connections.
 const QUEUE_MAX: usize = 256;
@@ -31,44 +31,44 @@ const BATCH_MAX: usize = 64;
 /// The size of buffered records that triggers an append.
 const BATCH_BYTES: usize = 256 * 1024;
 /// An upper bound on a record's overhead beyond its key and value.
-const FRAME_BYTES: usize = 32;
+const RECORD_OVERHEAD_BYTES: usize = 32;
 /// An upper bound on the size of a batch header.
-const HEADER_BYTES: usize = 128;
+const BATCH_HEADER_BYTES: usize = 128;
 /// The backoff before reloading after a read or write failure.
-const RELOAD_PAUSE: Duration = Duration::from_secs(1);
+const RELOAD_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A coordinator's partition and the epoch in which this broker leads it.
-pub(crate) struct Led {
+pub(crate) struct PartitionLeadership {
     pub(crate) partition: Arc<Partition>,
     pub(crate) leader_epoch: i32,
-    /// Where the machine's state is charged. Without one it has no limit.
+    /// The memory budget account that the state machine's heap usage counts against. `None` means no memory limit.
     account: Option<StateAccount>,
 }
 
-impl Led {
-    /// Uses the partition's current leader epoch.
-    pub(crate) fn now(partition: Arc<Partition>) -> Led {
-        Led { leader_epoch: partition.leader_epoch(), partition, account: None }
+impl PartitionLeadership {
+    /// Pairs the partition with its current leader epoch.
+    pub(crate) fn current(partition: Arc<Partition>) -> PartitionLeadership {
+        PartitionLeadership { leader_epoch: partition.leader_epoch(), partition, account: None }
     }
 
-    pub(crate) fn charged_to(self, account: StateAccount) -> Led {
-        Led { account: Some(account), ..self }
+    pub(crate) fn charged_to(self, account: StateAccount) -> PartitionLeadership {
+        PartitionLeadership { account: Some(account), ..self }
     }
 }
 
-/// Starts a coordinator backed by the partition's log. It stops when every [`Coordinator`] is dropped, the leader
+/// Starts a coordinator backed by the partition's log. It stops when every [`CoordinatorHandle`] is dropped, the leader
 /// epoch ends, or the log is closed.
 ///
-/// `make` creates an empty state machine. `loaded` is called with the load time after the log is replayed. `perform`
+/// `new_machine` creates an empty state machine. `on_loaded` is called with the load time after the log is replayed. `perform`
 /// starts an effect without waiting for it.
 pub(crate) fn spawn<M, C>(
-    led: Led,
+    leadership: PartitionLeadership,
     clock: Clock,
     codec: C,
-    make: impl Fn() -> M + Send + 'static,
-    loaded: impl Fn(&mut M, state::machine::Now, Duration) + Send + 'static,
-    perform: impl Fn(M::Effect, &WeakCoordinator<M>, Performing) + Send + Sync + 'static,
-) -> Coordinator<M>
+    new_machine: impl Fn() -> M + Send + 'static,
+    on_loaded: impl Fn(&mut M, state::machine::Now, Duration) + Send + 'static,
+    perform: impl Fn(M::Effect, &WeakCoordinatorHandle<M>, EffectGuard) + Send + Sync + 'static,
+) -> CoordinatorHandle<M>
 where
     M: Machine + Send + 'static,
     M::Request: Send,
@@ -78,42 +78,42 @@ where
     C: RecordCodec<M::Record>,
 {
     let (requests, mut queue) = mpsc::channel(QUEUE_MAX);
-    let coordinator = Coordinator { requests, term: Term::new(led.leader_epoch) };
-    let (door, term) = (coordinator.downgrade(), Arc::clone(&coordinator.term));
-    let term_of_work = Arc::clone(&term);
+    let coordinator = CoordinatorHandle { requests, term: Term::new(leadership.leader_epoch) };
+    let (weak_handle, term) = (coordinator.downgrade(), Arc::clone(&coordinator.term));
+    let work_term = Arc::clone(&term);
     tokio::spawn(async move {
         let requests = &mut queue;
         let work = async move {
             loop {
-                let mut machine = make();
-                let begun = tokio::time::Instant::now();
-                if let Err(error) = load(&led.partition, &codec, &mut machine).await {
+                let mut machine = new_machine();
+                let started = tokio::time::Instant::now();
+                if let Err(error) = load(&leadership.partition, &codec, &mut machine).await {
                     if matches!(error, PartitionError::Closed) {
                         // The topic was deleted or the broker is stopping, so the log will not reopen.
                         return;
                     }
-                    error!(partition = %led.partition, %error, "coordinator failed to load its log; retrying");
+                    error!(partition = %leadership.partition, %error, "coordinator failed to load its log; retrying");
                     // Fail queued requests now instead of letting their clients time out.
                     while requests.try_recv().is_ok() {}
                     if requests.is_closed() {
                         return;
                     }
-                    tokio::time::sleep(RELOAD_PAUSE).await;
+                    tokio::time::sleep(RELOAD_BACKOFF).await;
                     continue;
                 }
-                loaded(&mut machine, clock.now(), begun.elapsed());
-                let (held, mut performed) = mpsc::channel(1);
-                let performing = Performing { _held: held };
-                let perform = |effect| perform(effect, &door, performing.clone());
-                match Shell::new((&led, &term_of_work), &clock, &codec, machine, &perform).run(requests).await {
-                    Ended::AppendFailed(error) => {
-                        warn!(partition = %led.partition, %error, "coordinator append failed; reloading");
-                        drop(performing);
+                on_loaded(&mut machine, clock.now(), started.elapsed());
+                let (guard_tx, mut guards_dropped) = mpsc::channel(1);
+                let effect_guard = EffectGuard { _sender: guard_tx };
+                let perform = |effect| perform(effect, &weak_handle, effect_guard.clone());
+                match Driver::new((&leadership, &work_term), &clock, &codec, machine, &perform).run(requests).await {
+                    StopReason::AppendFailed(error) => {
+                        warn!(partition = %leadership.partition, %error, "coordinator append failed; reloading");
+                        drop(effect_guard);
                         // Nothing is sent on this channel; `recv` returns when the last guard is dropped.
-                        performed.recv().await;
-                        tokio::time::sleep(RELOAD_PAUSE).await;
+                        guards_dropped.recv().await;
+                        tokio::time::sleep(RELOAD_BACKOFF).await;
                     }
-                    Ended::Stopped | Ended::Deposed => return,
+                    StopReason::Stopped | StopReason::LeadershipLost => return,
                 }
             }
         };
@@ -130,129 +130,141 @@ where
 }
 
 /// Why a state machine stopped running.
-enum Ended {
+enum StopReason {
     Stopped,
     /// Carries the cause, for logging.
     AppendFailed(String),
     /// The partition has another leader or a new leader epoch.
-    Deposed,
+    LeadershipLost,
 }
 
-impl Ended {
+impl StopReason {
     /// Classifies a rejected append.
-    fn by_refusal(error: &AppendError) -> Ended {
+    fn from_append_error(error: &AppendError) -> StopReason {
         match error {
-            AppendError::Closed => Ended::Stopped,
-            AppendError::NotLeader => Ended::Deposed,
-            _ => Ended::AppendFailed(error.to_string()),
+            AppendError::Closed => StopReason::Stopped,
+            AppendError::NotLeader => StopReason::LeadershipLost,
+            _ => StopReason::AppendFailed(error.to_string()),
         }
     }
 
     /// Classifies an append that was accepted but not committed.
-    fn by_loss(durable: &Result<Durable, oneshot::error::RecvError>) -> Ended {
+    fn from_commit_failure(durable: &Result<DurabilityResult, oneshot::error::RecvError>) -> StopReason {
         match durable {
-            Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => Ended::Deposed,
-            Ok(Err(code)) => Ended::AppendFailed(code.to_string()),
-            _ => Ended::AppendFailed("the append was abandoned".to_owned()),
+            Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => {
+                StopReason::LeadershipLost
+            }
+            Ok(Err(code)) => StopReason::AppendFailed(code.to_string()),
+            _ => StopReason::AppendFailed("the append was abandoned".to_owned()),
         }
     }
 }
 
 /// `Ok` while the state machine can continue.
-type GoesOn = Result<(), Ended>;
+type StepResult = Result<(), StopReason>;
 
 /// The replies and effects waiting for one append to become durable.
-struct Committing<M: Machine> {
-    durable: oneshot::Receiver<Durable>,
+struct PendingCommit<M: Machine> {
+    durable: oneshot::Receiver<DurabilityResult>,
     replies: Vec<(oneshot::Sender<M::Response>, M::Response)>,
     effects: Vec<M::Effect>,
     /// The requester to notify if this append wrote a marker.
     marker: Option<oneshot::Sender<Result<(), ErrorCode>>>,
 }
 
-struct Shell<'a, M: Machine, C> {
+struct Driver<'a, M: Machine, C> {
     partition: &'a Arc<Partition>,
     leader_epoch: i32,
     account: Option<&'a StateAccount>,
     term: &'a Arc<Term>,
     clock: &'a Clock,
-    time: LogTime,
-    age: Age,
+    machine_clock: PausableClock,
+    age: ExpiryClock,
     codec: &'a C,
     machine: M,
     perform: &'a (dyn Fn(M::Effect) + Send + Sync),
     /// The response channel of each request that the state machine has not answered yet.
-    waiting: HashMap<ReplyTo, oneshot::Sender<M::Response>>,
+    reply_senders: HashMap<ReplyTo, oneshot::Sender<M::Response>>,
     next_reply_to: u64,
-    committing: VecDeque<Committing<M>>,
+    pending_commits: VecDeque<PendingCommit<M>>,
     /// Records that are applied but not yet appended.
     records: Vec<(Bytes, Option<Bytes>)>,
     /// The size of `records`, including per-record overhead.
     record_bytes: usize,
     /// The index in `records` at which the last state machine call's output starts.
-    last_call: usize,
+    last_output_start: usize,
     /// The transaction that `records` belong to.
     transaction: Option<(VerificationRequest, TransactionCheck)>,
     replies: Vec<Reply<M::Response>>,
     effects: Vec<M::Effect>,
 }
 
-impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
+impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
     fn new(
-        (led, term): (&'a Led, &'a Arc<Term>),
+        (leadership, term): (&'a PartitionLeadership, &'a Arc<Term>),
         clock: &'a Clock,
         codec: &'a C,
         machine: M,
         perform: &'a (dyn Fn(M::Effect) + Send + Sync),
     ) -> Self {
-        let mut shell = Shell {
-            partition: &led.partition,
-            leader_epoch: led.leader_epoch,
-            account: led.account.as_ref(),
+        let mut driver = Driver {
+            partition: &leadership.partition,
+            leader_epoch: leadership.leader_epoch,
+            account: leadership.account.as_ref(),
             term,
             clock,
-            time: LogTime::default(),
-            age: Age::new(clock),
+            machine_clock: PausableClock::default(),
+            age: ExpiryClock::new(clock),
             codec,
             machine,
             perform,
-            waiting: HashMap::new(),
+            reply_senders: HashMap::new(),
             next_reply_to: 0,
-            committing: VecDeque::new(),
+            pending_commits: VecDeque::new(),
             records: Vec::new(),
             record_bytes: 0,
-            last_call: 0,
+            last_output_start: 0,
             transaction: None,
             replies: Vec::new(),
             effects: Vec::new(),
         };
-        shell.report_footprint();
+        driver.report_footprint();
         // Hold replies until the loaded log is committed, because its tail could still be lost.
-        if let Some(durable) = led.partition.until_committed(led.leader_epoch) {
-            shell.time.appended(clock.now());
-            shell.committing.push_back(Committing { durable, replies: Vec::new(), effects: Vec::new(), marker: None });
+        if let Some(durable) = leadership.partition.until_committed(leadership.leader_epoch) {
+            driver.machine_clock.on_append(clock.now());
+            driver.pending_commits.push_back(PendingCommit {
+                durable,
+                replies: Vec::new(),
+                effects: Vec::new(),
+                marker: None,
+            });
         }
-        shell
+        driver
     }
 
-    async fn run(mut self, queue: &mut mpsc::Receiver<Submission<M>>) -> Ended {
+    async fn run(mut self, queue: &mut mpsc::Receiver<Submission<M>>) -> StopReason {
         let mut received = Vec::with_capacity(BATCH_MAX);
         loop {
-            if let Err(ended) = self.step(queue, &mut received).await {
-                return ended;
+            if let Err(reason) = self.step(queue, &mut received).await {
+                return reason;
             }
         }
     }
 
     /// Handles the next commit, requests or deadline, and appends the resulting records.
-    async fn step(&mut self, queue: &mut mpsc::Receiver<Submission<M>>, received: &mut Vec<Submission<M>>) -> GoesOn {
+    async fn step(
+        &mut self,
+        queue: &mut mpsc::Receiver<Submission<M>>,
+        received: &mut Vec<Submission<M>>,
+    ) -> StepResult {
         let now = self.clock.now();
-        let deadline_ms = self.machine.next_deadline_ms().and_then(|at_ms| self.time.clock_ms(at_ms, now));
+        let deadline_ms =
+            self.machine.next_deadline_ms().and_then(|at_ms| self.machine_clock.broker_time_ms(at_ms, now));
         tokio::select! {
-            durable = next_durable(&mut self.committing) => self.committed(durable)?,
+            durable = next_durable(&mut self.pending_commits) => self.on_commit(durable)?,
             count = queue.recv_many(received, BATCH_MAX) => {
                 if count == 0 {
-                    return Err(Ended::Stopped);
+                    return Err(StopReason::Stopped);
                 }
                 for submission in received.drain(..) {
                     self.receive(submission).await?;
@@ -260,23 +272,23 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             }
             () = sleep_until(self.clock, deadline_ms) => {
                 let now = self.age.at(self.clock.now());
-                let output = self.machine.expire(self.time.at(now));
-                self.take(output);
+                let output = self.machine.expire(self.machine_clock.machine_time(now));
+                self.apply_output(output);
             }
         }
         self.append().await
     }
 
-    async fn receive(&mut self, submission: Submission<M>) -> GoesOn {
+    async fn receive(&mut self, submission: Submission<M>) -> StepResult {
         match submission {
             Submission::Request(request, sender) => {
                 self.handle(request, sender);
                 if self.record_bytes > BATCH_BYTES { self.append().await } else { Ok(()) }
             }
             // Append the buffered records first to preserve log order.
-            Submission::InTransaction(asked, sender) => {
+            Submission::Transactional(request, sender) => {
                 self.append().await?;
-                self.in_transaction(*asked, sender).await
+                self.handle_transactional(*request, sender).await
             }
             Submission::Marker(marker, sender) => {
                 self.append().await?;
@@ -286,21 +298,29 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
     }
 
     /// The coordinator is the log's only writer, so the verification result still holds at append time.
-    async fn in_transaction(&mut self, asked: InTransaction<M>, sender: oneshot::Sender<M::Response>) -> GoesOn {
-        let InTransaction { request, applicant, check, refused } = asked;
-        let admitted = match (self.partition.begin_verification(applicant).await, check) {
+    async fn handle_transactional(
+        &mut self,
+        request: TransactionalRequest<M>,
+        sender: oneshot::Sender<M::Response>,
+    ) -> StepResult {
+        let TransactionalRequest { request, applicant, check, on_rejected } = request;
+        let verified = match (self.partition.begin_verification(applicant).await, check) {
             (Ok(Verification::Ongoing), _) => Ok(TransactionCheck::Ongoing),
             (Ok(Verification::Needed(_)), TransactionCheck::Off) => Ok(TransactionCheck::Off),
-            (Ok(Verification::Needed(now)), TransactionCheck::Verified(then)) if now == then => Ok(check),
+            (Ok(Verification::Needed(current_guard)), TransactionCheck::Verified(verified_guard))
+                if current_guard == verified_guard =>
+            {
+                Ok(check)
+            }
             // A marker was written since verification. With an epoch per transaction, it ended the previous
             // transaction while this one was being verified. A stale request gets an epoch error when it retries.
             (Ok(Verification::Needed(_)), TransactionCheck::Verified(_)) if applicant.supports_epoch_bump => {
                 Err(ErrorCode::CONCURRENT_TRANSACTIONS)
             }
             (Ok(Verification::Needed(_)), _) => Err(ErrorCode::INVALID_TXN_STATE),
-            (Err(error), _) => Err(self.code(error)),
+            (Err(error), _) => Err(self.error_code(error)),
         };
-        match admitted {
+        match verified {
             Ok(check) => {
                 self.transaction = Some((applicant, check));
                 self.handle(request, sender);
@@ -310,19 +330,19 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
             }
             Err(code) => {
                 // The requester may be gone.
-                let _ = sender.send(refused(code));
+                let _ = sender.send(on_rejected(code));
                 Ok(())
             }
         }
     }
 
-    async fn marker(&mut self, marker: TxnMarker, sender: oneshot::Sender<Result<(), ErrorCode>>) -> GoesOn {
+    async fn marker(&mut self, marker: TxnMarker, sender: oneshot::Sender<Result<(), ErrorCode>>) -> StepResult {
         if let Err(code) = self.partition.check_acks_all() {
             // The marker cannot be committed now; the transaction coordinator retries.
             let _ = sender.send(Err(code));
             return Ok(());
         }
-        let begun = self.clock.now();
+        let started = self.clock.now();
         match self.partition.append_marker(marker, self.leader_epoch).await {
             Ok(durable) => {
                 if let Some(record) = self.codec.transaction_end(marker.producer_id, marker.committed) {
@@ -330,44 +350,49 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
                     self.report_footprint();
                 }
                 let marker = Some(sender);
-                self.time.appended(begun);
-                self.committing.push_back(Committing { durable, replies: Vec::new(), effects: Vec::new(), marker });
+                self.machine_clock.on_append(started);
+                self.pending_commits.push_back(PendingCommit {
+                    durable,
+                    replies: Vec::new(),
+                    effects: Vec::new(),
+                    marker,
+                });
                 Ok(())
             }
             Err(error @ (AppendError::Storage(_) | AppendError::Closed | AppendError::NotLeader)) => {
-                Err(self.ends(Ended::by_refusal(&error)))
+                Err(self.end_term_if_leadership_lost(StopReason::from_append_error(&error)))
             }
             Err(error) => {
-                let _ = sender.send(Err(self.code(error)));
+                let _ = sender.send(Err(self.error_code(error)));
                 Ok(())
             }
         }
     }
 
-    /// Ends the term, if deposed, before pending responses are dropped, so that they fail with the right error code.
-    fn ends(&self, ended: Ended) -> Ended {
-        if matches!(ended, Ended::Deposed) {
+    /// If leadership was lost, ends the term before pending responses are dropped, so they fail with `NOT_COORDINATOR`.
+    fn end_term_if_leadership_lost(&self, reason: StopReason) -> StopReason {
+        if matches!(reason, StopReason::LeadershipLost) {
             self.term.end();
         }
-        ended
+        reason
     }
 
-    fn code(&self, error: AppendError) -> ErrorCode {
-        append_failure(self.partition, &AppendRefusal::Log(error)).code
+    fn error_code(&self, error: AppendError) -> ErrorCode {
+        append_failure(self.partition, &AppendRejection::Log(error)).code
     }
 
     fn handle(&mut self, request: M::Request, sender: oneshot::Sender<M::Response>) {
         let from = ReplyTo(self.next_reply_to);
         self.next_reply_to += 1;
-        self.waiting.insert(from, sender);
+        self.reply_senders.insert(from, sender);
         if let Some(account) = self.account {
             self.machine.set_headroom(account.headroom());
         }
-        let output = self.machine.handle(self.time.at(self.clock.now()), from, request);
+        let output = self.machine.handle(self.machine_clock.machine_time(self.clock.now()), from, request);
         if let Some(account) = self.account.filter(|_| self.machine.take_memory_rejection()) {
-            account.log_refusal();
+            account.log_rejection();
         }
-        self.take(output);
+        self.apply_output(output);
     }
 
     fn report_footprint(&self) {
@@ -376,8 +401,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
         }
     }
 
-    fn take(&mut self, output: Output<M>) {
-        self.last_call = self.records.len();
+    fn apply_output(&mut self, output: Output<M>) {
+        self.last_output_start = self.records.len();
         for record in &output.records {
             self.machine.apply(record);
             let Some((key, value)) = self.codec.encode(record) else { continue };
@@ -390,32 +415,38 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
     }
 
     /// Appends the buffered records, and sends or defers each reply.
-    async fn append(&mut self) -> GoesOn {
+    async fn append(&mut self) -> StepResult {
         let effects = std::mem::take(&mut self.effects);
         let mut parked = Vec::new();
         for reply in std::mem::take(&mut self.replies) {
-            let Some(sender) = self.waiting.remove(&reply.to) else { continue };
+            let Some(sender) = self.reply_senders.remove(&reply.to) else { continue };
             match reply.when {
                 SendWhen::Now => drop(sender.send(reply.response)),
                 SendWhen::Committed => parked.push((sender, reply.response)),
             }
         }
         if !self.records.is_empty() {
-            for records in self.batches() {
+            for records in self.take_batches() {
                 let batch = self.batch(&records);
                 let check = self.transaction.map_or(TransactionCheck::Ongoing, |(_, check)| check);
-                let begun = self.clock.now();
+                let started = self.clock.now();
                 let appended = self.partition.append_internal(batch, check, self.leader_epoch).await;
-                let durable = appended.map_err(|error| self.ends(Ended::by_refusal(&error)))?;
-                self.time.appended(begun);
+                let durable = appended
+                    .map_err(|error| self.end_term_if_leadership_lost(StopReason::from_append_error(&error)))?;
+                self.machine_clock.on_append(started);
                 let nothing = (Vec::new(), Vec::new());
-                self.committing.push_back(Committing { durable, replies: nothing.0, effects: nothing.1, marker: None });
+                self.pending_commits.push_back(PendingCommit {
+                    durable,
+                    replies: nothing.0,
+                    effects: nothing.1,
+                    marker: None,
+                });
             }
             // Replies and effects wait for the last batch.
-            if let Some(last) = self.committing.back_mut() {
+            if let Some(last) = self.pending_commits.back_mut() {
                 (last.replies, last.effects) = (parked, effects);
             }
-        } else if let Some(last) = self.committing.back_mut() {
+        } else if let Some(last) = self.pending_commits.back_mut() {
             last.replies.extend(parked);
             last.effects.extend(effects);
         } else {
@@ -426,16 +457,17 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
 
     /// Returns the buffered records as one batch if they fit. Otherwise the last call's records get their own batch,
     /// which is split further if still too large. Records that must be atomic are never that large.
-    fn batches(&mut self) -> Vec<Vec<(Bytes, Option<Bytes>)>> {
+    fn take_batches(&mut self) -> Vec<Vec<(Bytes, Option<Bytes>)>> {
         let mut earlier = std::mem::take(&mut self.records);
-        let (bytes, last_call) = (std::mem::take(&mut self.record_bytes), std::mem::take(&mut self.last_call));
+        let (bytes, last_output_start) =
+            (std::mem::take(&mut self.record_bytes), std::mem::take(&mut self.last_output_start));
         let segment_bytes = usize::try_from(self.partition.log().config().segment_bytes).unwrap_or(usize::MAX);
         // Batches must also stay within the size limit applied at load time.
-        let limit = segment_bytes.min(RECORDS_MAX_BYTES / 2).saturating_sub(HEADER_BYTES);
+        let limit = segment_bytes.min(RECORDS_MAX_BYTES / 2).saturating_sub(BATCH_HEADER_BYTES);
         if bytes <= limit {
             return vec![earlier];
         }
-        let last = earlier.split_off(last_call);
+        let last = earlier.split_off(last_output_start);
         let mut batches = Vec::new();
         for records in [earlier, last] {
             let (mut batch, mut batch_bytes) = (Vec::new(), 0);
@@ -474,11 +506,11 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
     }
 
     /// Handles the completion of the oldest pending append.
-    fn committed(&mut self, durable: Result<Durable, oneshot::error::RecvError>) -> GoesOn {
-        let Some(done) = self.committing.pop_front() else { return Ok(()) };
-        self.time.flushed(self.clock.now(), !self.committing.is_empty());
+    fn on_commit(&mut self, durable: Result<DurabilityResult, oneshot::error::RecvError>) -> StepResult {
+        let Some(done) = self.pending_commits.pop_front() else { return Ok(()) };
+        self.machine_clock.on_flush(self.clock.now(), !self.pending_commits.is_empty());
         if !matches!(durable, Ok(Ok(()))) {
-            return Err(self.ends(Ended::by_loss(&durable)));
+            return Err(self.end_term_if_leadership_lost(StopReason::from_commit_failure(&durable)));
         }
         if let Some(sender) = done.marker {
             let _ = sender.send(Ok(()));
@@ -490,13 +522,13 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Shell<'a, M, C> {
 
 /// An upper bound on a record's size in a batch.
 fn size_bytes(key: &Bytes, value: Option<&Bytes>) -> usize {
-    key.len() + value.map_or(0, Bytes::len) + FRAME_BYTES
+    key.len() + value.map_or(0, Bytes::len) + RECORD_OVERHEAD_BYTES
 }
 
 async fn next_durable<M: Machine>(
-    committing: &mut VecDeque<Committing<M>>,
-) -> Result<Durable, oneshot::error::RecvError> {
-    match committing.front_mut() {
+    pending_commits: &mut VecDeque<PendingCommit<M>>,
+) -> Result<DurabilityResult, oneshot::error::RecvError> {
+    match pending_commits.front_mut() {
         Some(front) => (&mut front.durable).await,
         None => std::future::pending().await,
     }

@@ -1,7 +1,7 @@
 //! Tests reply ordering and recovery in the coordinator runtime, using a state machine that sums numbers.
 
 use super::*;
-use crate::partition::rig::{DEADLINE, Flushes, Rig};
+use crate::partition::fixture::{DEADLINE, Fixture, FlushMode};
 use state::machine::Now;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
@@ -42,9 +42,9 @@ impl Machine for Sum {
     }
 }
 
-struct Numbers;
+struct NumberCodec;
 
-impl RecordCodec<u64> for Numbers {
+impl RecordCodec<u64> for NumberCodec {
     fn encode(&self, record: &u64) -> Option<(Bytes, Option<Bytes>)> {
         Some((Bytes::copy_from_slice(&record.to_be_bytes()), None))
     }
@@ -54,120 +54,127 @@ impl RecordCodec<u64> for Numbers {
     }
 }
 
-fn start(rig: &Rig) -> Coordinator<Sum> {
-    start_with(rig, |_| {})
+fn start(fixture: &Fixture) -> CoordinatorHandle<Sum> {
+    start_with(fixture, |_| {})
 }
 
-fn start_with(rig: &Rig, perform: impl Fn(u64) + Send + Sync + 'static) -> Coordinator<Sum> {
-    let perform = move |effect, _: &WeakCoordinator<Sum>, _| perform(effect);
-    spawn(Led::now(Arc::clone(&rig.partition)), Clock::start(), Numbers, Sum::default, |_, _, _| {}, perform)
+fn start_with(fixture: &Fixture, perform: impl Fn(u64) + Send + Sync + 'static) -> CoordinatorHandle<Sum> {
+    let perform = move |effect, _: &WeakCoordinatorHandle<Sum>, _| perform(effect);
+    spawn(
+        PartitionLeadership::current(Arc::clone(&fixture.partition)),
+        Clock::start(),
+        NumberCodec,
+        Sum::default,
+        |_, _, _| {},
+        perform,
+    )
 }
 
-async fn ask(coordinator: &Coordinator<Sum>, number: u64) -> Result<u64, ErrorCode> {
+async fn send_request(coordinator: &CoordinatorHandle<Sum>, number: u64) -> Result<u64, ErrorCode> {
     timeout(DEADLINE, coordinator.submit(number).await).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_decision_is_told_when_the_disk_has_it_and_a_sign_of_life_at_once() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
-    rig.disk.flushes(Flushes::Wait);
-    let mut decided = coordinator.submit(3).await;
-    assert_eq!(ask(&coordinator, 0).await, Ok(3));
-    tokio::task::block_in_place(|| rig.disk.until_one_waits());
-    assert_eq!(decided.receiver.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
-    rig.disk.flushes(Flushes::Succeed);
-    assert_eq!(timeout(DEADLINE, decided).await.unwrap(), Ok(3));
+async fn write_reply_waits_for_flush_but_immediate_reply_does_not() {
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
+    fixture.disk.set_flush_mode(FlushMode::Block);
+    let mut pending = coordinator.submit(3).await;
+    assert_eq!(send_request(&coordinator, 0).await, Ok(3));
+    tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
+    assert_eq!(pending.receiver.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
+    fixture.disk.set_flush_mode(FlushMode::Succeed);
+    assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Ok(3));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_effect_begins_when_the_disk_has_what_led_to_it() {
-    let rig = Rig::new(0);
-    let (begun, mut effects) = mpsc::unbounded_channel();
-    let coordinator = start_with(&rig, move |effect| begun.send(effect).unwrap());
-    rig.disk.flushes(Flushes::Wait);
-    let decided = coordinator.submit(3).await;
+async fn effect_starts_only_after_its_records_are_durable() {
+    let fixture = Fixture::new(0);
+    let (effect_tx, mut effects) = mpsc::unbounded_channel();
+    let coordinator = start_with(&fixture, move |effect| effect_tx.send(effect).unwrap());
+    fixture.disk.set_flush_mode(FlushMode::Block);
+    let pending = coordinator.submit(3).await;
     // This request is handled second, so its effect also comes second, although it writes no record.
-    assert_eq!(ask(&coordinator, 0).await, Ok(3));
-    tokio::task::block_in_place(|| rig.disk.until_one_waits());
+    assert_eq!(send_request(&coordinator, 0).await, Ok(3));
+    tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
     assert!(effects.try_recv().is_err(), "begun before the disk had it");
-    rig.disk.flushes(Flushes::Succeed);
-    assert_eq!(timeout(DEADLINE, decided).await.unwrap(), Ok(3));
+    fixture.disk.set_flush_mode(FlushMode::Succeed);
+    assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Ok(3));
     assert_eq!(timeout(DEADLINE, effects.recv()).await.unwrap(), Some(3));
     assert_eq!(timeout(DEADLINE, effects.recv()).await.unwrap(), Some(0));
 }
 
 #[tokio::test]
-async fn what_was_logged_is_loaded_before_the_first_answer() {
-    let rig = Rig::new(0);
-    let first = start(&rig);
+async fn log_is_loaded_before_the_first_response() {
+    let fixture = Fixture::new(0);
+    let first = start(&fixture);
     for number in 1..=50 {
-        ask(&first, number).await.unwrap();
+        send_request(&first, number).await.unwrap();
     }
     // A new coordinator recovers the sum from the log.
-    assert_eq!(ask(&start(&rig), 0).await, Ok(50 * 51 / 2));
+    assert_eq!(send_request(&start(&fixture), 0).await, Ok(50 * 51 / 2));
 }
 
 #[tokio::test]
-async fn damage_is_not_believed() {
-    let rig = Rig::new(0);
-    ask(&start(&rig), 3).await.unwrap();
-    let file = rig.log_file();
-    let whole = std::fs::read(&file).unwrap();
-    let mut damaged = whole.clone();
+async fn corrupt_log_fails_requests_until_repaired() {
+    let fixture = Fixture::new(0);
+    send_request(&start(&fixture), 3).await.unwrap();
+    let file = fixture.log_file();
+    let intact = std::fs::read(&file).unwrap();
+    let mut corrupt = intact.clone();
     // Corrupt the key's last byte. In a record without a value, two more bytes follow it.
-    damaged[whole.len() - 3] ^= 4;
-    std::fs::write(&file, damaged).unwrap();
-    let coordinator = start(&rig);
-    assert!(ask(&coordinator, 0).await.is_err());
+    corrupt[intact.len() - 3] ^= 4;
+    std::fs::write(&file, corrupt).unwrap();
+    let coordinator = start(&fixture);
+    assert!(send_request(&coordinator, 0).await.is_err());
     // The coordinator recovers by itself once the file is repaired.
-    std::fs::write(&file, whole).unwrap();
+    std::fs::write(&file, intact).unwrap();
     let deadline = std::time::Instant::now() + DEADLINE;
-    while ask(&coordinator, 0).await != Ok(3) {
+    while send_request(&coordinator, 0).await != Ok(3) {
         assert!(std::time::Instant::now() < deadline, "it does not load a log that is whole again");
     }
 }
 
 #[tokio::test]
-async fn more_than_the_log_takes_at_once_is_logged_in_pieces() {
-    let rig = Rig::new(0);
-    let config = rig.partition.log().config();
-    rig.partition.log().set_config(storage::LogConfig { segment_bytes: 1_000, ..(*config).clone() });
-    let coordinator = start(&rig);
-    assert_eq!(ask(&coordinator, 1).await, Ok(1));
-    assert_eq!(ask(&coordinator, MANY).await, Ok(1 + MANY));
-    assert_eq!(ask(&coordinator, 2).await, Ok(3 + MANY));
-    assert_eq!(ask(&start(&rig), 0).await, Ok(3 + MANY), "the log has all of it");
-    assert!(rig.partition.log().segment_count() > 10);
+async fn output_larger_than_a_segment_is_split_into_batches() {
+    let fixture = Fixture::new(0);
+    let config = fixture.partition.log().config();
+    fixture.partition.log().set_config(storage::LogConfig { segment_bytes: 1_000, ..(*config).clone() });
+    let coordinator = start(&fixture);
+    assert_eq!(send_request(&coordinator, 1).await, Ok(1));
+    assert_eq!(send_request(&coordinator, MANY).await, Ok(1 + MANY));
+    assert_eq!(send_request(&coordinator, 2).await, Ok(3 + MANY));
+    assert_eq!(send_request(&start(&fixture), 0).await, Ok(3 + MANY), "the log has all of it");
+    assert!(fixture.partition.log().segment_count() > 10);
 }
 
 #[tokio::test]
-async fn it_ends_with_its_log() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
-    ask(&coordinator, 3).await.unwrap();
-    rig.partition.log().close().unwrap();
-    assert!(ask(&coordinator, 3).await.is_err());
+async fn coordinator_stops_when_its_log_closes() {
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
+    send_request(&coordinator, 3).await.unwrap();
+    fixture.partition.log().close().unwrap();
+    assert!(send_request(&coordinator, 3).await.is_err());
     timeout(DEADLINE, coordinator.requests.closed()).await.expect("it tries to load a log that nobody opens again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_waits_when_its_term_ends_hears_that_another_coordinates() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
-    rig.disk.flushes(Flushes::Wait);
-    let decided = coordinator.submit(3).await;
-    tokio::task::block_in_place(|| rig.disk.until_one_waits());
+async fn pending_requests_get_not_coordinator_when_the_term_ends() {
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
+    fixture.disk.set_flush_mode(FlushMode::Block);
+    let pending = coordinator.submit(3).await;
+    tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
     coordinator.term.end();
-    assert_eq!(timeout(DEADLINE, decided).await.unwrap(), Err(ErrorCode::NOT_COORDINATOR));
-    assert_eq!(ask(&coordinator, 0).await, Err(ErrorCode::NOT_COORDINATOR));
-    assert!(!coordinator.serves(0), "whoever comes next starts another");
+    assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Err(ErrorCode::NOT_COORDINATOR));
+    assert_eq!(send_request(&coordinator, 0).await, Err(ErrorCode::NOT_COORDINATOR));
+    assert!(!coordinator.is_running_for_epoch(0), "whoever comes next starts another");
 }
 
 #[tokio::test]
 async fn a_request_that_is_sent_while_the_coordinator_stops_is_failed() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
     let permit = coordinator.requests.reserve().await.unwrap();
     coordinator.term.end();
     timeout(DEADLINE, coordinator.requests.closed()).await.unwrap();
@@ -177,26 +184,26 @@ async fn a_request_that_is_sent_while_the_coordinator_stops_is_failed() {
 }
 
 #[tokio::test]
-async fn it_ends_when_the_log_is_another_leaders() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
-    ask(&coordinator, 3).await.unwrap();
-    rig.partition.log().become_leader(1).unwrap();
-    assert_eq!(ask(&coordinator, 4).await, Err(ErrorCode::NOT_COORDINATOR));
+async fn coordinator_stops_when_the_leader_epoch_changes() {
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
+    send_request(&coordinator, 3).await.unwrap();
+    fixture.partition.log().become_leader(1).unwrap();
+    assert_eq!(send_request(&coordinator, 4).await, Err(ErrorCode::NOT_COORDINATOR));
     timeout(DEADLINE, coordinator.requests.closed()).await.expect("it tries to load a log in which it cannot write");
 }
 
 #[tokio::test]
-async fn a_decision_that_the_disk_refused_is_not_told() {
-    let rig = Rig::new(0);
-    let coordinator = start(&rig);
-    rig.disk.flushes(Flushes::Fail);
-    assert!(ask(&coordinator, 3).await.is_err(), "told, and the disk does not have it");
+async fn request_fails_if_its_flush_fails() {
+    let fixture = Fixture::new(0);
+    let coordinator = start(&fixture);
+    fixture.disk.set_flush_mode(FlushMode::Fail);
+    assert!(send_request(&coordinator, 3).await.is_err(), "told, and the disk does not have it");
 }
 
-/// The session timeout. `LONGER` slightly exceeds it.
+/// The session timeout. `PAST_SESSION_TIMEOUT` slightly exceeds it.
 const SESSION_MS: u64 = 2_000;
-const LONGER: Duration = Duration::from_millis(SESSION_MS + 200);
+const PAST_SESSION_TIMEOUT: Duration = Duration::from_millis(SESSION_MS + 200);
 
 /// Models a member that joins on its first request and expires after the session timeout.
 #[derive(Default)]
@@ -233,19 +240,25 @@ impl Machine for Session {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_times_out_whose_answer_waits_for_the_disk() {
-    let rig = Rig::new(0);
-    let perform = |effect, _: &WeakCoordinator<Session>, _| match effect {};
-    let coordinator =
-        spawn(Led::now(Arc::clone(&rig.partition)), Clock::start(), Numbers, Session::default, |_, _, _| {}, perform);
-    let ask = async |request| timeout(DEADLINE, coordinator.submit(request).await).await.unwrap().unwrap();
-    rig.disk.flushes(Flushes::Wait);
+async fn session_does_not_expire_while_its_response_waits_for_a_flush() {
+    let fixture = Fixture::new(0);
+    let perform = |effect, _: &WeakCoordinatorHandle<Session>, _| match effect {};
+    let coordinator = spawn(
+        PartitionLeadership::current(Arc::clone(&fixture.partition)),
+        Clock::start(),
+        NumberCodec,
+        Session::default,
+        |_, _, _| {},
+        perform,
+    );
+    let send_request = async |request| timeout(DEADLINE, coordinator.submit(request).await).await.unwrap().unwrap();
+    fixture.disk.set_flush_mode(FlushMode::Block);
     let mut joined = coordinator.submit("join").await;
-    tokio::time::sleep(LONGER).await;
-    assert!(ask("is it in?").await, "its answer is still here");
+    tokio::time::sleep(PAST_SESSION_TIMEOUT).await;
+    assert!(send_request("is it in?").await, "its answer is still here");
     assert_eq!(joined.receiver.try_recv(), Err(TryRecvError::Empty));
-    rig.disk.flushes(Flushes::Succeed);
+    fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, joined).await.unwrap(), Ok(true));
-    tokio::time::sleep(LONGER).await;
-    assert!(!ask("is it in?").await, "now its time passes");
+    tokio::time::sleep(PAST_SESSION_TIMEOUT).await;
+    assert!(!send_request("is it in?").await, "now its time passes");
 }

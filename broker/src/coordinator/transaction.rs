@@ -17,26 +17,26 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
-use super::coordinators::{Coordinators, leader_of};
-use super::door::{Awaited, Coordinator, Performing, WeakCoordinator};
-use super::group::Groups;
+use super::coordinators::{Coordinators, leader_for_id};
+use super::group::GroupCoordinators;
+use super::handle::{CoordinatorHandle, CoordinatorResponseFuture, EffectGuard, WeakCoordinatorHandle};
 use super::loading::{LoadTimes, RecordCodec};
-use super::runtime::{self, Led};
+use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::memory::StateKind;
 
 /// Load times of transaction coordinators.
-pub(crate) static TRANSACTION_LOADS: LoadTimes = LoadTimes::new();
+pub(crate) static TRANSACTION_LOAD_TIMES: LoadTimes = LoadTimes::new();
 
 /// Numbers the state machines of this process, so that a marker write identifies the instance that requested it.
-static LOADS: AtomicU64 = AtomicU64::new(0);
+static NEXT_MACHINE_ID: AtomicU64 = AtomicU64::new(0);
 
-type Door = WeakCoordinator<TransactionCoordinator>;
+type WeakHandle = WeakCoordinatorHandle<TransactionCoordinator>;
 
-struct TransactionRecords;
+struct TransactionRecordCodec;
 
-impl RecordCodec<TransactionRecord> for TransactionRecords {
+impl RecordCodec<TransactionRecord> for TransactionRecordCodec {
     fn encode(&self, record: &TransactionRecord) -> Option<(Bytes, Option<Bytes>)> {
         Some(record.encode(TransactionVersion::V2))
     }
@@ -48,22 +48,26 @@ impl RecordCodec<TransactionRecord> for TransactionRecords {
 
 /// This broker's transaction coordinators, with access to the partitions and group coordinators that receive their
 /// markers.
-pub(crate) struct Transactions {
+pub(crate) struct TransactionCoordinators {
     pub(super) cluster: Arc<Cluster>,
-    pub(super) groups: Arc<Groups>,
+    pub(super) groups: Arc<GroupCoordinators>,
     coordinators: Coordinators<TransactionCoordinator>,
     /// Notified when a transaction's markers have been written.
-    ended: Notify,
+    completed: Notify,
 }
 
-impl Transactions {
-    pub(crate) fn new(cluster: Arc<Cluster>, groups: Arc<Groups>, clock: Clock) -> Arc<Transactions> {
-        Arc::new_cyclic(|own: &Weak<Transactions>| {
-            // A weak reference, because `Transactions` owns the coordinators.
-            let own = own.clone();
-            let start = move |cluster: &Cluster, led| start(cluster, led, clock, own.clone());
+impl TransactionCoordinators {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        groups: Arc<GroupCoordinators>,
+        clock: Clock,
+    ) -> Arc<TransactionCoordinators> {
+        Arc::new_cyclic(|weak_self: &Weak<TransactionCoordinators>| {
+            // A weak reference, because `TransactionCoordinators` owns the coordinators.
+            let weak_self = weak_self.clone();
+            let start = move |cluster: &Cluster, leadership| start(cluster, leadership, clock, weak_self.clone());
             let coordinators = Coordinators::new(Arc::clone(&cluster), TRANSACTIONS_TOPIC, start);
-            Transactions { cluster, groups, coordinators, ended: Notify::new() }
+            TransactionCoordinators { cluster, groups, coordinators, completed: Notify::new() }
         })
     }
 
@@ -71,13 +75,13 @@ impl Transactions {
     ///
     /// # Errors
     /// The topic creation error, or `COORDINATOR_NOT_AVAILABLE`.
-    pub(crate) async fn coordinator_of(&self, transactional_id: &str) -> Result<i32, ErrorCode> {
-        self.coordinators.broker_of(transactional_id).await
+    pub(crate) async fn coordinator_broker(&self, transactional_id: &str) -> Result<i32, ErrorCode> {
+        self.coordinators.coordinator_broker(transactional_id).await
     }
 
     /// Returns the coordinator of `transactional_id` if it is another broker.
-    pub(super) fn coordinator_elsewhere(&self, transactional_id: &str) -> Option<i32> {
-        let leader = leader_of(&*self.coordinators.existing_topic()?, transactional_id);
+    pub(super) fn remote_coordinator(&self, transactional_id: &str) -> Option<i32> {
+        let leader = leader_for_id(&*self.coordinators.existing_topic()?, transactional_id);
         leader.filter(|leader| *leader != self.cluster.node_id())
     }
 
@@ -86,28 +90,28 @@ impl Transactions {
     /// # Errors
     /// `NOT_COORDINATOR` if another broker coordinates it, or `COORDINATOR_NOT_AVAILABLE`. The latter is also returned
     /// until the first FindCoordinator has created the transaction state topic.
-    pub(crate) async fn ask(
+    pub(crate) async fn send_request(
         &self,
         transactional_id: &str,
         request: TransactionRequest,
     ) -> Result<TransactionResponse, ErrorCode> {
         let topic = self.coordinators.existing_topic().ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        self.coordinators.of(&topic, transactional_id)?.submit(request).await.await
+        self.coordinators.for_id(&topic, transactional_id)?.submit(request).await.await
     }
 
-    /// Like `ask`, but retries with a fresh producer id if the coordinator needs one.
+    /// Like `send_request`, but retries with a fresh producer id if the coordinator needs one.
     ///
     /// # Errors
-    /// As [`Transactions::ask`], or the id allocation error.
-    pub(crate) async fn ask_with_id(
+    /// As [`TransactionCoordinators::send_request`], or the id allocation error.
+    pub(crate) async fn send_with_producer_id(
         &self,
         transactional_id: &str,
         request: impl Fn(Option<i64>) -> TransactionRequest,
     ) -> Result<TransactionResponse, ErrorCode> {
-        match self.ask(transactional_id, request(None)).await? {
+        match self.send_request(transactional_id, request(None)).await? {
             TransactionResponse::ProducerIdNeeded => {
                 let fresh = self.cluster.next_producer_id().await?;
-                self.ask(transactional_id, request(Some(fresh))).await
+                self.send_request(transactional_id, request(Some(fresh))).await
             }
             response => Ok(response),
         }
@@ -117,7 +121,7 @@ impl Transactions {
     pub(crate) async fn submit_to_all(
         &self,
         request: impl Fn() -> TransactionRequest,
-    ) -> Vec<Awaited<TransactionResponse>> {
+    ) -> Vec<CoordinatorResponseFuture<TransactionResponse>> {
         self.coordinators.submit_to_all(request).await
     }
 
@@ -129,69 +133,76 @@ impl Transactions {
 
     /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
     /// Returns false if the caller must retry.
-    pub(super) fn follow(&self, image: &Image) -> bool {
-        self.coordinators.follow(image)
+    pub(super) fn apply_image(&self, image: &Image) -> bool {
+        self.coordinators.apply_image(image)
     }
 
     /// Retries `attempt` while a completing transaction blocks it, after each backoff and whenever any transaction
-    /// completes. Returns the last result once the `patience` timeout expires.
-    pub(crate) async fn until_out_of_the_way<T, F: Future<Output = T>>(
+    /// completes. Returns the last result once `max_wait` has passed.
+    pub(crate) async fn retry_while_concurrent<T, F: Future<Output = T>>(
         &self,
-        (backoff, patience): (Duration, Duration),
+        (backoff, max_wait): (Duration, Duration),
         attempt: impl Fn() -> F,
-        is_in_the_way: impl Fn(&T) -> bool,
+        is_blocked: impl Fn(&T) -> bool,
     ) -> T {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + max_wait;
         loop {
             // Register before the attempt, so that no notification is missed.
-            let ended = self.ended.notified();
-            tokio::pin!(ended);
-            let _ = ended.as_mut().enable();
-            let answer = attempt().await;
+            let completed = self.completed.notified();
+            tokio::pin!(completed);
+            let _ = completed.as_mut().enable();
+            let result = attempt().await;
             let left = deadline.saturating_duration_since(Instant::now());
-            if left == Duration::ZERO || !is_in_the_way(&answer) {
-                return answer;
+            if left == Duration::ZERO || !is_blocked(&result) {
+                return result;
             }
             // The notification may be for another transaction; the retry will show.
-            let _ = timeout(backoff.min(left), ended).await;
+            let _ = timeout(backoff.min(left), completed).await;
         }
     }
 }
 
 fn start(
     cluster: &Cluster,
-    led: Led,
+    leadership: PartitionLeadership,
     clock: Clock,
-    transactions: Weak<Transactions>,
-) -> Coordinator<TransactionCoordinator> {
+    transactions: Weak<TransactionCoordinators>,
+) -> CoordinatorHandle<TransactionCoordinator> {
     let config = cluster.config().transaction.clone();
-    let epoch = led.leader_epoch;
-    let make = move || {
-        let load = LOADS.fetch_add(1, Ordering::Relaxed);
-        TransactionCoordinator::new(config.clone(), epoch, load)
+    let epoch = leadership.leader_epoch;
+    let new_machine = move || {
+        let machine_id = NEXT_MACHINE_ID.fetch_add(1, Ordering::Relaxed);
+        TransactionCoordinator::new(config.clone(), epoch, machine_id)
     };
     runtime::spawn(
-        led.charged_to(cluster.memory().state.account(StateKind::Transactions)),
+        leadership.charged_to(cluster.memory().state.account(StateKind::Transactions)),
         clock,
-        TransactionRecords,
-        make,
-        |machine, now, took| {
-            TRANSACTION_LOADS.took(took);
+        TransactionRecordCodec,
+        new_machine,
+        |machine, now, load_time| {
+            TRANSACTION_LOAD_TIMES.record(load_time);
             machine.on_loaded(now);
         },
-        move |effect, door, performing| perform(&transactions, effect, door, performing),
+        move |effect, handle, effect_guard| start_effect(&transactions, effect, handle, effect_guard),
     )
 }
 
 /// Starts an effect. Each open transaction has at most one marker write in flight.
-fn perform(transactions: &Weak<Transactions>, effect: TransactionEffect, door: &Door, performing: Performing) {
+fn start_effect(
+    transactions: &Weak<TransactionCoordinators>,
+    effect: TransactionEffect,
+    handle: &WeakHandle,
+    effect_guard: EffectGuard,
+) {
     let Some(transactions) = transactions.upgrade() else { return };
-    let door = door.clone();
+    let handle = handle.clone();
     match effect {
-        TransactionEffect::WriteMarkers(order) => drop(tokio::spawn(tell(transactions, order, door, performing))),
+        TransactionEffect::WriteMarkers(markers) => {
+            drop(tokio::spawn(write_markers_and_report(transactions, markers, handle, effect_guard)))
+        }
         TransactionEffect::ProducerIdNeeded => drop(tokio::spawn(async move {
             match transactions.cluster.next_producer_id().await {
-                Ok(producer_id) => submit(&door, TransactionRequest::ProducerId(producer_id)).await,
+                Ok(producer_id) => submit(&handle, TransactionRequest::ProducerId(producer_id)).await,
                 Err(error) => {
                     warn!(%error, "failed to allocate a producer id; the abort of a timed-out transaction is delayed")
                 }
@@ -201,25 +212,30 @@ fn perform(transactions: &Weak<Transactions>, effect: TransactionEffect, door: &
 }
 
 /// Writes a transaction's markers and reports the results to the coordinator.
-async fn tell(transactions: Arc<Transactions>, order: Markers, door: Door, performing: Performing) {
+async fn write_markers_and_report(
+    transactions: Arc<TransactionCoordinators>,
+    markers: Markers,
+    handle: WeakHandle,
+    effect_guard: EffectGuard,
+) {
     let marker = TxnMarker {
-        producer_id: order.producer_id,
-        producer_epoch: order.producer_epoch,
-        coordinator_epoch: order.coordinator_epoch,
-        committed: order.committed,
-        transaction_version: i8::try_from(order.transaction_version.0).unwrap_or(i8::MAX),
+        producer_id: markers.producer_id,
+        producer_epoch: markers.producer_epoch,
+        coordinator_epoch: markers.coordinator_epoch,
+        committed: markers.committed,
+        transaction_version: i8::try_from(markers.transaction_version.0).unwrap_or(i8::MAX),
     };
-    let results = transactions.tell_partitions(marker, &order.partitions).await;
+    let results = transactions.send_markers(marker, &markers.partitions).await;
     // The effect writes nothing after this point.
-    drop(performing);
-    let (transactional_id, attempt) = (order.transactional_id, order.attempt);
-    submit(&door, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;
-    transactions.ended.notify_waiters();
+    drop(effect_guard);
+    let (transactional_id, attempt) = (markers.transactional_id, markers.attempt);
+    submit(&handle, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;
+    transactions.completed.notify_waiters();
 }
 
 /// Returns once the coordinator has handled the request or stopped.
-async fn submit(door: &Door, request: TransactionRequest) {
-    let Some(coordinator) = door.upgrade() else { return };
+async fn submit(handle: &WeakHandle, request: TransactionRequest) {
+    let Some(coordinator) = handle.upgrade() else { return };
     // On failure the coordinator reloads and derives the outstanding work from its log.
     let _ = coordinator.submit(request).await.await;
 }

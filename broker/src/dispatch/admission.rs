@@ -9,10 +9,10 @@ use protocol::api::Request;
 use protocol::messages::ProduceRequest;
 use tracing::warn;
 
-use super::paging::{Cost, Layout, MeasureError, Merger, Pages};
-use super::{Route, Step, log_dropped_response, log_malformed};
+use super::paging::{Cost, Layout, MeasureError, Pages, ResponseMerger};
+use super::{EncodedOutcome, Route, log_dropped_response, log_malformed};
 use crate::context::Context;
-use crate::memory::{blocking, run_on};
+use crate::memory::{blocking, run_blocking_if};
 
 /// A request of this size cannot list enough to matter, so it is not measured.
 const UNMEASURED_BYTES: usize = 256;
@@ -23,7 +23,7 @@ const NO_WAIT_BYTES: usize = 64 << 10;
 /// A request that costs more takes milliseconds, and leaves the async workers.
 const HEAVY_BYTES: usize = 256 << 10;
 /// A waiting request keeps about a quarter of what it needed to start.
-const RETAINED_PART: usize = 4;
+const RETAINED_DIVISOR: usize = 4;
 
 /// How a request runs.
 pub(super) enum Admission {
@@ -35,8 +35,8 @@ pub(super) enum Admission {
 }
 
 impl Admission {
-    pub(super) fn of(route: &Route, context: &Context, body: &[u8]) -> Admission {
-        if body.len() <= UNMEASURED_BYTES && route.profile.reads_little() {
+    pub(super) fn classify(route: &Route, context: &Context, body: &[u8]) -> Admission {
+        if body.len() <= UNMEASURED_BYTES && route.profile.reads_no_state() {
             return Admission::Free;
         }
         let limit_bytes = context.broker.memory().work.capacity_bytes() / 2;
@@ -55,21 +55,21 @@ impl Admission {
         }
     }
 
-    pub(super) async fn run(self, route: &Route, context: Context, body: Bytes) -> Step {
+    pub(super) async fn run(self, route: &Route, context: Context, body: Bytes) -> EncodedOutcome {
         match self {
             Admission::Free => route.start(context, body).await,
             Admission::Charged(cost) => run_charged(route, context, body, cost).await,
             Admission::Large => run_large(route, context, body).await,
-            Admission::Malformed => malformed(route, &context),
+            Admission::Malformed => close_malformed(route, &context),
         }
     }
 }
 
-async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cost) -> Step {
+async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cost) -> EncodedOutcome {
     let (broker, total_bytes) = (context.broker.clone(), cost.total_bytes());
     let memory = broker.memory();
     let retained_bytes =
-        if route.profile.waits_for_free { 0 } else { cost.request_bytes / RETAINED_PART + cost.state_bytes };
+        if route.profile.is_free_while_waiting { 0 } else { cost.request_bytes / RETAINED_DIVISOR + cost.state_bytes };
     // Most requests fit into the pending budget whole, and never queue behind a large one.
     let mut pending = memory.try_acquire(&memory.pending, total_bytes);
     let mut work = None;
@@ -81,49 +81,51 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
     }
     context.may_wait = pending.is_some();
     let is_heavy = total_bytes > HEAVY_BYTES;
-    match (run_on(is_heavy, route.start(context, body)).await, pending) {
-        (Step::Wait(response), Some(mut pending)) => {
+    match (run_blocking_if(is_heavy, route.start(context, body)).await, pending) {
+        (EncodedOutcome::Deferred(response), Some(mut pending)) => {
             drop(work);
             pending.shrink_to(retained_bytes);
-            Step::wait(async move {
+            EncodedOutcome::defer(async move {
                 let _pending = pending;
-                run_on(retained_bytes > HEAVY_BYTES, response).await
+                run_blocking_if(retained_bytes > HEAVY_BYTES, response).await
             })
         }
         // Await it here: in the connection's queue it would hold the work permit for as long as the client does not
         // read.
-        (Step::Wait(response), None) => Step::Now(run_on(is_heavy, response).await),
-        (step, _) => step,
+        (EncodedOutcome::Deferred(response), None) => {
+            EncodedOutcome::Respond(run_blocking_if(is_heavy, response).await)
+        }
+        (outcome, _) => outcome,
     }
 }
 
-async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
+async fn run_large(route: &Route, context: Context, body: Bytes) -> EncodedOutcome {
     let (layout, prices) = (route.request_layout(context.version), route.profile.prices(&context));
     let limit_bytes = context.broker.config().limits.shares.request_cost_bytes;
     let page_bytes = context.broker.memory().work.capacity_bytes() / 4;
     let cost = match blocking(|| layout.measure(&body, prices, usize::MAX)) {
         Ok(cost) => cost,
-        Err(_) => return malformed(route, &context),
+        Err(_) => return close_malformed(route, &context),
     };
     let Some(mut pages) = blocking(|| Pages::new(layout, &body, prices, page_bytes)) else {
         if cost.request_bytes > limit_bytes {
-            return too_expensive(route, &context, cost);
+            return close_too_expensive(route, &context, cost);
         }
         return run_charged(route, context, body, cost).await;
     };
     let response_layout = Layout::response(&route.schema, context.version, route.profile.response_lists);
     let memory = context.broker.memory();
-    let mut merger = Merger::new(&response_layout, memory);
+    let mut merger = ResponseMerger::new(&response_layout, memory);
     while let Some(page) = blocking(|| pages.next()) {
         if page.cost.request_bytes > limit_bytes {
-            return too_expensive(route, &context, page.cost);
+            return close_too_expensive(route, &context, page.cost);
         }
         let _work = memory.acquire_work(page.cost.total_bytes()).await;
         let run = async {
             let response = match route.start(context.clone(), page.body()).await {
-                Step::Now(response) => response,
-                Step::Wait(response) => response.await,
-                Step::Last(_) | Step::Silent | Step::Close => Vec::new(),
+                EncodedOutcome::Respond(response) => response,
+                EncodedOutcome::Deferred(response) => response.await,
+                EncodedOutcome::RespondAndClose(_) | EncodedOutcome::NoResponse | EncodedOutcome::Close => Vec::new(),
             };
             // The cause of an empty response has already been logged.
             !response.is_empty()
@@ -132,23 +134,26 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> Step {
                     .inspect_err(|error| log_dropped_response(route.name, error))
                     .is_ok()
         };
-        if !run_on(true, run).await {
-            return Step::Close;
+        if !run_blocking_if(true, run).await {
+            return EncodedOutcome::Close;
         }
     }
-    merger.finish().inspect_err(|error| log_dropped_response(route.name, error)).map_or(Step::Close, Step::Now)
+    merger
+        .finish()
+        .inspect_err(|error| log_dropped_response(route.name, error))
+        .map_or(EncodedOutcome::Close, EncodedOutcome::Respond)
 }
 
-fn malformed(route: &Route, context: &Context) -> Step {
+fn close_malformed(route: &Route, context: &Context) -> EncodedOutcome {
     log_malformed(context, route.name, &"a length or count runs past the end of the request");
-    Step::Close
+    EncodedOutcome::Close
 }
 
 /// The protocol has no error response that does not repeat the request's items, so the connection is closed, as Kafka does
 /// above `socket.request.max.bytes`.
-fn too_expensive(route: &Route, context: &Context, cost: Cost) -> Step {
+fn close_too_expensive(route: &Route, context: &Context, cost: Cost) -> EncodedOutcome {
     let (client, client_id, api) = (context.connection.peer, &*context.client_id, route.name);
     let (needed_bytes, limit_bytes) = (cost.request_bytes, context.broker.config().limits.shares.request_cost_bytes);
     warn!(%client, client_id, api, needed_bytes, limit_bytes, "connection closed: a request lists more items than fit in memory; send smaller requests, or raise ottla.memory.limit");
-    Step::Close
+    EncodedOutcome::Close
 }

@@ -5,15 +5,15 @@
 use protocol::api::Request;
 use protocol::messages::*;
 
-use super::paging::Prices;
+use super::paging::ResponsePrices;
 use crate::context::Context;
 use crate::memory::StateKind;
 
 /// How much broker state a response includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reads {
+enum StateRead {
     /// No more than the request's own size.
-    Little,
+    Negligible,
     /// Up to this many bytes for each listed item.
     PerItem(usize),
     /// One group or transaction for each listed item.
@@ -30,14 +30,14 @@ enum Reads {
 
 /// The memory profile of an API.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Profile {
+pub(super) struct MemoryProfile {
     /// The names of the request's lists whose items are handled independently, at any depth.
     pub(super) request_lists: &'static [&'static str],
     /// The lists of the response that have the results of those items.
     pub(super) response_lists: &'static [&'static str],
     /// Whether a waiting request keeps nothing that is not charged elsewhere, as a parked JoinGroup does.
-    pub(super) waits_for_free: bool,
-    reads: Reads,
+    pub(super) is_free_while_waiting: bool,
+    state_read: StateRead,
 }
 
 /// A broker has about 300 settings, each with its synonyms and documentation.
@@ -45,32 +45,43 @@ const CONFIGS_BYTES: usize = 128 << 10;
 /// A created topic is returned with its 35 settings.
 const NEW_TOPIC_BYTES: usize = 8 << 10;
 /// One partition or topic in a Metadata response, as a struct and encoded.
-const DESCRIBED_BYTES: usize = 256;
+const METADATA_ITEM_BYTES: usize = 256;
 /// ListGroups and ListTransactions copy their filters to each of the 50 coordinators.
 const FILTER_COPIES: usize = 16;
 
-impl Profile {
-    pub(super) fn of(key: i16) -> Profile {
+impl MemoryProfile {
+    pub(super) fn for_api(key: i16) -> MemoryProfile {
         const TOPICS: &[&str] = &["topics", "partitions"];
-        const ALL_METADATA: Reads = Reads::All(StateKind::Metadata);
-        let whole = |reads| Profile { request_lists: &[], response_lists: &[], waits_for_free: false, reads };
-        let paged = |request_lists, response_lists, reads| Profile { request_lists, response_lists, ..whole(reads) };
+        const ALL_METADATA: StateRead = StateRead::All(StateKind::Metadata);
+        let unpaged = |state_read| MemoryProfile {
+            request_lists: &[],
+            response_lists: &[],
+            is_free_while_waiting: false,
+            state_read,
+        };
+        let paged = |request_lists, response_lists, state_read| MemoryProfile {
+            request_lists,
+            response_lists,
+            ..unpaged(state_read)
+        };
         match key {
-            MetadataRequest::KEY => paged(&["topics"], &["topics"], Reads::Topics),
-            DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], Reads::PerItem(CONFIGS_BYTES)),
-            CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], Reads::PerItem(NEW_TOPIC_BYTES)),
-            OffsetFetchRequest::KEY => {
-                paged(&["groups", "topics", "partition_indexes"], &["groups", "topics", "partitions"], Reads::Offsets)
-            }
+            MetadataRequest::KEY => paged(&["topics"], &["topics"], StateRead::Topics),
+            DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateRead::PerItem(CONFIGS_BYTES)),
+            CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], StateRead::PerItem(NEW_TOPIC_BYTES)),
+            OffsetFetchRequest::KEY => paged(
+                &["groups", "topics", "partition_indexes"],
+                &["groups", "topics", "partitions"],
+                StateRead::Offsets,
+            ),
             DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY => {
-                paged(&["groups", "group_ids"], &["groups"], Reads::Entities(StateKind::Groups))
+                paged(&["groups", "group_ids"], &["groups"], StateRead::Entities(StateKind::Groups))
             }
             // Deleting a group writes a tombstone for each of its offsets.
-            DeleteGroupsRequest::KEY => paged(&["groups_names"], &["results"], Reads::Entities(StateKind::Groups)),
+            DeleteGroupsRequest::KEY => paged(&["groups_names"], &["results"], StateRead::Entities(StateKind::Groups)),
             DescribeTransactionsRequest::KEY => {
-                paged(&["transactional_ids"], &["transaction_states"], Reads::Entities(StateKind::Transactions))
+                paged(&["transactional_ids"], &["transaction_states"], StateRead::Entities(StateKind::Transactions))
             }
-            DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, Reads::Producers),
+            DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, StateRead::Producers),
             DescribeUserScramCredentialsRequest::KEY => paged(&["users"], &["results"], ALL_METADATA),
             ListPartitionReassignmentsRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, ALL_METADATA),
             ElectLeadersRequest::KEY => paged(
@@ -78,21 +89,23 @@ impl Profile {
                 &["replica_election_results", "partition_result"],
                 ALL_METADATA,
             ),
-            LeaveGroupRequest::KEY => paged(&["members"], &["members"], Reads::Little),
-            ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
-            OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
-            OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, Reads::Little),
-            AlterPartitionReassignmentsRequest::KEY => paged(TOPICS, &["responses", "partitions"], Reads::Little),
-            FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], Reads::Little),
-            DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], Reads::Little),
-            CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], Reads::Little),
-            CreateAclsRequest::KEY => paged(&["creations"], &["results"], Reads::PerItem(1024)),
-            AlterUserScramCredentialsRequest::KEY => {
-                paged(&["deletions", "upsertions"], &["results"], Reads::PerItem(3072))
+            LeaveGroupRequest::KEY => paged(&["members"], &["members"], StateRead::Negligible),
+            ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
+            OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
+            OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
+            AlterPartitionReassignmentsRequest::KEY => {
+                paged(TOPICS, &["responses", "partitions"], StateRead::Negligible)
             }
-            AlterClientQuotasRequest::KEY => paged(&["entries"], &["entries"], Reads::PerItem(2048)),
+            FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], StateRead::Negligible),
+            DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], StateRead::Negligible),
+            CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], StateRead::Negligible),
+            CreateAclsRequest::KEY => paged(&["creations"], &["results"], StateRead::PerItem(1024)),
+            AlterUserScramCredentialsRequest::KEY => {
+                paged(&["deletions", "upsertions"], &["results"], StateRead::PerItem(3072))
+            }
+            AlterClientQuotasRequest::KEY => paged(&["entries"], &["entries"], StateRead::PerItem(2048)),
             AlterConfigsRequest::KEY | IncrementalAlterConfigsRequest::KEY => {
-                paged(&["resources"], &["responses"], Reads::Little)
+                paged(&["resources"], &["responses"], StateRead::Negligible)
             }
             DescribeAclsRequest::KEY
             | DeleteAclsRequest::KEY
@@ -100,44 +113,51 @@ impl Profile {
             | DescribeDelegationTokenRequest::KEY
             | DescribeLogDirsRequest::KEY
             | DescribeTopicPartitionsRequest::KEY
-            | ListConfigResourcesRequest::KEY => whole(ALL_METADATA),
-            ListGroupsRequest::KEY => whole(Reads::All(StateKind::Groups)),
-            ListTransactionsRequest::KEY => whole(Reads::All(StateKind::Transactions)),
+            | ListConfigResourcesRequest::KEY => unpaged(ALL_METADATA),
+            ListGroupsRequest::KEY => unpaged(StateRead::All(StateKind::Groups)),
+            ListTransactionsRequest::KEY => unpaged(StateRead::All(StateKind::Transactions)),
             // The request in an Envelope is admitted on its own.
             JoinGroupRequest::KEY | SyncGroupRequest::KEY | EnvelopeRequest::KEY => {
-                Profile { waits_for_free: true, ..whole(Reads::Little) }
+                MemoryProfile { is_free_while_waiting: true, ..unpaged(StateRead::Negligible) }
             }
-            _ => whole(Reads::Little),
+            _ => unpaged(StateRead::Negligible),
         }
     }
 
     /// Whether the cost depends on the request alone.
-    pub(super) fn reads_little(&self) -> bool {
-        self.reads == Reads::Little
+    pub(super) fn reads_no_state(&self) -> bool {
+        self.state_read == StateRead::Negligible
     }
 
     /// The prices for the broker's current state.
-    pub(super) fn prices(&self, context: &Context) -> Prices {
-        let (state, free) = (&context.broker.memory().state, Prices::default());
-        match self.reads {
-            Reads::Little => free,
-            Reads::PerItem(item_bytes) => Prices { item_bytes, ..free },
-            Reads::Entities(kind) => Prices { item_bytes: 2 * state.largest_bytes(kind), ..free },
-            Reads::Offsets => Prices {
+    pub(super) fn prices(&self, context: &Context) -> ResponsePrices {
+        let (state, free) = (&context.broker.memory().state, ResponsePrices::default());
+        match self.state_read {
+            StateRead::Negligible => free,
+            StateRead::PerItem(item_bytes) => ResponsePrices { item_bytes, ..free },
+            StateRead::Entities(kind) => ResponsePrices { item_bytes: 2 * state.largest_bytes(kind), ..free },
+            StateRead::Offsets => ResponsePrices {
                 item_bytes: 2 * context.broker.config().group.offset_metadata_max_bytes,
                 null_bytes: 2 * state.largest_bytes(StateKind::Groups),
                 ..free
             },
             // A partition has at most 10,000 producers, each of about 100 bytes here.
-            Reads::Producers => {
-                Prices { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..free }
+            StateRead::Producers => {
+                ResponsePrices { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..free }
             }
-            Reads::Topics => {
+            StateRead::Topics => {
                 let image = context.broker.image();
-                Prices { null_bytes: (image.partition_count() + 2 * image.topic_count()) * DESCRIBED_BYTES, ..free }
+                ResponsePrices {
+                    null_bytes: (image.partition_count() + 2 * image.topic_count()) * METADATA_ITEM_BYTES,
+                    ..free
+                }
             }
-            Reads::All(kind @ StateKind::Metadata) => Prices { request_bytes: state.used_bytes(kind), ..free },
-            Reads::All(kind) => Prices { request_bytes: state.used_bytes(kind), extra_copies: FILTER_COPIES, ..free },
+            StateRead::All(kind @ StateKind::Metadata) => {
+                ResponsePrices { request_bytes: state.used_bytes(kind), ..free }
+            }
+            StateRead::All(kind) => {
+                ResponsePrices { request_bytes: state.used_bytes(kind), extra_copies: FILTER_COPIES, ..free }
+            }
         }
     }
 }

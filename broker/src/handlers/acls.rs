@@ -22,7 +22,7 @@ const MATCH: i8 = 2;
 
 /// Lists the ACLs that match the filter, grouped by resource.
 pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
-    let filter = may(&context, Operation::Describe).and_then(|()| {
+    let filter = check_acl_access(&context, Operation::Describe).and_then(|()| {
         filter(DeleteAclsFilter {
             resource_type_filter: request.resource_type_filter,
             resource_name_filter: request.resource_name_filter,
@@ -49,10 +49,10 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
             permission_type: acl.permission.id(),
         };
         // The ACLs of one resource are adjacent.
-        let same = |last: &&mut DescribeAclsResource| {
+        let is_same_resource = |last: &&mut DescribeAclsResource| {
             (last.resource_type, last.pattern_type) == (resource_type, pattern_type) && last.resource_name == acl.name
         };
-        match resources.last_mut().filter(same) {
+        match resources.last_mut().filter(is_same_resource) {
             Some(last) => last.acls.push(described),
             None => resources.push(DescribeAclsResource {
                 resource_type,
@@ -62,20 +62,20 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
             }),
         }
     }
-    DescribeAclsResponse { error_message: no_words(), resources, ..Default::default() }
+    DescribeAclsResponse { error_message: empty_message(), resources, ..Default::default() }
 }
 
 /// Creates each valid ACL. Creating an existing ACL succeeds.
 pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
-    let permitted = may(&context, Operation::Alter);
-    let wanted = request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| binding(creation)));
+    let permitted = check_acl_access(&context, Operation::Alter);
+    let wanted = request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| parse_binding(creation)));
     let wanted: Vec<Result<AclBinding, ApiError>> = wanted.collect();
     let acls: Vec<AclBinding> = wanted.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
-    let no_answer = || Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
+    let no_result = || Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
     let result =
-        |wanted: Result<AclBinding, ApiError>| match wanted.and_then(|_| created.next().unwrap_or_else(no_answer)) {
-            Ok(()) => AclCreationResult { error_message: no_words(), ..Default::default() },
+        |wanted: Result<AclBinding, ApiError>| match wanted.and_then(|_| created.next().unwrap_or_else(no_result)) {
+            Ok(()) => AclCreationResult { error_message: empty_message(), ..Default::default() },
             Err(ApiError { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
         };
     CreateAclsResponse { results: wanted.into_iter().map(result).collect(), ..Default::default() }
@@ -85,16 +85,18 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
     if acls.is_empty() {
         return Vec::new();
     }
-    let access = context.broker.access();
-    let closing: Vec<bool> = acls.iter().map(|acl| access.closes_to_others(acl)).collect();
+    let access = context.broker.authorizer();
+    let denies_others: Vec<bool> = acls.iter().map(|acl| access.would_end_open_access(acl)).collect();
     let created = match context.broker.cluster().propose(Command::CreateAcls(acls.clone())).await {
         Ok(applied) => applied.into_items(),
-        Err(code) => vec![Err(not_taken(code)); acls.len()],
+        Err(code) => vec![Err(not_committed(code)); acls.len()],
     };
-    let by = context.connection.principal();
-    for ((acl, is_closing), _) in acls.iter().zip(closing).zip(&created).filter(|(_, created)| created.is_ok()) {
-        info!(%acl, %by, "ACL created");
-        if is_closing {
+    let requester = context.connection.principal();
+    for ((acl, is_denying_others), _) in
+        acls.iter().zip(denies_others).zip(&created).filter(|(_, created)| created.is_ok())
+    {
+        info!(%acl, by = %requester, "ACL created");
+        if is_denying_others {
             let (kind, principal) = (acl.kind.name(), &acl.principal);
             warn!(
                 kind,
@@ -109,7 +111,7 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
 
 /// Deletes and returns the ACLs that match each filter.
 pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
-    let permitted = may(&context, Operation::Alter);
+    let permitted = check_acl_access(&context, Operation::Alter);
     let wanted = request.filters.into_iter().map(|wanted| permitted.clone().and_then(|()| filter(wanted)));
     let wanted: Vec<Result<AclFilter, ApiError>> = wanted.collect();
     let filters: Vec<AclFilter> = wanted.iter().flatten().cloned().collect();
@@ -117,18 +119,18 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
         true => Ok(Vec::new()),
         false => match context.broker.cluster().propose(Command::DeleteAcls(filters)).await {
             Ok(applied) => applied.into_deleted_acls(),
-            Err(code) => Err(not_taken(code)),
+            Err(code) => Err(not_committed(code)),
         },
     };
-    let by = context.connection.principal();
-    deleted.iter().flatten().flatten().for_each(|acl| info!(%acl, %by, "ACL deleted"));
+    let requester = context.connection.principal();
+    deleted.iter().flatten().flatten().for_each(|acl| info!(%acl, by = %requester, "ACL deleted"));
     let mut deleted = deleted.map(Vec::into_iter);
     let result = |wanted: Result<AclFilter, ApiError>| {
-        let of_filter = match &mut deleted {
+        let matched = match &mut deleted {
             Ok(deleted) => wanted.map(|_| deleted.next().unwrap_or_default()),
-            Err(refusal) => wanted.and(Err(refusal.clone())),
+            Err(error) => wanted.and(Err(error.clone())),
         };
-        match of_filter {
+        match matched {
             Ok(acls) => {
                 let matching_acls = acls.into_iter().map(deleted_acl).collect();
                 DeleteAclsFilterResult { matching_acls, ..Default::default() }
@@ -142,19 +144,19 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
 }
 
 /// The error message on success. Kafka sends an empty string for create and describe, but null for delete.
-fn no_words() -> Option<String> {
+fn empty_message() -> Option<String> {
     Some(String::new())
 }
 
-fn may(context: &Context, operation: Operation) -> Result<(), ApiError> {
-    if context.broker.access().is_open() {
+fn check_acl_access(context: &Context, operation: Operation) -> Result<(), ApiError> {
+    if context.broker.authorizer().is_disabled() {
         // Kafka's wording, which users search for.
         return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
     }
     context.check_cluster(operation)
 }
 
-fn not_taken(code: ErrorCode) -> ApiError {
+fn not_committed(code: ErrorCode) -> ApiError {
     ApiError::new(code, "the change could not be committed to the metadata log")
 }
 
@@ -162,8 +164,9 @@ fn invalid(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
-fn binding(creation: AclCreation) -> Result<AclBinding, ApiError> {
-    let unknown = |what: &str, id: i8| invalid(format!("Invalid {what} {}", if id == ANY { "ANY" } else { "UNKNOWN" }));
+fn parse_binding(creation: AclCreation) -> Result<AclBinding, ApiError> {
+    let unknown =
+        |field: &str, id: i8| invalid(format!("Invalid {field} {}", if id == ANY { "ANY" } else { "UNKNOWN" }));
     let AclCreation { resource_type, resource_pattern_type, operation, permission_type, .. } = creation;
     Ok(AclBinding {
         kind: ResourceType::from_id(resource_type).ok_or_else(|| unknown("resourceType", resource_type))?,
@@ -180,7 +183,7 @@ fn binding(creation: AclCreation) -> Result<AclBinding, ApiError> {
 fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, ApiError> {
     let (pattern, entry) = (|| invalid("Unknown patternFilter."), || invalid("Unknown entryFilter."));
     Ok(AclFilter {
-        kind: known(wanted.resource_type_filter, ResourceType::from_id).ok_or_else(pattern)?,
+        kind: parse_filter_field(wanted.resource_type_filter, ResourceType::from_id).ok_or_else(pattern)?,
         name: wanted.resource_name_filter,
         pattern: match wanted.pattern_type_filter {
             ANY => PatternFilter::Any,
@@ -189,13 +192,13 @@ fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, ApiError> {
         },
         principal: wanted.principal_filter,
         host: wanted.host_filter,
-        operation: known(wanted.operation, Operation::from_id).ok_or_else(entry)?,
-        permission: known(wanted.permission_type, Permission::from_id).ok_or_else(entry)?,
+        operation: parse_filter_field(wanted.operation, Operation::from_id).ok_or_else(entry)?,
+        permission: parse_filter_field(wanted.permission_type, Permission::from_id).ok_or_else(entry)?,
     })
 }
 
 /// Parses a filter field: `Some(None)` for ANY, and `None` for an unknown id.
-fn known<T>(id: i8, from_id: impl Fn(i8) -> Option<T>) -> Option<Option<T>> {
+fn parse_filter_field<T>(id: i8, from_id: impl Fn(i8) -> Option<T>) -> Option<Option<T>> {
     if id == ANY { Some(None) } else { from_id(id).map(Some) }
 }
 

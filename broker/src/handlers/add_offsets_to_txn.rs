@@ -13,13 +13,16 @@ use state::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 2;
 
-pub(crate) async fn handle(context: Context, request: AddOffsetsToTxnRequest) -> Later<AddOffsetsToTxnResponse> {
-    Later::wait(async move {
+pub(crate) async fn handle(
+    context: Context,
+    request: AddOffsetsToTxnRequest,
+) -> HandlerOutcome<AddOffsetsToTxnResponse> {
+    HandlerOutcome::defer(async move {
         let error_code = add(&context, request).await.unwrap_or_else(|code| code);
         AddOffsetsToTxnResponse { error_code, ..Default::default() }
     })
@@ -29,7 +32,7 @@ async fn add(context: &Context, request: AddOffsetsToTxnRequest) -> Result<Error
     context.check(Operation::Write, Resource::transactional_id(&request.transactional_id))?;
     context.check(Operation::Read, Resource::group(&request.group_id))?;
     let broker = &context.broker;
-    let index = broker.groups().partition_index_of(&request.group_id).await?;
+    let index = broker.groups().partition_index_for(&request.group_id).await?;
     let add = TransactionRequest::AddPartitions(AddPartitionsRequest {
         transactional_id: request.transactional_id.clone(),
         producer_id: request.producer_id,
@@ -38,6 +41,6 @@ async fn add(context: &Context, request: AddOffsetsToTxnRequest) -> Result<Error
         client_transaction_version: TransactionVersion::V0,
         supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
     });
-    let answer = broker.transactions().ask(&request.transactional_id, add).await;
-    expected!(answer, TransactionResponse::AddPartitions)
+    let response = broker.transactions().send_request(&request.transactional_id, add).await;
+    expect_response!(response, TransactionResponse::AddPartitions)
 }

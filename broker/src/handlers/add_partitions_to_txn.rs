@@ -12,31 +12,34 @@ use state::acl::{Operation, Resource};
 use state::cluster::{Image, is_internal};
 use state::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
 
-use crate::context::{Context, Later};
+use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::{PartitionCodes, each_partition};
 
 const FIRST_FENCED_VERSION: i16 = 2;
 const FIRST_BATCHED_VERSION: i16 = 4;
 
 /// Adds all partitions of a transaction, or none.
-pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest) -> Later<AddPartitionsToTxnResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: AddPartitionsToTxnRequest,
+) -> HandlerOutcome<AddPartitionsToTxnResponse> {
     // Only brokers send these versions, and they have already authorized their clients.
     if context.version >= FIRST_BATCHED_VERSION
         && let Err(error_code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {
-        return Later::Now(AddPartitionsToTxnResponse { error_code, ..Default::default() });
+        return HandlerOutcome::Respond(AddPartitionsToTxnResponse { error_code, ..Default::default() });
     }
     if context.version >= FIRST_BATCHED_VERSION {
         // Start immediately, because a broker sends the requests of all its producers over one connection.
-        return Later::begin(async move {
+        return HandlerOutcome::spawn(async move {
             let mut results_by_transaction = Vec::with_capacity(request.transactions.len());
             for transaction in request.transactions {
-                results_by_transaction.push(one(&context, transaction).await);
+                results_by_transaction.push(handle_transaction(&context, transaction).await);
             }
             AddPartitionsToTxnResponse { results_by_transaction, ..Default::default() }
         });
     }
-    Later::wait(async move {
+    HandlerOutcome::defer(async move {
         let transaction = AddPartitionsToTxnTransaction {
             transactional_id: request.v3_and_below_transactional_id,
             producer_id: request.v3_and_below_producer_id,
@@ -44,20 +47,20 @@ pub(crate) async fn handle(context: Context, request: AddPartitionsToTxnRequest)
             verify_only: false,
             topics: request.v3_and_below_topics,
         };
-        let results_by_topic_v3_and_below = one(&context, transaction).await.topic_results;
+        let results_by_topic_v3_and_below = handle_transaction(&context, transaction).await.topic_results;
         AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() }
     })
 }
 
-async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
+async fn handle_transaction(context: &Context, transaction: AddPartitionsToTxnTransaction) -> AddPartitionsToTxnResult {
     let transactional_id = transaction.transactional_id.clone();
     let mut partitions = Partitions::new();
     for topic in &transaction.topics {
         partitions.entry(topic.name.clone()).or_default().extend(&topic.partitions);
     }
-    let codes = match refusals(context, &transactional_id, &partitions) {
+    let codes = match validate_partitions(context, &transactional_id, &partitions) {
         Some(codes) => codes,
-        None => ask(context, &transaction, partitions).await,
+        None => send_to_coordinator(context, &transaction, partitions).await,
     };
     let mut topic_results: Vec<AddPartitionsToTxnTopicResult> = Vec::new();
     for ((name, partition_index), partition_error_code) in codes {
@@ -71,14 +74,14 @@ async fn one(context: &Context, transaction: AddPartitionsToTxnTransaction) -> A
 }
 
 /// Returns an error for every partition if any of them cannot be added, and `None` otherwise.
-fn refusals(context: &Context, transactional_id: &str, partitions: &Partitions) -> Option<PartitionCodes> {
+fn validate_partitions(context: &Context, transactional_id: &str, partitions: &Partitions) -> Option<PartitionCodes> {
     let image = context.broker.image();
     let from_client = context.version < FIRST_BATCHED_VERSION;
     if from_client && let Err(code) = context.check(Operation::Write, Resource::transactional_id(transactional_id)) {
         return Some(each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect());
     }
     // Clients write to internal topics only through TxnOffsetCommit, and add them with AddOffsetsToTxn.
-    let may_write = |topic: &str| !is_internal(topic) && context.may(Operation::Write, Resource::topic(topic));
+    let may_write = |topic: &str| !is_internal(topic) && context.authorize(Operation::Write, Resource::topic(topic));
     let forbidden: BTreeSet<&str> = match from_client {
         true => partitions.keys().map(String::as_str).filter(|topic| !may_write(topic)).collect(),
         false => BTreeSet::new(),
@@ -90,8 +93,8 @@ fn refusals(context: &Context, transactional_id: &str, partitions: &Partitions) 
     };
     let codes: PartitionCodes =
         each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code(topic, index))).collect();
-    let is_refusal = |code: &ErrorCode| *code != ErrorCode::OPERATION_NOT_ATTEMPTED;
-    codes.values().any(is_refusal).then_some(codes)
+    let is_rejection = |code: &ErrorCode| *code != ErrorCode::OPERATION_NOT_ATTEMPTED;
+    codes.values().any(is_rejection).then_some(codes)
 }
 
 fn exists(image: &Image, topic: &str, index: i32) -> bool {
@@ -99,7 +102,11 @@ fn exists(image: &Image, topic: &str, index: i32) -> bool {
     found.is_some_and(|topic| usize::try_from(index).is_ok_and(|index| index < topic.partitions.len()))
 }
 
-async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction, partitions: Partitions) -> PartitionCodes {
+async fn send_to_coordinator(
+    context: &Context,
+    transaction: &AddPartitionsToTxnTransaction,
+    partitions: Partitions,
+) -> PartitionCodes {
     let from_client = context.version < FIRST_BATCHED_VERSION;
     let request = AddPartitionsRequest {
         transactional_id: transaction.transactional_id.clone(),

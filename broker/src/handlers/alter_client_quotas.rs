@@ -23,7 +23,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
     for RequestedEntryData { entity, ops } in request.entries {
         let entity = QuotaEntity(entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect());
         let outcome = match &permitted {
-            Err(refusal) => Err(refusal.clone()),
+            Err(error) => Err(error.clone()),
             Ok(()) if outcomes.contains_key(&entity) => invalid(format!("Ignoring duplicate entity {entity}")),
             Ok(()) => alteration(&context, &entity, ops).map(|alteration| alterations.push(alteration)),
         };
@@ -37,7 +37,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
 }
 
 /// Formats the changes for logging: `producer_byte_rate=1000000,request_percentage=<removed>`.
-fn describe(changes: &BTreeMap<String, Option<QuotaValue>>) -> String {
+fn format_changes(changes: &BTreeMap<String, Option<QuotaValue>>) -> String {
     let described = changes.iter().map(|(key, value)| match value {
         Some(QuotaValue(value)) => format!("{key}={value}"),
         None => format!("{key}=<removed>"),
@@ -66,18 +66,18 @@ async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &
     let results = match context.broker.cluster().propose(Command::AlterClientQuotas(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = ApiError::new(code, "the change could not be committed to the metadata log");
-            vec![Err(refusal); alterations.len()]
+            let error = ApiError::new(code, "the change could not be committed to the metadata log");
+            vec![Err(error); alterations.len()]
         }
     };
     for (alteration, result) in alterations.into_iter().zip(results) {
         match result {
             Ok(()) => {
-                let (entity, changes) = (alteration.entity.to_string(), describe(&alteration.changes));
+                let (entity, changes) = (alteration.entity.to_string(), format_changes(&alteration.changes));
                 info!(entity, changes, client_id = &*context.client_id, "quotas changed");
             }
-            Err(refusal) => {
-                outcomes.insert(alteration.entity, Err(refusal));
+            Err(error) => {
+                outcomes.insert(alteration.entity, Err(error));
             }
         }
     }
@@ -88,6 +88,6 @@ fn entry(entity: QuotaEntity, outcome: Result<(), ApiError>) -> EntryData {
     let entity = entity.0.into_iter().map(part).collect();
     match outcome {
         Ok(()) => EntryData { error_code: ErrorCode::NONE, error_message: None, entity },
-        Err(refusal) => EntryData { error_code: refusal.error, error_message: Some(refusal.message), entity },
+        Err(error) => EntryData { error_code: error.error, error_message: Some(error.message), entity },
     }
 }

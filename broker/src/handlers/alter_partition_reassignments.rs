@@ -17,72 +17,77 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    if let Err(refusal) = context.check_cluster(Operation::Alter) {
-        return refuse_all(request, &refusal);
+    if let Err(error) = context.check_cluster(Operation::Alter) {
+        return reject_all(request, &error);
     }
     let image = context.broker.image();
-    let may_resize = request.allow_replication_factor_change;
-    let mut moves = Vec::new();
+    let allow_rf_change = request.allow_replication_factor_change;
+    let mut reassignments = Vec::new();
     let mut responses = Vec::with_capacity(request.topics.len());
-    for ReassignableTopic { name, partitions: asked } in request.topics {
-        let mut partitions = Vec::with_capacity(asked.len());
-        for asked in asked {
-            let partition_index = asked.partition_index;
-            let refused = match check(&image, &name, asked, may_resize) {
+    for ReassignableTopic { name, partitions: requested } in request.topics {
+        let mut partitions = Vec::with_capacity(requested.len());
+        for requested in requested {
+            let partition_index = requested.partition_index;
+            let rejection = match validate_reassignment(&image, &name, requested, allow_rf_change) {
                 Ok(None) => None,
                 Ok(Some(reassignment)) => {
-                    moves.push(((responses.len(), partitions.len()), reassignment));
+                    reassignments.push(((responses.len(), partitions.len()), reassignment));
                     None
                 }
-                Err(refusal) => Some(refusal),
+                Err(error) => Some(error),
             };
-            partitions.push(answer(partition_index, refused));
+            partitions.push(partition_response(partition_index, rejection));
         }
         responses.push(ReassignableTopicResponse { name, partitions });
     }
-    for ((topic, partition), refusal) in reassign(&context, moves).await {
-        let answered = &mut responses[topic].partitions[partition];
-        *answered = answer(answered.partition_index, Some(refusal));
+    for ((topic, partition), error) in reassign(&context, reassignments).await {
+        let response = &mut responses[topic].partitions[partition];
+        *response = partition_response(response.partition_index, Some(error));
     }
-    log(&context, &responses);
-    AlterPartitionReassignmentsResponse { allow_replication_factor_change: may_resize, responses, ..Default::default() }
+    log_outcomes(&context, &responses);
+    AlterPartitionReassignmentsResponse {
+        allow_replication_factor_change: allow_rf_change,
+        responses,
+        ..Default::default()
+    }
 }
 
-fn refuse_all(request: AlterPartitionReassignmentsRequest, refusal: &ApiError) -> AlterPartitionReassignmentsResponse {
-    let partition = |asked: ReassignablePartition| answer(asked.partition_index, Some(refusal.clone()));
-    let topic = |asked: ReassignableTopic| ReassignableTopicResponse {
-        name: asked.name,
-        partitions: asked.partitions.into_iter().map(partition).collect(),
+fn reject_all(request: AlterPartitionReassignmentsRequest, error: &ApiError) -> AlterPartitionReassignmentsResponse {
+    let partition =
+        |requested: ReassignablePartition| partition_response(requested.partition_index, Some(error.clone()));
+    let topic = |requested: ReassignableTopic| ReassignableTopicResponse {
+        name: requested.name,
+        partitions: requested.partitions.into_iter().map(partition).collect(),
     };
     AlterPartitionReassignmentsResponse {
-        error_code: refusal.error,
-        error_message: Some(refusal.message.clone()),
+        error_code: error.error,
+        error_message: Some(error.message.clone()),
         responses: request.topics.into_iter().map(topic).collect(),
         ..Default::default()
     }
 }
 
-fn answer(partition_index: i32, refused: Option<ApiError>) -> ReassignablePartitionResponse {
-    let (error_code, error_message) = match refused {
+fn partition_response(partition_index: i32, rejection: Option<ApiError>) -> ReassignablePartitionResponse {
+    let (error_code, error_message) = match rejection {
         None => (ErrorCode::NONE, None),
-        Some(refusal) => (refusal.error, Some(refusal.message)),
+        Some(error) => (error.error, Some(error.message)),
     };
     ReassignablePartitionResponse { partition_index, error_code, error_message }
 }
 
 /// Validates one reassignment. Returns `None` if the partition already has the requested replicas.
-fn check(
+fn validate_reassignment(
     image: &Image,
     name: &str,
-    asked: ReassignablePartition,
-    may_resize: bool,
+    requested: ReassignablePartition,
+    allow_rf_change: bool,
 ) -> Result<Option<Reassignment>, ApiError> {
-    let index = asked.partition_index;
+    let index = requested.partition_index;
     let unknown = |message| ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
     let topic = image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
     let partition =
         topic.partition(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
-    match &asked.replicas {
+    match &requested.replicas {
         None if !partition.is_reassigning() => {
             let code = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
             return Err(ApiError::new(code, code.default_message()));
@@ -91,7 +96,7 @@ fn check(
         Some(replicas) => {
             check_replicas(image, replicas)?;
             let (before, after) = (partition.replication_factor(), replicas.len());
-            if !may_resize && before != after {
+            if !allow_rf_change && before != after {
                 let message = format!("The reassignment would change the replication factor from {before} to {after}.");
                 return Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
             }
@@ -101,37 +106,40 @@ fn check(
         }
     }
     let partition = PartitionId { topic_id: topic.id, partition: index };
-    Ok(Some(Reassignment { partition, replicas: asked.replicas }))
+    Ok(Some(Reassignment { partition, replicas: requested.replicas }))
 }
 
 /// The topic and partition positions in the request and response.
-type Place = (usize, usize);
+type ResponseIndex = (usize, usize);
 
 /// Proposes the reassignments and returns the rejected ones.
-async fn reassign(context: &Context, moves: Vec<(Place, Reassignment)>) -> Vec<(Place, ApiError)> {
-    if moves.is_empty() {
+async fn reassign(
+    context: &Context,
+    reassignments: Vec<(ResponseIndex, Reassignment)>,
+) -> Vec<(ResponseIndex, ApiError)> {
+    if reassignments.is_empty() {
         return Vec::new();
     }
-    let (places, moves): (Vec<Place>, Vec<Reassignment>) = moves.into_iter().unzip();
-    match context.broker.cluster().propose(Command::ReassignPartitions(moves)).await {
+    let (indexes, reassignments): (Vec<ResponseIndex>, Vec<Reassignment>) = reassignments.into_iter().unzip();
+    match context.broker.cluster().propose(Command::ReassignPartitions(reassignments)).await {
         Ok(applied) => {
-            let outcomes = places.into_iter().zip(applied.into_items());
-            outcomes.filter_map(|(place, outcome)| Some((place, outcome.err()?))).collect()
+            let outcomes = indexes.into_iter().zip(applied.into_items());
+            outcomes.filter_map(|(index, outcome)| Some((index, outcome.err()?))).collect()
         }
         Err(code) => {
-            let refusal = ApiError::new(code, "the change could not be committed to the metadata log");
-            places.into_iter().map(|place| (place, refusal.clone())).collect()
+            let error = ApiError::new(code, "the change could not be committed to the metadata log");
+            indexes.into_iter().map(|index| (index, error.clone())).collect()
         }
     }
 }
 
-fn log(context: &Context, responses: &[ReassignableTopicResponse]) {
+fn log_outcomes(context: &Context, responses: &[ReassignableTopicResponse]) {
     let client_id = &*context.client_id;
     for topic in responses {
         let name = &topic.name;
-        for answered in &topic.partitions {
-            let partition = answered.partition_index;
-            match &answered.error_message {
+        for response in &topic.partitions {
+            let partition = response.partition_index;
+            match &response.error_message {
                 Some(reason) => info!(topic = name, partition, client_id, reason, "partition reassignment rejected"),
                 None => info!(topic = name, partition, client_id, "partition reassignment accepted"),
             }

@@ -22,26 +22,26 @@ const DIR_NAME_BYTES_MAX: usize = 255;
 /// Handles each partition independently. If a partition is listed twice, the last directory wins.
 pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
     let permitted = context.check(Operation::Alter, Resource::CLUSTER);
-    let mut chosen: BTreeMap<String, BTreeMap<i32, bool>> = BTreeMap::new();
-    let our_dir = log_dir_name(&context);
+    let mut requested: BTreeMap<String, BTreeMap<i32, bool>> = BTreeMap::new();
+    let local_dir = log_dir_name(&context);
     for dir in request.dirs {
-        let is_ours = dir.path == our_dir;
+        let is_local_dir = dir.path == local_dir;
         for topic in dir.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
-            let partitions = topic.partitions.into_iter().map(|index| (index, is_ours));
-            chosen.entry(topic.name).or_default().extend(partitions);
+            let partitions = topic.partitions.into_iter().map(|index| (index, is_local_dir));
+            requested.entry(topic.name).or_default().extend(partitions);
         }
     }
     let is_offline = context.broker.partitions().log_dir().state().offline().is_some();
     let (image, node_id) = (context.broker.image(), context.broker.node_id());
     let result = |(topic_name, partitions): (String, BTreeMap<i32, bool>)| {
         let topic = image.topic(&topic_name);
-        let code = |index: i32, is_ours: bool| {
+        let code = |index: i32, is_local_dir: bool| {
             let partition = topic.zip(usize::try_from(index).ok()).and_then(|(topic, at)| topic.partitions.get(at));
             if let Err(code) = permitted {
                 code
             } else if topic_name.len() + index.to_string().len() + FUTURE_SUFFIX_BYTES > DIR_NAME_BYTES_MAX {
                 ErrorCode::INVALID_TOPIC_EXCEPTION
-            } else if !is_ours {
+            } else if !is_local_dir {
                 ErrorCode::LOG_DIR_NOT_FOUND
             } else if is_offline {
                 ErrorCode::KAFKA_STORAGE_ERROR
@@ -53,12 +53,11 @@ pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest
                 }
             }
         };
-        let partitions = partitions.into_iter().map(|(partition_index, is_ours)| AlterReplicaLogDirPartitionResult {
-            partition_index,
-            error_code: code(partition_index, is_ours),
+        let partitions = partitions.into_iter().map(|(partition_index, is_local_dir)| {
+            AlterReplicaLogDirPartitionResult { partition_index, error_code: code(partition_index, is_local_dir) }
         });
         AlterReplicaLogDirTopicResult { partitions: partitions.collect(), topic_name: topic_name.clone() }
     };
-    let results = chosen.into_iter().map(result).collect();
+    let results = requested.into_iter().map(result).collect();
     AlterReplicaLogDirsResponse { results, ..Default::default() }
 }

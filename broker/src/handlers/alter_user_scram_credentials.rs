@@ -14,7 +14,7 @@ use tracing::info;
 use crate::context::Context;
 
 type Changes = BTreeMap<i8, Option<StoredScram>>;
-type Users = BTreeMap<String, Result<Changes, ApiError>>;
+type ChangesByUser = BTreeMap<String, Result<Changes, ApiError>>;
 
 /// Applies each user's changes atomically. Unlike Kafka, this accepts changes to several mechanisms of one user in a
 /// single request, which Kafka's own tool sends.
@@ -22,17 +22,17 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let mut users = Users::new();
+    let mut users = ChangesByUser::new();
     for ScramCredentialDeletion { name, mechanism } in request.deletions {
-        add(&mut users, name, mechanism, Ok(None));
+        add_change(&mut users, name, mechanism, Ok(None));
     }
     for upsertion in request.upsertions {
         let credential = credential(&upsertion);
-        add(&mut users, upsertion.name, upsertion.mechanism, credential.map(Some));
+        add_change(&mut users, upsertion.name, upsertion.mechanism, credential.map(Some));
     }
     match context.check_cluster(Operation::Alter) {
-        Ok(()) => refuse_those_of_settings(&context, &mut users),
-        Err(refusal) => users.values_mut().for_each(|outcome| *outcome = Err(refusal.clone())),
+        Ok(()) => reject_statically_configured_users(&context, &mut users),
+        Err(error) => users.values_mut().for_each(|outcome| *outcome = Err(error.clone())),
     }
     let results = alter(&context, users).await.into_iter().map(|(user, outcome)| match outcome {
         Ok(()) => AlterUserScramCredentialsResult { user, ..Default::default() },
@@ -45,7 +45,7 @@ pub(crate) async fn handle(
 
 /// Rejects new credentials for users whose password is in the broker configuration. That password takes precedence,
 /// and the caller would wrongly assume that it had been replaced.
-fn refuse_those_of_settings(context: &Context, users: &mut Users) {
+fn reject_statically_configured_users(context: &Context, users: &mut ChangesByUser) {
     let config = context.broker.config();
     for (user, outcome) in users.iter_mut().filter(|(user, _)| config.users.contains_key(*user)) {
         if outcome.as_ref().is_ok_and(|changes| changes.values().any(Option::is_some)) {
@@ -55,11 +55,11 @@ fn refuse_those_of_settings(context: &Context, users: &mut Users) {
     }
 }
 
-fn add(users: &mut Users, user: String, mechanism: i8, change: Result<Option<StoredScram>, ApiError>) {
+fn add_change(users: &mut ChangesByUser, user: String, mechanism: i8, change: Result<Option<StoredScram>, ApiError>) {
     let outcome = users.entry(user).or_insert_with(|| Ok(Changes::new()));
     let Ok(changes) = outcome else { return };
     match change {
-        Err(refusal) => *outcome = Err(refusal),
+        Err(error) => *outcome = Err(error),
         Ok(change) if !changes.contains_key(&mechanism) => drop(changes.insert(mechanism, change)),
         Ok(_) => {
             let message = "A user credential cannot be altered twice in the same request";
@@ -82,17 +82,17 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, ApiEr
         let message = format!("A {mechanism} salted password must be {length} bytes long, not {}", salted.len());
         return Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     }
-    let made = ScramCredential::from_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
-    let ScramCredential { salt, stored_key, server_key, iterations } = made;
+    let derived = ScramCredential::from_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
+    let ScramCredential { salt, stored_key, server_key, iterations } = derived;
     Ok(StoredScram { salt, stored_key, server_key, iterations })
 }
 
-async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), ApiError>> {
+async fn alter(context: &Context, users: ChangesByUser) -> BTreeMap<String, Result<(), ApiError>> {
     let (mut outcomes, mut alterations) = (BTreeMap::new(), Vec::new());
     for (user, changes) in users {
         match changes {
             Ok(changes) => alterations.push(ScramAlteration { user, changes }),
-            Err(refusal) => drop(outcomes.insert(user, Err(refusal))),
+            Err(error) => drop(outcomes.insert(user, Err(error))),
         }
     }
     if alterations.is_empty() {
@@ -104,15 +104,18 @@ async fn alter(context: &Context, users: Users) -> BTreeMap<String, Result<(), A
             vec![Err(ApiError::new(code, "the change could not be committed to the metadata log")); alterations.len()]
         }
     };
-    let by = context.connection.principal();
+    let requester = context.connection.principal();
     for (ScramAlteration { user, changes }, result) in alterations.into_iter().zip(results) {
         if result.is_ok() {
             let (set, removed): (Vec<_>, Vec<_>) = changes.iter().partition(|(_, change)| change.is_some());
-            let names = |some: &[(&i8, &Option<StoredScram>)]| {
-                some.iter().map(|(id, _)| if **id == 1 { "SCRAM-SHA-256" } else { "SCRAM-SHA-512" }).collect::<Vec<_>>()
+            let names = |changes: &[(&i8, &Option<StoredScram>)]| {
+                changes
+                    .iter()
+                    .map(|(id, _)| if **id == 1 { "SCRAM-SHA-256" } else { "SCRAM-SHA-512" })
+                    .collect::<Vec<_>>()
             };
             let (set, removed) = (names(&set).join(","), names(&removed).join(","));
-            info!(user, set, removed, %by, "SCRAM credentials changed");
+            info!(user, set, removed, by = %requester, "SCRAM credentials changed");
         }
         outcomes.insert(user, result);
     }

@@ -10,22 +10,22 @@ use protocol::frame;
 use protocol::messages::api_versions::*;
 use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, GetTelemetrySubscriptionsRequest, PushTelemetryRequest};
 
-use crate::cluster::PEER_CLIENT_ID;
+use crate::cluster::PEER_CLIENT_ID_PREFIX;
 use crate::context::Context;
 use crate::features::{FEATURES, Feature};
 
 /// The first version that carries the client software name.
-const FIRST_NAMED_VERSION: i16 = 3;
+const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;
 /// From this version on a feature may have level 0.
 const FIRST_ZERO_LEVEL_VERSION: i16 = 4;
 /// The response version for an unsupported request version.
 const FALLBACK_VERSION: i16 = 0;
 /// Advertised only while a client metrics subscription exists. Clients that see these APIs call them, and some log it
 /// on every connection. Kafka also omits them when nothing receives the metrics.
-const TELEMETRY_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
+const TELEMETRY_API_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
 /// Inter-broker APIs, hidden because some clients would log them as unknown.
-const PEER_KEYS: [i16; 1] = [EnvelopeRequest::KEY];
+const INTER_BROKER_API_KEYS: [i16; 1] = [EnvelopeRequest::KEY];
 
 /// `api_keys` lists the APIs in the dispatch table.
 pub(crate) async fn handle(
@@ -33,19 +33,19 @@ pub(crate) async fn handle(
     request: ApiVersionsRequest,
     mut api_keys: Vec<ApiVersion>,
 ) -> ApiVersionsResponse {
-    if context.version >= FIRST_NAMED_VERSION {
+    if context.version >= FIRST_SOFTWARE_NAME_VERSION {
         let (name, version) = (request.client_software_name, request.client_software_version);
         if !is_software_name(&name) || !is_software_name(&version) {
             return ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
         }
-        context.connection.comes_from(name, version);
+        context.connection.set_software(name, version);
     }
     let image = context.broker.image();
     if image.client_metrics().next().is_none() {
-        api_keys.retain(|api| !TELEMETRY_KEYS.contains(&api.api_key));
+        api_keys.retain(|api| !TELEMETRY_API_KEYS.contains(&api.api_key));
     }
-    if !context.client_id.starts_with(PEER_CLIENT_ID) {
-        api_keys.retain(|api| !PEER_KEYS.contains(&api.api_key));
+    if !context.client_id.starts_with(PEER_CLIENT_ID_PREFIX) {
+        api_keys.retain(|api| !INTER_BROKER_API_KEYS.contains(&api.api_key));
     }
     // Clients trust the features with the highest epoch, and a restarted broker may run a newer release.
     let epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
@@ -60,8 +60,8 @@ pub(crate) async fn handle(
 
 /// Below version 4 some clients cannot read a range that starts at 0 (KAFKA-17492).
 fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
-    let shown = FEATURES.iter().filter(|feature| version >= FIRST_ZERO_LEVEL_VERSION || *feature.levels.start() > 0);
-    shown
+    let visible = FEATURES.iter().filter(|feature| version >= FIRST_ZERO_LEVEL_VERSION || *feature.levels.start() > 0);
+    visible
         .map(|feature| SupportedFeatureKey {
             name: feature.name.into(),
             min_version: *feature.levels.start(),
@@ -79,10 +79,10 @@ fn finalized_features() -> Vec<FinalizedFeatureKey> {
     FEATURES.iter().map(key).collect()
 }
 
-/// Builds the response to an unsupported ApiVersions version, whose body was not read. `served` is the supported
+/// Builds the response to an unsupported ApiVersions version, whose body was not read. `supported` is the supported
 /// range.
-pub(crate) fn unsupported(context: &Context, served: ApiVersion) -> Vec<Bytes> {
-    let api_keys = vec![served];
+pub(crate) fn unsupported_version_response(context: &Context, supported: ApiVersion) -> Vec<Bytes> {
+    let api_keys = vec![supported];
     let response = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, api_keys, ..Default::default() };
     frame::encode_response(ApiVersionsRequest::KEY, FALLBACK_VERSION, context.correlation_id, &response)
 }
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_client_sees_the_metadata_version_and_old_ones_no_range_from_0() {
+    fn features_with_min_level_0_are_hidden_before_v4() {
         let supported = |version| -> Vec<(String, i16, i16)> {
             let features = supported_features(version).into_iter();
             features.map(|feature| (feature.name, feature.min_version, feature.max_version)).collect()

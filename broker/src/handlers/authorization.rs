@@ -17,7 +17,7 @@ impl Context {
     /// # Errors
     /// The authorization error code of the resource type.
     pub(super) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
-        if self.may(operation, resource) { Ok(()) } else { Err(code_of(resource.kind)) }
+        if self.authorize(operation, resource) { Ok(()) } else { Err(authorization_error_code(resource.kind)) }
     }
 
     /// Authorizes a topic by id, or by name if the id is zero. An unknown id passes and fails at lookup, because ids
@@ -26,7 +26,7 @@ impl Context {
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.
     pub(super) fn check_topic(&self, operation: Operation, name: &str, id: Uuid) -> Result<(), ErrorCode> {
-        if self.broker.access().is_open() {
+        if self.broker.authorizer().is_disabled() {
             return Ok(());
         }
         if id.is_zero() && !name.is_empty() {
@@ -43,42 +43,44 @@ impl Context {
     /// # Errors
     /// `CLUSTER_AUTHORIZATION_FAILED`, with Kafka's message.
     pub(super) fn check_cluster(&self, operation: Operation) -> Result<(), ApiError> {
-        self.check(operation, Resource::CLUSTER).map_err(refusal)
+        self.check(operation, Resource::CLUSTER).map_err(default_error)
     }
 
     /// Requires `Create` on either the cluster or the topic.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.
-    pub(super) fn check_creation(&self, topic: &str) -> Result<(), ErrorCode> {
-        match self.may_see(Operation::Create, Resource::CLUSTER) {
+    pub(super) fn check_create_topic(&self, topic: &str) -> Result<(), ErrorCode> {
+        match self.authorize_quietly(Operation::Create, Resource::CLUSTER) {
             true => Ok(()),
             false => self.check(Operation::Create, Resource::topic(topic)),
         }
     }
 
     /// The topics that a group member's subscription patterns may match: those it is allowed to describe.
-    pub(super) fn topics(&self) -> Topics {
+    pub(super) fn describable_topics(&self) -> Topics {
         let topics = Topics::new(self.broker.image());
-        if self.broker.access().is_open() {
+        if self.broker.authorizer().is_disabled() {
             return topics;
         }
         let member = self.clone();
-        topics.with_visibility(Arc::new(move |name: &str| member.may_see(Operation::Describe, Resource::topic(name))))
+        topics.with_visibility(Arc::new(move |name: &str| {
+            member.authorize_quietly(Operation::Describe, Resource::topic(name))
+        }))
     }
 
     /// Whether the client has `ClusterAction`. Not logged as a denial.
-    pub(super) fn may_act_as_broker(&self) -> bool {
-        self.may_see(Operation::ClusterAction, Resource::CLUSTER)
+    pub(super) fn has_cluster_action(&self) -> bool {
+        self.authorize_quietly(Operation::ClusterAction, Resource::CLUSTER)
     }
 }
 
-/// A refusal with Kafka's default message for `code`.
-pub(super) fn refusal(code: ErrorCode) -> ApiError {
+/// An error with Kafka's default message for `code`.
+pub(super) fn default_error(code: ErrorCode) -> ApiError {
     ApiError::new(code, code.default_message())
 }
 
-fn code_of(kind: ResourceType) -> ErrorCode {
+fn authorization_error_code(kind: ResourceType) -> ErrorCode {
     match kind {
         ResourceType::Topic => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
         ResourceType::Group => ErrorCode::GROUP_AUTHORIZATION_FAILED,

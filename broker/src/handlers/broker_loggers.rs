@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::logging;
 
 /// The config source DYNAMIC_BROKER_LOGGER_CONFIG.
-const SOURCE: i8 = 6;
+const LOGGER_CONFIG_SOURCE: i8 = 6;
 
 /// Returns the level of each requested logger.
 ///
@@ -26,15 +26,15 @@ pub(crate) fn describe(
     if broker.is_empty() {
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Broker id must not be empty"));
     }
-    check_node(context, broker, "Broker id", "Unexpected broker id, expected", " ")?;
+    check_node_id(context, broker, "Broker id", "Unexpected broker id, expected", " ")?;
     let is_wanted = |name: &str| wanted.is_none_or(|names| names.iter().any(|wanted| wanted == name));
-    let row = |(name, level): (&str, &str)| DescribeConfigsResourceResult {
+    let config_entry = |(name, level): (&str, &str)| DescribeConfigsResourceResult {
         name: name.to_owned(),
         value: Some(level.to_owned()),
-        config_source: SOURCE,
+        config_source: LOGGER_CONFIG_SOURCE,
         ..Default::default()
     };
-    Ok(logging::loggers().into_iter().filter(|(name, _)| is_wanted(name)).map(row).collect())
+    Ok(logging::loggers().into_iter().filter(|(name, _)| is_wanted(name)).map(config_entry).collect())
 }
 
 /// Sets or resets log levels.
@@ -42,7 +42,7 @@ pub(crate) fn describe(
 /// # Errors
 /// `INVALID_REQUEST` or `INVALID_CONFIG`. Nothing is changed.
 pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_only: bool) -> Result<(), ApiError> {
-    check_node(context, &wanted.resource_name, "Node id", "Unexpected node id. Expected", ", ")?;
+    check_node_id(context, &wanted.resource_name, "Node id", "Unexpected node id. Expected", ", ")?;
     let mut changes = Vec::with_capacity(wanted.configs.len());
     for config in wanted.configs {
         let exists = || {
@@ -77,7 +77,7 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
         }
     }
     if !validate_only {
-        logging::change(&changes);
+        logging::set_levels(&changes);
         let levels = changes.iter().map(|(name, level)| format!("{name}={}", level.as_deref().unwrap_or("<default>")));
         info!(changes = levels.collect::<Vec<_>>().join(","), client_id = &*context.client_id, "log levels changed");
     }
@@ -85,11 +85,11 @@ pub(crate) fn alter(context: &Context, wanted: AlterConfigsResource, validate_on
 }
 
 /// A broker manages only its own loggers.
-fn check_node(context: &Context, name: &str, kind: &str, unexpected: &str, but: &str) -> Result<(), ApiError> {
+fn check_node_id(context: &Context, name: &str, kind: &str, unexpected: &str, separator: &str) -> Result<(), ApiError> {
     let node_id = context.broker.node_id();
     let message = match name.parse::<i32>() {
         Ok(id) if id == node_id => return Ok(()),
-        Ok(id) => format!("{unexpected} {node_id}{but}but received {id}"),
+        Ok(id) => format!("{unexpected} {node_id}{separator}but received {id}"),
         Err(_) => format!("{kind} must be an integer, but it is: {name}"),
     };
     Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))

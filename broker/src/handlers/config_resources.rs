@@ -7,7 +7,7 @@ use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, ConfigAlteration, ConfigResource, check_topic_name};
 use tracing::info;
 
-use super::authorization::refusal;
+use super::authorization::default_error;
 use crate::context::Context;
 
 /// Resource types.
@@ -24,7 +24,7 @@ pub(crate) const APPEND: i8 = 2;
 pub(crate) const SUBTRACT: i8 = 3;
 
 /// The result of altering one resource.
-pub(crate) struct Altered {
+pub(crate) struct AlterResult {
     pub(crate) error_code: ErrorCode,
     pub(crate) error_message: Option<String>,
     pub(crate) resource_type: i8,
@@ -37,33 +37,34 @@ pub(crate) async fn alter_each<R>(
     context: &Context,
     resources: Vec<R>,
     validate_only: bool,
-    name_of: fn(&R) -> (i8, String),
+    resource_key: fn(&R) -> (i8, String),
     alteration: fn(&Context, R, bool) -> Result<Option<ConfigAlteration>, ApiError>,
-) -> Vec<Altered> {
+) -> Vec<AlterResult> {
     let mut seen = BTreeSet::new();
-    let twice: BTreeSet<_> = resources.iter().map(name_of).filter(|name| !seen.insert(name.clone())).collect();
-    let mut altered = Vec::with_capacity(resources.len());
-    for wanted in resources {
-        let name = name_of(&wanted);
-        let asked = if twice.contains(&name) {
+    let duplicates: BTreeSet<_> =
+        resources.iter().map(resource_key).filter(|name| !seen.insert(name.clone())).collect();
+    let mut results = Vec::with_capacity(resources.len());
+    for requested in resources {
+        let name = resource_key(&requested);
+        let validated = if duplicates.contains(&name) {
             Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
             // Authorize first, so that validation errors reveal nothing to an unauthorized client.
-            check_configs(context, Operation::AlterConfigs, name.0, &name.1)
-                .and_then(|()| alteration(context, wanted, validate_only))
+            authorize_configs(context, Operation::AlterConfigs, name.0, &name.1)
+                .and_then(|()| alteration(context, requested, validate_only))
         };
-        let outcome = match asked {
+        let outcome = match validated {
             Ok(Some(alteration)) => apply(context, alteration, validate_only).await,
             Ok(None) => Ok(()),
-            Err(refusal) => Err(refusal),
+            Err(error) => Err(error),
         };
         let (error_code, error_message) = match outcome {
             Ok(()) => (ErrorCode::NONE, None),
-            Err(refusal) => (refusal.error, Some(refusal.message)),
+            Err(error) => (error.error, Some(error.message)),
         };
-        altered.push(Altered { error_code, error_message, resource_type: name.0, resource_name: name.1 });
+        results.push(AlterResult { error_code, error_message, resource_type: name.0, resource_name: name.1 });
     }
-    altered
+    results
 }
 
 /// Authorizes describing or altering a resource's configs. Brokers, loggers and client metrics are authorized against
@@ -71,7 +72,7 @@ pub(crate) async fn alter_each<R>(
 ///
 /// # Errors
 /// The authorization error code of the resource type.
-pub(super) fn check_configs(
+pub(super) fn authorize_configs(
     context: &Context,
     operation: Operation,
     resource_type: i8,
@@ -82,7 +83,7 @@ pub(super) fn check_configs(
         GROUP => Resource::group(name),
         _ => Resource::CLUSTER,
     };
-    context.check(operation, resource).map_err(refusal)
+    context.check(operation, resource).map_err(default_error)
 }
 
 /// Resolves a resource type and name.
@@ -128,7 +129,7 @@ pub(crate) fn resource(context: &Context, resource_type: i8, name: &str) -> Resu
 }
 
 /// Rejects duplicate config keys with `INVALID_REQUEST`.
-pub(crate) fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
+pub(crate) fn check_no_duplicate_keys<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), ApiError> {
     let mut seen = BTreeSet::new();
     for name in names {
         if !seen.insert(name) {

@@ -8,58 +8,59 @@ use state::acl::{Operation, Resource};
 use state::cluster::Image;
 use state::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup, GroupRequest, GroupResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Member types.
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
 /// Kafka's message for a group with topics that the client may not describe.
-const HIDDEN_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
+const UNAUTHORIZED_TOPICS_MESSAGE: &str =
+    "The group has described topic(s) that the client is not authorized to describe.";
 
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupDescribeRequest,
-) -> Later<ConsumerGroupDescribeResponse> {
-    let mut asked = Vec::with_capacity(request.group_ids.len());
+) -> HandlerOutcome<ConsumerGroupDescribeResponse> {
+    let mut pending = Vec::with_capacity(request.group_ids.len());
     for group_id in request.group_ids {
         let describe = GroupRequest::ConsumerDescribe(vec![group_id.clone()]);
         let receiver = match context.check(Operation::Describe, Resource::group(&group_id)) {
             Ok(()) => context.broker.groups().submit(&group_id, describe).await,
             Err(code) => Err(code),
         };
-        asked.push((group_id, receiver));
+        pending.push((group_id, receiver));
     }
     let wants_operations = request.include_authorized_operations;
-    Later::wait(async move {
+    HandlerOutcome::defer(async move {
         let image = context.broker.image();
-        let mut groups = Vec::with_capacity(asked.len());
-        for (group_id, receiver) in asked {
-            let answer = match receiver {
+        let mut groups = Vec::with_capacity(pending.len());
+        for (group_id, receiver) in pending {
+            let response = match receiver {
                 Err(code) if code == ErrorCode::GROUP_AUTHORIZATION_FAILED => Err(code),
                 _ if group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
                 Ok(receiver) => receiver.await,
                 Err(code) => Err(code),
             };
-            groups.push(match expected!(answer, GroupResponse::ConsumerDescribe) {
+            groups.push(match expect_response!(response, GroupResponse::ConsumerDescribe) {
                 Ok(described) => match described.into_iter().next().flatten() {
                     Some(group) => {
-                        let operations = context.operations(wants_operations, Resource::group(&group_id));
+                        let operations = context.authorized_operations(wants_operations, Resource::group(&group_id));
                         let described = describe(&image, group, operations);
-                        match check_topics(&context, &described) {
+                        match authorize_topics(&context, &described) {
                             Ok(()) => described,
-                            Err(code) => failed(group_id, code, Some(HIDDEN_TOPICS.to_owned())),
+                            Err(code) => error_result(group_id, code, Some(UNAUTHORIZED_TOPICS_MESSAGE.to_owned())),
                         }
                     }
                     None => {
-                        let why =
+                        let reason =
                             if is_classic(&context, &group_id).await { "is not a consumer group" } else { "not found" };
-                        let message = format!("Group {group_id} {why}.");
-                        failed(group_id, ErrorCode::GROUP_ID_NOT_FOUND, Some(message))
+                        let message = format!("Group {group_id} {reason}.");
+                        error_result(group_id, ErrorCode::GROUP_ID_NOT_FOUND, Some(message))
                     }
                 },
-                Err(code) => failed(group_id, code, None),
+                Err(code) => error_result(group_id, code, None),
             });
         }
         ConsumerGroupDescribeResponse { groups, ..Default::default() }
@@ -69,13 +70,13 @@ pub(crate) async fn handle(
 /// Whether a classic group with this id exists.
 async fn is_classic(context: &Context, group_id: &str) -> bool {
     let describe = GroupRequest::Describe(vec![group_id.to_owned()]);
-    let Ok(asked) = context.broker.groups().submit(group_id, describe).await else { return false };
-    let is_there = |group: &state::group::DescribedGroup| group.state != ClassicGroupState::Dead;
-    matches!(asked.await, Ok(GroupResponse::Describe(groups)) if groups.iter().any(is_there))
+    let Ok(pending) = context.broker.groups().submit(group_id, describe).await else { return false };
+    let exists = |group: &state::group::DescribedGroup| group.state != ClassicGroupState::Dead;
+    matches!(pending.await, Ok(GroupResponse::Describe(groups)) if groups.iter().any(exists))
 }
 
 /// Requires `Describe` on every topic in the response.
-fn check_topics(context: &Context, group: &DescribedGroup) -> Result<(), ErrorCode> {
+fn authorize_topics(context: &Context, group: &DescribedGroup) -> Result<(), ErrorCode> {
     for member in &group.members {
         let assigned = member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
         for name in member.subscribed_topic_names.iter().chain(assigned.map(|topic| &topic.topic_name)) {
@@ -85,7 +86,7 @@ fn check_topics(context: &Context, group: &DescribedGroup) -> Result<(), ErrorCo
     Ok(())
 }
 
-fn failed(group_id: String, error_code: ErrorCode, error_message: Option<String>) -> DescribedGroup {
+fn error_result(group_id: String, error_code: ErrorCode, error_message: Option<String>) -> DescribedGroup {
     DescribedGroup { error_code, error_message, group_id, ..Default::default() }
 }
 

@@ -8,10 +8,10 @@ use state::acl::{Operation, Resource};
 use state::group::{Assignor, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRequest, GroupResponse};
 
 use crate::config::group_intervals;
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
-const FIRST_OWN_MEMBER_ID_VERSION: i16 = 1;
+const FIRST_CLIENT_MEMBER_ID_VERSION: i16 = 1;
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 const LEAVE_STATIC_EPOCH: i32 = -2;
@@ -20,29 +20,30 @@ const LEAVE_STATIC_EPOCH: i32 = -2;
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupHeartbeatRequest,
-) -> Later<ConsumerGroupHeartbeatResponse> {
-    if let Err(code) = check(&context, &request) {
-        return Later::Now(failed(code, None));
+) -> HandlerOutcome<ConsumerGroupHeartbeatResponse> {
+    if let Err(code) = authorize(&context, &request) {
+        return HandlerOutcome::Respond(error_response(code, None));
     }
-    let offered = &context.broker.config().group.consumer_assignors;
-    if let Err((code, message)) = validate(context.version, &request, offered) {
-        return Later::Now(failed(code, Some(message)));
+    let assignors = &context.broker.config().group.consumer_assignors;
+    if let Err((code, message)) = validate(context.version, &request, assignors) {
+        return HandlerOutcome::Respond(error_response(code, Some(message)));
     }
-    let heartbeat = match translate(&context, request) {
+    let heartbeat = match to_coordinator_request(&context, request) {
         Ok(heartbeat) => heartbeat,
-        Err(code) => return Later::Now(failed(code, None)),
+        Err(code) => return HandlerOutcome::Respond(error_response(code, None)),
     };
     let group_id = heartbeat.group_id.clone();
     match context.broker.groups().submit(&group_id, GroupRequest::ConsumerHeartbeat(Box::new(heartbeat))).await {
-        Err(code) => Later::Now(failed(code, None)),
-        Ok(receiver) => Later::wait(async move {
-            expected!(receiver.await, GroupResponse::ConsumerHeartbeat).map_or_else(|code| failed(code, None), response)
+        Err(code) => HandlerOutcome::Respond(error_response(code, None)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            expect_response!(receiver.await, GroupResponse::ConsumerHeartbeat)
+                .map_or_else(|code| error_response(code, None), response)
         }),
     }
 }
 
 /// Requires `Read` on the group and `Describe` on each subscribed topic.
-fn check(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
+fn authorize(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     context.check(Operation::Read, Resource::group(&request.group_id))?;
     let mut names = request.subscribed_topic_names.iter().flatten();
     names.try_for_each(|name| context.check(Operation::Describe, Resource::topic(name)))
@@ -52,12 +53,12 @@ fn check(context: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(
 fn validate(
     version: i16,
     request: &ConsumerGroupHeartbeatRequest,
-    offered: &[Assignor],
+    assignors: &[Assignor],
 ) -> Result<(), (ErrorCode, String)> {
     let invalid = |message: &str| Err((ErrorCode::INVALID_REQUEST, message.to_owned()));
     let is_empty = |text: &Option<String>| text.as_ref().is_some_and(String::is_empty);
     let joins = request.member_epoch == JOIN_EPOCH;
-    if (version >= FIRST_OWN_MEMBER_ID_VERSION || !joins) && request.member_id.is_empty() {
+    if (version >= FIRST_CLIENT_MEMBER_ID_VERSION || !joins) && request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
     }
     if request.group_id.is_empty() {
@@ -85,30 +86,33 @@ fn validate(
         return invalid("MemberEpoch is invalid.");
     }
     match request.server_assignor.as_deref() {
-        Some(name) if !offered.iter().any(|assignor| assignor.name() == name) => {
-            let offered: Vec<&str> = offered.iter().map(|assignor| assignor.name()).collect();
+        Some(name) if !assignors.iter().any(|assignor| assignor.name() == name) => {
+            let assignors: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();
             let message =
-                format!("ServerAssignor {name} is not supported. Supported assignors: {}.", offered.join(", "));
+                format!("ServerAssignor {name} is not supported. Supported assignors: {}.", assignors.join(", "));
             Err((ErrorCode::UNSUPPORTED_ASSIGNOR, message))
         }
         _ => Ok(()),
     }
 }
 
-fn translate(context: &Context, request: ConsumerGroupHeartbeatRequest) -> Result<ConsumerHeartbeatRequest, ErrorCode> {
+fn to_coordinator_request(
+    context: &Context,
+    request: ConsumerGroupHeartbeatRequest,
+) -> Result<ConsumerHeartbeatRequest, ErrorCode> {
     let leaves = matches!(request.member_epoch, LEAVE_EPOCH | LEAVE_STATIC_EPOCH);
     let needs_id = request.member_id.is_empty() && !leaves;
     let owned = |owned: Vec<RequestedTopicPartitions>| {
         owned.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect()
     };
-    let own = group_intervals(&context.broker.image(), &request.group_id);
+    let intervals = group_intervals(&context.broker.image(), &request.group_id);
     Ok(ConsumerHeartbeatRequest {
-        session_timeout_ms: own.session_timeout_ms,
-        heartbeat_interval_ms: own.heartbeat_interval_ms,
+        session_timeout_ms: intervals.session_timeout_ms,
+        heartbeat_interval_ms: intervals.heartbeat_interval_ms,
         fresh_member_id: if needs_id { crate::cluster::random_uuid()? } else { String::new() },
         client_id: context.client_id.to_string(),
         client_host: context.client_host(),
-        topics: context.topics(),
+        topics: context.describable_topics(),
         group_id: request.group_id,
         member_id: request.member_id,
         member_epoch: request.member_epoch,
@@ -122,19 +126,19 @@ fn translate(context: &Context, request: ConsumerGroupHeartbeatRequest) -> Resul
     })
 }
 
-fn failed(error_code: ErrorCode, error_message: Option<String>) -> ConsumerGroupHeartbeatResponse {
+fn error_response(error_code: ErrorCode, error_message: Option<String>) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
 }
 
-fn response(answer: ConsumerHeartbeatResponse) -> ConsumerGroupHeartbeatResponse {
+fn response(reply: ConsumerHeartbeatResponse) -> ConsumerGroupHeartbeatResponse {
     let topic = |(topic_id, partitions)| TopicPartitions { topic_id, partitions };
     ConsumerGroupHeartbeatResponse {
-        error_code: answer.error,
-        error_message: answer.error_message,
-        member_id: answer.member_id,
-        member_epoch: answer.member_epoch,
-        heartbeat_interval_ms: answer.heartbeat_interval_ms,
-        assignment: answer
+        error_code: reply.error,
+        error_message: reply.error_message,
+        member_id: reply.member_id,
+        member_epoch: reply.member_epoch,
+        heartbeat_interval_ms: reply.heartbeat_interval_ms,
+        assignment: reply
             .assignment
             .map(|assignment| Assignment { topic_partitions: assignment.into_iter().map(topic).collect() }),
         ..Default::default()
@@ -145,7 +149,7 @@ fn response(answer: ConsumerHeartbeatResponse) -> ConsumerGroupHeartbeatResponse
 mod tests {
     use super::*;
 
-    fn joining() -> ConsumerGroupHeartbeatRequest {
+    fn join_request() -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             group_id: "g".into(),
             member_id: "m".into(),
@@ -156,16 +160,16 @@ mod tests {
         }
     }
 
-    fn said(version: i16, change: impl FnOnce(&mut ConsumerGroupHeartbeatRequest)) -> (ErrorCode, String) {
-        let mut request = joining();
+    fn validate_with(version: i16, change: impl FnOnce(&mut ConsumerGroupHeartbeatRequest)) -> (ErrorCode, String) {
+        let mut request = join_request();
         change(&mut request);
         validate(version, &request, &Assignor::ALL).err().unwrap_or((ErrorCode::NONE, String::new()))
     }
 
     #[test]
-    fn who_joins_says_everything() {
-        assert_eq!(said(1, |_| {}).0, ErrorCode::NONE);
-        assert_eq!(said(0, |request| request.member_id.clear()).0, ErrorCode::NONE, "the broker draws one");
+    fn join_heartbeat_requires_all_fields() {
+        assert_eq!(validate_with(1, |_| {}).0, ErrorCode::NONE);
+        assert_eq!(validate_with(0, |request| request.member_id.clear()).0, ErrorCode::NONE, "the broker draws one");
         for (expected, change) in [
             ("MemberId", (|request| request.member_id.clear()) as fn(&mut ConsumerGroupHeartbeatRequest)),
             ("GroupId", |request| request.group_id.clear()),
@@ -177,17 +181,17 @@ mod tests {
             ("InstanceId can't be null", |request| request.member_epoch = LEAVE_STATIC_EPOCH),
             ("MemberEpoch", |request| request.member_epoch = -3),
         ] {
-            let (code, message) = said(1, change);
+            let (code, message) = validate_with(1, change);
             assert_eq!(code, ErrorCode::INVALID_REQUEST, "{message}");
             assert!(message.starts_with(expected), "{message}");
         }
     }
 
     #[test]
-    fn an_assignor_must_be_one_that_is_offered() {
-        let (code, message) = said(1, |request| request.server_assignor = Some("sticky".into()));
+    fn unsupported_assignor_is_rejected() {
+        let (code, message) = validate_with(1, |request| request.server_assignor = Some("sticky".into()));
         assert_eq!(code, ErrorCode::UNSUPPORTED_ASSIGNOR);
         assert_eq!(message, "ServerAssignor sticky is not supported. Supported assignors: uniform, range.");
-        assert_eq!(said(1, |request| request.server_assignor = Some("range".into())).0, ErrorCode::NONE);
+        assert_eq!(validate_with(1, |request| request.server_assignor = Some("range".into())).0, ErrorCode::NONE);
     }
 }

@@ -11,24 +11,24 @@ use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use tracing::info;
 
-use super::authorization::refusal;
+use super::authorization::default_error;
 use crate::context::Context;
-use crate::quota::Mutations;
+use crate::quota::MutationQuota;
 
 const FIRST_THROTTLED_VERSION: i16 = 3;
 
 /// Adds partitions to each topic, or only validates the request.
 pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let mut seen = BTreeSet::new();
-    let twice: BTreeSet<String> =
+    let duplicates: BTreeSet<String> =
         request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect();
     let mut results = Vec::with_capacity(request.topics.len());
-    let mut answered = BTreeSet::new();
-    let mut mutations = Mutations::of(context.account(), context.version >= FIRST_THROTTLED_VERSION);
+    let mut reported = BTreeSet::new();
+    let mut mutations = MutationQuota::new(context.quota_account(), context.version >= FIRST_THROTTLED_VERSION);
     for topic in request.topics {
         let name = topic.name.clone();
-        let outcome = if twice.contains(&name) {
-            if !answered.insert(name.clone()) {
+        let outcome = if duplicates.contains(&name) {
+            if !reported.insert(name.clone()) {
                 continue;
             }
             Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name."))
@@ -37,7 +37,7 @@ pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -
         };
         let (error_code, error_message) = match outcome {
             Ok(()) => (ErrorCode::NONE, None),
-            Err(refusal) => (refusal.error, Some(refusal.message)),
+            Err(error) => (error.error, Some(error.message)),
         };
         results.push(CreatePartitionsTopicResult { name, error_code, error_message });
     }
@@ -46,22 +46,31 @@ pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -
 
 async fn create(
     context: &Context,
-    wanted: CreatePartitionsTopic,
+    requested: CreatePartitionsTopic,
     validate_only: bool,
-    mutations: &mut Mutations,
+    mutations: &mut MutationQuota,
 ) -> Result<(), ApiError> {
-    context.check(Operation::Alter, Resource::topic(&wanted.name)).map_err(refusal)?;
-    let chosen: Option<Vec<Vec<i32>>> =
-        wanted.assignments.map(|assignments| assignments.into_iter().map(|a| a.broker_ids).collect());
-    let grow = async |validate_only| {
-        context.broker.cluster().grow(&wanted.name, wanted.count, chosen.as_deref(), validate_only).await
+    context.check(Operation::Alter, Resource::topic(&requested.name)).map_err(default_error)?;
+    let manual_assignments: Option<Vec<Vec<i32>>> =
+        requested.assignments.map(|assignments| assignments.into_iter().map(|a| a.broker_ids).collect());
+    let add_partitions = async |validate_only| {
+        context
+            .broker
+            .cluster()
+            .create_partitions(&requested.name, requested.count, manual_assignments.as_deref(), validate_only)
+            .await
     };
-    grow(true).await?;
-    let existing = context.broker.image().topic(&wanted.name).map_or(0, |topic| topic.partition_count());
-    mutations.record(usize::try_from(wanted.count - existing).unwrap_or(0))?;
+    add_partitions(true).await?;
+    let existing = context.broker.image().topic(&requested.name).map_or(0, |topic| topic.partition_count());
+    mutations.record(usize::try_from(requested.count - existing).unwrap_or(0))?;
     if !validate_only {
-        grow(false).await?;
-        info!(topic = wanted.name, partitions = wanted.count, client_id = &*context.client_id, "partitions added");
+        add_partitions(false).await?;
+        info!(
+            topic = requested.name,
+            partitions = requested.count,
+            client_id = &*context.client_id,
+            "partitions added"
+        );
     }
     Ok(())
 }

@@ -14,31 +14,31 @@ use state::cluster::{
 };
 use tracing::info;
 
-use crate::cluster::{keep_schemas, new_id};
+use crate::cluster::{default_schemas_cleanup_policy, new_id};
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
-use crate::quota::Mutations;
+use crate::quota::MutationQuota;
 
 const FIRST_THROTTLED_VERSION: i16 = 6;
 
 /// Creates each topic that is valid; the others get their own error.
 pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let mut seen = BTreeSet::new();
-    let twice: BTreeSet<String> =
+    let duplicates: BTreeSet<String> =
         request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect();
     let mut results = Vec::with_capacity(request.topics.len());
     let (mut valid, mut partitions) = (Vec::new(), 0);
-    let mut answered = BTreeSet::new();
-    let mut mutations = Mutations::of(context.account(), context.version >= FIRST_THROTTLED_VERSION);
+    let mut reported = BTreeSet::new();
+    let mut mutations = MutationQuota::new(context.quota_account(), context.version >= FIRST_THROTTLED_VERSION);
     for topic in request.topics {
         let name = topic.name.clone();
-        if twice.contains(&name) {
-            if answered.insert(name.clone()) {
-                results.push(refused(name, ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name.")));
+        if duplicates.contains(&name) {
+            if reported.insert(name.clone()) {
+                results.push(error_result(name, ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name.")));
             }
             continue;
         }
-        let permitted = context.check_creation(&name).map_err(|code| ApiError::new(code, "Authorization failed."));
+        let permitted = context.check_create_topic(&name).map_err(|code| ApiError::new(code, "Authorization failed."));
         let validated = permitted.and_then(|()| validate(&context, topic, partitions)).and_then(|new| {
             mutations.record(new.assignments.len())?;
             // Checked here as well as when the command is applied, so that the assignments are not all kept until then.
@@ -52,22 +52,22 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
                 partitions += new.assignments.len();
                 valid.push(new);
             }
-            Err(refusal) => results.push(refused(name, refusal)),
+            Err(error) => results.push(error_result(name, error)),
         }
     }
     if request.validate_only {
-        results.extend(valid.into_iter().map(|new| accepted(&context, &new)));
+        results.extend(valid.into_iter().map(|new| success_result(&context, &new)));
     } else {
         results.extend(create(&context, valid).await);
     }
     CreateTopicsResponse { throttle_time_ms: mutations.throttle_ms(), topics: results }
 }
 
-fn refused(name: String, refusal: ApiError) -> CreatableTopicResult {
+fn error_result(name: String, error: ApiError) -> CreatableTopicResult {
     CreatableTopicResult {
         name,
-        error_code: refusal.error,
-        error_message: Some(refusal.message),
+        error_code: error.error,
+        error_message: Some(error.message),
         num_partitions: -1,
         replication_factor: -1,
         configs: Some(Vec::new()),
@@ -75,7 +75,7 @@ fn refused(name: String, refusal: ApiError) -> CreatableTopicResult {
     }
 }
 
-fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<NewTopic, ApiError> {
+fn validate(context: &Context, topic: CreatableTopic, preceding_partitions: usize) -> Result<NewTopic, ApiError> {
     let image = context.broker.image();
     // Check the name first, because it is the most common mistake.
     check_topic_name(&topic.name)?;
@@ -87,20 +87,20 @@ fn validate(context: &Context, topic: CreatableTopic, ahead: usize) -> Result<Ne
         };
         configs.insert(entry.name, value);
     }
-    let kept = keep_schemas(&topic.name, &mut configs);
+    let schemas_check = default_schemas_cleanup_policy(&topic.name, &mut configs);
     let assignments: Vec<_> = topic.assignments.into_iter().map(|a| (a.partition_index, a.broker_ids)).collect();
     let shape = TopicLayout {
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
         assignments: &assignments,
     };
-    let assignments = context.broker.cluster().place(&image, &shape, ahead);
+    let assignments = context.broker.cluster().assign_replicas(&image, &shape, preceding_partitions);
     let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
     // TOPIC_ALREADY_EXISTS takes precedence over an invalid shape or configuration.
     if image.topic(&topic.name).is_some() {
         return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
     }
-    kept?;
+    schemas_check?;
     let new = NewTopic { name: topic.name, id, assignments: assignments?, configs };
     image.check_new_topic(&new)?;
     config::validate_topic_configs(&context.broker.config(), &new.configs)?;
@@ -114,27 +114,27 @@ async fn create(context: &Context, valid: Vec<NewTopic>) -> Vec<CreatableTopicRe
     let results = match context.broker.cluster().propose(Command::CreateTopics(valid.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let refusal = ApiError::new(code, "the topic could not be committed to the metadata log");
-            return valid.into_iter().map(|new| refused(new.name, refusal.clone())).collect();
+            let error = ApiError::new(code, "the topic could not be committed to the metadata log");
+            return valid.into_iter().map(|new| error_result(new.name, error.clone())).collect();
         }
     };
-    let mut answers = Vec::with_capacity(valid.len());
+    let mut responses = Vec::with_capacity(valid.len());
     for (new, result) in valid.into_iter().zip(results) {
         match result {
             Ok(()) => {
                 let (topic, partitions, client_id) = (&new.name, new.assignments.len(), &*context.client_id);
                 info!(topic, partitions, client_id, "topic created");
-                answers.push(accepted(context, &new));
+                responses.push(success_result(context, &new));
             }
-            Err(refusal) => answers.push(refused(new.name, refusal)),
+            Err(error) => responses.push(error_result(new.name, error)),
         }
     }
-    answers
+    responses
 }
 
 /// Builds a success result. The topic's details require `DescribeConfigs`.
-fn accepted(context: &Context, new: &NewTopic) -> CreatableTopicResult {
-    if !context.may_see(Operation::DescribeConfigs, Resource::topic(&new.name)) {
+fn success_result(context: &Context, new: &NewTopic) -> CreatableTopicResult {
+    if !context.authorize_quietly(Operation::DescribeConfigs, Resource::topic(&new.name)) {
         let (name, topic_id, topic_config_error_code) =
             (new.name.clone(), new.id, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         return CreatableTopicResult { name, topic_id, topic_config_error_code, ..Default::default() };
@@ -145,12 +145,12 @@ fn accepted(context: &Context, new: &NewTopic) -> CreatableTopicResult {
         topic_id: new.id,
         num_partitions: new.assignments.len() as i32,
         replication_factor: new.assignments.first().map_or(0, Vec::len) as i16,
-        configs: Some(described.into_iter().map(config_row).collect()),
+        configs: Some(described.into_iter().map(config_entry).collect()),
         ..Default::default()
     }
 }
 
-fn config_row(described: DescribedConfig) -> CreatableTopicConfigs {
+fn config_entry(described: DescribedConfig) -> CreatableTopicConfigs {
     CreatableTopicConfigs {
         name: described.name.to_string(),
         value: described.value,

@@ -8,12 +8,12 @@ use protocol::messages::delete_groups::*;
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Responds once the deletions are durable.
-pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> Later<DeleteGroupsResponse> {
-    let mut asked = Vec::with_capacity(request.groups_names.len());
+pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> HandlerOutcome<DeleteGroupsResponse> {
+    let mut pending = Vec::with_capacity(request.groups_names.len());
     // A group that is named twice is deleted and answered once.
     let mut seen = BTreeSet::new();
     for group_id in request.groups_names.into_iter().filter(|group_id| seen.insert(group_id.clone())) {
@@ -22,16 +22,16 @@ pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> La
             Ok(()) => context.broker.groups().submit(&group_id, delete).await,
             Err(code) => Err(code),
         };
-        asked.push((group_id, receiver));
+        pending.push((group_id, receiver));
     }
-    Later::wait(async move {
-        let mut results = Vec::with_capacity(asked.len());
-        for (group_id, receiver) in asked {
-            let answer = match receiver {
+    HandlerOutcome::defer(async move {
+        let mut results = Vec::with_capacity(pending.len());
+        for (group_id, receiver) in pending {
+            let response = match receiver {
                 Ok(receiver) => receiver.await,
                 Err(code) => Err(code),
             };
-            let error_code = match expected!(answer, GroupResponse::DeleteGroups) {
+            let error_code = match expect_response!(response, GroupResponse::DeleteGroups) {
                 Ok(deleted) => deleted.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(_, code)| *code),
                 Err(code) => code,
             };

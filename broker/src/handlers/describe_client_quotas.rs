@@ -15,7 +15,7 @@ const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
 /// The filter for one entity type.
-enum Match {
+enum NameFilter {
     /// A name, or none for the default.
     Name(Option<String>),
     /// Any name, or the default.
@@ -32,19 +32,20 @@ pub(crate) async fn handle(context: Context, request: DescribeClientQuotasReques
         }
     };
     let image = context.broker.image();
-    let fits = |entity: &QuotaEntity| {
-        let has = |(kind, wanted): (&String, &Match)| match (entity.0.get(kind), wanted) {
+    let matches_filter = |entity: &QuotaEntity| {
+        let has = |(kind, wanted): (&String, &NameFilter)| match (entity.0.get(kind), wanted) {
             (None, _) => false,
-            (Some(_), Match::Any) => true,
-            (Some(name), Match::Name(wanted)) => name == wanted,
+            (Some(_), NameFilter::Any) => true,
+            (Some(name), NameFilter::Name(wanted)) => name == wanted,
         };
         filter.iter().all(has) && (!request.strict || entity.0.len() == filter.len())
     };
-    let entries = image.all_quotas().filter(|(entity, _)| fits(entity)).map(|(entity, quotas)| entry(entity, quotas));
+    let entries =
+        image.all_quotas().filter(|(entity, _)| matches_filter(entity)).map(|(entity, quotas)| entry(entity, quotas));
     DescribeClientQuotasResponse { entries: Some(entries.collect()), ..Default::default() }
 }
 
-fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, ApiError> {
+fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, NameFilter>, ApiError> {
     let invalid = |message: String| Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     let mut filter = BTreeMap::new();
     for ComponentData { entity_type, match_type, r#match } in components {
@@ -59,10 +60,10 @@ fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, Match>, Api
             return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
         }
         let wanted = match (match_type, r#match) {
-            (EXACT, Some(name)) => Match::Name(Some(name)),
+            (EXACT, Some(name)) => NameFilter::Name(Some(name)),
             (EXACT, None) => return invalid("An exact match requires an entity name.".into()),
-            (DEFAULT, None) => Match::Name(None),
-            (SPECIFIED, None) => Match::Any,
+            (DEFAULT, None) => NameFilter::Name(None),
+            (SPECIFIED, None) => NameFilter::Any,
             (DEFAULT | SPECIFIED, Some(name)) => {
                 return invalid(format!("The match type does not take an entity name, but {name} was given."));
             }

@@ -7,14 +7,14 @@ use protocol::messages::DescribeClusterRequest;
 use protocol::messages::describe_cluster::*;
 use state::acl::Resource;
 
-use super::reachable::Reachable;
+use super::reachable_brokers::ReachableBrokers;
 use crate::context::Context;
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {
-    let refused = match request.endpoint_type {
+    let rejection = match request.endpoint_type {
         BROKERS => None,
         CONTROLLERS => Some((
             ErrorCode::MISMATCHED_ENDPOINT_TYPE,
@@ -22,7 +22,7 @@ pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) ->
         )),
         _ => Some((ErrorCode::UNSUPPORTED_ENDPOINT_TYPE, "Unsupported endpoint type")),
     };
-    if let Some((error_code, message)) = refused {
+    if let Some((error_code, message)) = rejection {
         return DescribeClusterResponse { error_code, error_message: Some(message.into()), ..Default::default() };
     }
     let image = context.broker.image();
@@ -30,7 +30,7 @@ pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) ->
         .brokers()
         .filter(|broker| request.include_fenced_brokers || !broker.fenced)
         .filter_map(|broker| {
-            let (host, port) = context.endpoint_of(broker.broker_id)?;
+            let (host, port) = context.advertised_endpoint(broker.broker_id)?;
             Some(DescribeClusterBroker {
                 broker_id: broker.broker_id,
                 host,
@@ -43,10 +43,10 @@ pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) ->
     DescribeClusterResponse {
         endpoint_type: BROKERS,
         cluster_id: image.cluster_id().unwrap_or_default().to_string(),
-        controller_id: Reachable::by(&context, &image).controller(&context, &image),
+        controller_id: ReachableBrokers::for_client(&context, &image).controller(&context, &image),
         brokers,
         cluster_authorized_operations: context
-            .operations(request.include_cluster_authorized_operations, Resource::CLUSTER),
+            .authorized_operations(request.include_cluster_authorized_operations, Resource::CLUSTER),
         ..Default::default()
     }
 }

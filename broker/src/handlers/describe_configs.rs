@@ -9,74 +9,78 @@ use state::acl::Operation;
 use state::cluster::{ApiError, ConfigResource, check_topic_name};
 
 use super::broker_loggers;
-use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, check_configs};
+use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, authorize_configs};
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
 
 /// The config type of an unknown key.
 const UNKNOWN_TYPE: i8 = 0;
 
-type Described = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
+type DescribeResult = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 
 pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {
         let (resource_type, resource_name) = (resource.resource_type, &resource.resource_name);
-        if let Err(refusal) = check_configs(&context, Operation::DescribeConfigs, resource_type, resource_name) {
-            return refused(&resource, refusal);
+        if let Err(error) = authorize_configs(&context, Operation::DescribeConfigs, resource_type, resource_name) {
+            return error_result(&resource, error);
         }
         if resource.resource_type == BROKER_LOGGER {
-            return loggers(&context, &resource);
+            return describe_loggers(&context, &resource);
         }
         let described = match resource.resource_type {
-            TOPIC => topic(&context, &resource.resource_name),
-            BROKER => broker(&context, &resource.resource_name),
-            CLIENT_METRICS => client_metrics(&context, &resource.resource_name),
-            GROUP => group(&context, &resource.resource_name),
+            TOPIC => describe_topic(&context, &resource.resource_name),
+            BROKER => describe_broker(&context, &resource.resource_name),
+            CLIENT_METRICS => describe_client_metrics(&context, &resource.resource_name),
+            GROUP => describe_group(&context, &resource.resource_name),
             other => Err((ErrorCode::INVALID_REQUEST, format!("resource type {other} is not supported"))),
         };
-        let (error_code, error_message, rows) = match described {
-            Ok(rows) => (ErrorCode::NONE, None, rows),
+        let (error_code, error_message, entries) = match described {
+            Ok(entries) => (ErrorCode::NONE, None, entries),
             Err((code, message)) => (code, Some(message), Vec::new()),
         };
-        let wanted = |row: &DescribedConfig| {
+        let is_requested = |entry: &DescribedConfig| {
             // An empty key list selects all keys, like null.
             let keys = resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
-            keys.is_none_or(|keys| keys.iter().any(|key| *key == row.name))
+            keys.is_none_or(|keys| keys.iter().any(|key| *key == entry.name))
         };
         DescribeConfigsResult {
             error_code,
             error_message,
             resource_type: resource.resource_type,
             resource_name: resource.resource_name.clone(),
-            configs: rows.into_iter().filter(wanted).map(|row| answer(row, with_synonyms, with_docs)).collect(),
+            configs: entries
+                .into_iter()
+                .filter(is_requested)
+                .map(|entry| config_entry(entry, with_synonyms, with_docs))
+                .collect(),
         }
     });
     DescribeConfigsResponse { results: results.collect(), ..Default::default() }
 }
 
-fn refused(resource: &DescribeConfigsResource, refusal: ApiError) -> DescribeConfigsResult {
+fn error_result(resource: &DescribeConfigsResource, error: ApiError) -> DescribeConfigsResult {
     DescribeConfigsResult {
-        error_code: refusal.error,
-        error_message: Some(refusal.message),
+        error_code: error.error,
+        error_message: Some(error.message),
         resource_type: resource.resource_type,
         resource_name: resource.resource_name.clone(),
         ..Default::default()
     }
 }
 
-fn loggers(context: &Context, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
+fn describe_loggers(context: &Context, resource: &DescribeConfigsResource) -> DescribeConfigsResult {
     // An empty key list selects all keys, like null.
     let keys = resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
     let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
     match broker_loggers::describe(context, &resource.resource_name, keys) {
         Ok(configs) => DescribeConfigsResult { configs, resource_type, resource_name, ..Default::default() },
-        Err(refusal) => refused(resource, refusal),
+        Err(error) => error_result(resource, error),
     }
 }
 
-fn topic(context: &Context, name: &str) -> Described {
-    check_topic_name(name).map_err(|refusal| (refusal.error, refusal.message))?;
+fn describe_topic(context: &Context, name: &str) -> DescribeResult {
+    check_topic_name(name).map_err(|error| (error.error, error.message))?;
     let image = context.broker.image();
     if image.topic(name).is_none() {
         return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist.")));
@@ -85,7 +89,7 @@ fn topic(context: &Context, name: &str) -> Described {
     Ok(config::describe_topic(&context.broker.config(), &overrides))
 }
 
-fn broker(context: &Context, name: &str) -> Described {
+fn describe_broker(context: &Context, name: &str) -> DescribeResult {
     let image = context.broker.image();
     if name.is_empty() {
         return Ok(config::describe_default_broker(&image));
@@ -104,7 +108,7 @@ fn broker(context: &Context, name: &str) -> Described {
 }
 
 /// Returns the defaults if the subscription does not exist.
-fn client_metrics(context: &Context, name: &str) -> Described {
+fn describe_client_metrics(context: &Context, name: &str) -> DescribeResult {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Client metrics subscription name must not be empty".to_owned()));
     }
@@ -114,7 +118,7 @@ fn client_metrics(context: &Context, name: &str) -> Described {
 }
 
 /// Returns the defaults if the group does not exist.
-fn group(context: &Context, name: &str) -> Described {
+fn describe_group(context: &Context, name: &str) -> DescribeResult {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".to_owned()));
     }
@@ -124,21 +128,21 @@ fn group(context: &Context, name: &str) -> Described {
     Ok(config::describe_group(&context.broker.config(), &overrides))
 }
 
-fn answer(row: DescribedConfig, with_synonyms: bool, with_docs: bool) -> DescribeConfigsResourceResult {
-    let synonyms = row.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
+fn config_entry(entry: DescribedConfig, with_synonyms: bool, with_docs: bool) -> DescribeConfigsResourceResult {
+    let synonyms = entry.synonyms.into_iter().map(|synonym| DescribeConfigsSynonym {
         name: synonym.name.to_string(),
         value: synonym.value,
         source: synonym.source as i8,
     });
     DescribeConfigsResourceResult {
-        name: row.name.to_string(),
-        value: row.value,
-        read_only: row.read_only,
-        is_default: row.is_default,
-        config_source: row.source as i8,
-        is_sensitive: row.is_sensitive,
+        name: entry.name.to_string(),
+        value: entry.value,
+        read_only: entry.read_only,
+        is_default: entry.is_default,
+        config_source: entry.source as i8,
+        is_sensitive: entry.is_sensitive,
         synonyms: if with_synonyms { synonyms.collect() } else { Vec::new() },
-        config_type: row.config_type.map_or(UNKNOWN_TYPE, |kind| kind as i8),
-        documentation: row.documentation.filter(|_| with_docs).map(str::to_owned),
+        config_type: entry.config_type.map_or(UNKNOWN_TYPE, |kind| kind as i8),
+        documentation: entry.documentation.filter(|_| with_docs).map(str::to_owned),
     }
 }

@@ -8,46 +8,46 @@ use protocol::messages::describe_groups::*;
 use state::acl::{Operation, Resource};
 use state::group::{ClassicGroupState, GroupRequest, GroupResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_NOT_FOUND_VERSION: i16 = 6;
 
 /// Describes each group. An unknown group has the state Dead.
-pub(crate) async fn handle(context: Context, request: DescribeGroupsRequest) -> Later<DescribeGroupsResponse> {
-    let mut asked = Vec::with_capacity(request.groups.len());
+pub(crate) async fn handle(context: Context, request: DescribeGroupsRequest) -> HandlerOutcome<DescribeGroupsResponse> {
+    let mut pending = Vec::with_capacity(request.groups.len());
     for group_id in request.groups {
         let describe = GroupRequest::Describe(vec![group_id.clone()]);
         let receiver = match context.check(Operation::Describe, Resource::group(&group_id)) {
             Ok(()) => context.broker.groups().submit(&group_id, describe).await,
             Err(code) => Err(code),
         };
-        asked.push((group_id, receiver));
+        pending.push((group_id, receiver));
     }
     let wants_operations = request.include_authorized_operations;
-    Later::wait(async move {
-        let mut groups = Vec::with_capacity(asked.len());
-        for (group_id, receiver) in asked {
-            let answer = match receiver {
+    HandlerOutcome::defer(async move {
+        let mut groups = Vec::with_capacity(pending.len());
+        for (group_id, receiver) in pending {
+            let response = match receiver {
                 Ok(receiver) => receiver.await,
                 Err(code) => Err(code),
             };
-            groups.push(match expected!(answer, GroupResponse::Describe) {
+            groups.push(match expect_response!(response, GroupResponse::Describe) {
                 Ok(described) => match described.into_iter().next() {
                     Some(group) => {
-                        let operations = context.operations(wants_operations, Resource::group(&group_id));
+                        let operations = context.authorized_operations(wants_operations, Resource::group(&group_id));
                         describe(context.version, group, operations)
                     }
-                    None => failed(group_id, ErrorCode::UNKNOWN_SERVER_ERROR),
+                    None => error_result(group_id, ErrorCode::UNKNOWN_SERVER_ERROR),
                 },
-                Err(code) => failed(group_id, code),
+                Err(code) => error_result(group_id, code),
             });
         }
         DescribeGroupsResponse { groups, ..Default::default() }
     })
 }
 
-fn failed(group_id: String, error_code: ErrorCode) -> DescribedGroup {
+fn error_result(group_id: String, error_code: ErrorCode) -> DescribedGroup {
     DescribedGroup { error_code, group_id, ..Default::default() }
 }
 

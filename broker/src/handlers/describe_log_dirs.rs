@@ -25,7 +25,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         request.topics.map(|topics| topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect());
     let mut topics = Vec::new();
     for topic in image.topics() {
-        let chosen = match &wanted {
+        let selected = match &wanted {
             None => None,
             Some(wanted) => match wanted.get(&*topic.name) {
                 Some(partitions) => Some(partitions),
@@ -33,14 +33,14 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
             },
         };
         let partitions: Vec<_> = (0..topic.partitions.len() as i32)
-            .filter(|index| chosen.is_none_or(|chosen| chosen.contains(index)))
+            .filter(|index| selected.is_none_or(|selected| selected.contains(index)))
             .filter(|index| topic.partitions[*index as usize].replicas.contains(&node_id))
             .map(|partition_index| DescribeLogDirsPartition {
                 partition_index,
                 partition_size: context
                     .broker
                     .partitions()
-                    .open_by_id(topic.id, partition_index)
+                    .get_open(topic.id, partition_index)
                     .map_or(0, |partition| partition.log().size_bytes() as i64),
                 ..Default::default()
             })
@@ -50,7 +50,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         }
     }
     let (usable, total) =
-        context.broker.partitions().volume().map_or((-1, -1), |(free, total)| (free as i64, total as i64));
+        context.broker.partitions().volume_space().map_or((-1, -1), |(free, total)| (free as i64, total as i64));
     let is_offline = context.broker.partitions().log_dir().state().offline().is_some();
     let result = DescribeLogDirsResult {
         error_code: if is_offline { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },

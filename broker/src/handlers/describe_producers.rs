@@ -31,15 +31,15 @@ pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) 
 async fn producers(context: &Context, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = context.broker.partitions().leader_by_name(topic, index)?;
     // May block, because appends hold the lock on the producer state.
-    let known = tokio::task::spawn_blocking(move || partition.log().producers()).await;
-    let known = known.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    let state = |known: storage::ProducerState| ProducerState {
-        producer_id: known.producer_id,
-        producer_epoch: i32::from(known.producer_epoch),
-        last_sequence: known.last_sequence,
-        last_timestamp: known.last_timestamp,
-        coordinator_epoch: known.coordinator_epoch,
-        current_txn_start_offset: known.current_txn_start_offset.unwrap_or(-1),
+    let producers = tokio::task::spawn_blocking(move || partition.log().producers()).await;
+    let producers = producers.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+    let state = |producers: storage::ProducerState| ProducerState {
+        producer_id: producers.producer_id,
+        producer_epoch: i32::from(producers.producer_epoch),
+        last_sequence: producers.last_sequence,
+        last_timestamp: producers.last_timestamp,
+        coordinator_epoch: producers.coordinator_epoch,
+        current_txn_start_offset: producers.current_txn_start_offset.unwrap_or(-1),
     };
-    Ok(known.into_iter().map(state).collect())
+    Ok(producers.into_iter().map(state).collect())
 }

@@ -12,7 +12,7 @@ use state::acl::Operation;
 use state::cluster::ApiError;
 
 use crate::clock;
-use crate::cluster::Answers;
+use crate::cluster::LatencyClass;
 use crate::context::Context;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -29,22 +29,22 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     {
         return DescribeQuorumResponse { error_code, error_message: Some(message), ..Default::default() };
     }
-    if !asks_for_metadata(&request.topics) {
-        return refused(request.topics, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    if !is_metadata_partition(&request.topics) {
+        return error_response(request.topics, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     let quorum = context.broker.cluster().quorum();
     let status = quorum.status();
     // If the leader is a broker, use the Kafka protocol, which every release understands.
     let is_other_broker = |id: &i32| *id != status.node_id && context.broker.image().is_active(*id);
-    let answer = match status.leader_id.filter(is_other_broker) {
+    let response = match status.leader_id.filter(is_other_broker) {
         Some(_) if context.is_from_broker() => None,
-        Some(leader) => ask(&context, leader, &request).await,
-        None => quorum.describe().await.map(|description| respond(&description)),
+        Some(leader) => forward_to_leader(&context, leader, &request).await,
+        None => quorum.describe().await.map(|description| to_response(&description)),
     };
-    answer.unwrap_or_else(|| refused(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER))
+    response.unwrap_or_else(|| error_response(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER))
 }
 
-fn respond(description: &QuorumDescription) -> DescribeQuorumResponse {
+fn to_response(description: &QuorumDescription) -> DescribeQuorumResponse {
     let node = |voter: &MemberDescription| {
         let listener = |(host, port): (String, u16)| Listener { name: LISTENER_NAME.into(), host, port };
         Node { node_id: voter.node_id, listeners: voter.address.clone().map(listener).into_iter().collect() }
@@ -57,32 +57,36 @@ fn respond(description: &QuorumDescription) -> DescribeQuorumResponse {
     }
 }
 
-async fn ask(context: &Context, leader: i32, request: &DescribeQuorumRequest) -> Option<DescribeQuorumResponse> {
+async fn forward_to_leader(
+    context: &Context,
+    leader: i32,
+    request: &DescribeQuorumRequest,
+) -> Option<DescribeQuorumResponse> {
     let cluster = context.broker.cluster();
-    let connection = cluster.peers().shared(&cluster.image(), leader, Answers::Soon).await.ok()?;
+    let connection = cluster.peers().shared(&cluster.image(), leader, LatencyClass::Immediate).await.ok()?;
     connection.send(request).await.ok()
 }
 
-fn asks_for_metadata(topics: &[RequestedTopicData]) -> bool {
+fn is_metadata_partition(topics: &[RequestedTopicData]) -> bool {
     let [topic] = topics else { return false };
     let [partition] = &topic.partitions[..] else { return false };
     topic.topic_name == METADATA_TOPIC && partition.partition_index == METADATA_PARTITION
 }
 
-fn refused(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> DescribeQuorumResponse {
+fn error_response(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> DescribeQuorumResponse {
     let message = match error_code {
         ErrorCode::NOT_LEADER_OR_FOLLOWER => "This node is not the leader of the metadata quorum.",
         _ => "The request must name only partition 0 of __cluster_metadata.",
     };
-    let partition = |asked: RequestedPartitionData| PartitionData {
-        partition_index: asked.partition_index,
+    let partition = |requested: RequestedPartitionData| PartitionData {
+        partition_index: requested.partition_index,
         error_code,
         error_message: Some(message.into()),
         ..Default::default()
     };
-    let topic = |asked: RequestedTopicData| TopicData {
-        topic_name: asked.topic_name,
-        partitions: asked.partitions.into_iter().map(partition).collect(),
+    let topic = |requested: RequestedTopicData| TopicData {
+        topic_name: requested.topic_name,
+        partitions: requested.partitions.into_iter().map(partition).collect(),
     };
     DescribeQuorumResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
 }
@@ -91,8 +95,8 @@ fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     let replica = |member: &MemberDescription| {
         // Followers do not fetch; the leader pushes entries to them. Both timestamps are therefore the time of last
         // contact, since a reachable member catches up almost immediately.
-        let silence_ms = member.idle_time.and_then(|silence| i64::try_from(silence.as_millis()).ok());
-        let timestamp = silence_ms.map_or(UNKNOWN, |silence_ms| now_ms - silence_ms);
+        let idle_ms = member.idle_time.and_then(|silence| i64::try_from(silence.as_millis()).ok());
+        let timestamp = idle_ms.map_or(UNKNOWN, |idle_ms| now_ms - idle_ms);
         ReplicaState {
             replica_id: member.node_id,
             replica_directory_id: Uuid(member.directory_id),
@@ -124,11 +128,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_leader_is_caught_up_now_and_others_are_as_far_as_they_are() {
-        let member = |node_id, last_log_index, silence_ms: Option<u64>| MemberDescription {
+    fn describes_each_members_end_offset_and_last_contact() {
+        let member = |node_id, last_log_index, idle_ms: Option<u64>| MemberDescription {
             node_id,
             last_log_index,
-            idle_time: silence_ms.map(Duration::from_millis),
+            idle_time: idle_ms.map(Duration::from_millis),
             ..Default::default()
         };
         let description = QuorumDescription {
@@ -140,9 +144,10 @@ mod tests {
         };
         let described = describe(&description, 1000);
         assert_eq!((described.leader_id, described.leader_epoch, described.high_watermark), (1, 3, 9));
-        let shown = |replica: &ReplicaState| (replica.replica_id, replica.log_end_offset, replica.last_fetch_timestamp);
-        let voters: Vec<_> = described.current_voters.iter().map(shown).collect();
+        let summary =
+            |replica: &ReplicaState| (replica.replica_id, replica.log_end_offset, replica.last_fetch_timestamp);
+        let voters: Vec<_> = described.current_voters.iter().map(summary).collect();
         assert_eq!(voters, [(1, 10, 1000), (2, 5, 400), (4, 10, -1)]);
-        assert_eq!(described.observers.iter().map(shown).collect::<Vec<_>>(), [(3, -1, -1)]);
+        assert_eq!(described.observers.iter().map(summary).collect::<Vec<_>>(), [(3, -1, -1)]);
     }
 }

@@ -8,7 +8,7 @@ use protocol::messages::describe_topic_partitions::*;
 use state::acl::{Operation, Resource};
 use state::cluster::Topic;
 
-use super::reachable::Reachable;
+use super::reachable_brokers::ReachableBrokers;
 use crate::context::Context;
 
 /// The maximum number of partitions per response (`max.request.partition.size.limit`).
@@ -20,12 +20,12 @@ pub(crate) async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = context.broker.image();
-    let reachable = Reachable::by(&context, &image);
+    let reachable = ReachableBrokers::for_client(&context, &image);
     let mut names: Vec<String> = request.topics.into_iter().map(|topic| topic.name).collect();
     let all = names.is_empty();
     if all {
-        let is_seen = |name: &String| context.may_see(Operation::Describe, Resource::topic(name));
-        names = image.topics().map(|topic| topic.name.to_string()).filter(is_seen).collect();
+        let is_visible = |name: &String| context.authorize_quietly(Operation::Describe, Resource::topic(name));
+        names = image.topics().map(|topic| topic.name.to_string()).filter(is_visible).collect();
     }
     names.sort_unstable();
     names.dedup();
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
         && (cursor.partition_index < 0 || !all && !names.contains(&cursor.topic_name))
     {
         return DescribeTopicPartitionsResponse {
-            topics: names.into_iter().map(|name| refused(name, ErrorCode::INVALID_REQUEST)).collect(),
+            topics: names.into_iter().map(|name| error_result(name, ErrorCode::INVALID_REQUEST)).collect(),
             ..Default::default()
         };
     }
@@ -51,12 +51,12 @@ pub(crate) async fn handle(
             break;
         }
         if !all && let Err(code) = context.check(Operation::Describe, Resource::topic(&name)) {
-            response.topics.push(refused(name, code));
+            response.topics.push(error_result(name, code));
             continue;
         }
-        let operations = context.operations(true, Resource::topic(&name));
+        let operations = context.authorized_operations(true, Resource::topic(&name));
         let Some(topic) = image.topic(&name) else {
-            response.topics.push(missing(name, operations));
+            response.topics.push(missing_topic_result(name, operations));
             continue;
         };
         let mut described = describe(topic, start_partition, left, &reachable);
@@ -72,18 +72,18 @@ pub(crate) async fn handle(
     response
 }
 
-fn missing(name: String, topic_authorized_operations: i32) -> DescribeTopicPartitionsResponseTopic {
+fn missing_topic_result(name: String, topic_authorized_operations: i32) -> DescribeTopicPartitionsResponseTopic {
     if state::cluster::check_topic_name(&name).is_err() {
-        return refused(name, ErrorCode::INVALID_TOPIC_EXCEPTION);
+        return error_result(name, ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     DescribeTopicPartitionsResponseTopic {
         is_internal: state::cluster::is_internal(&name),
         topic_authorized_operations,
-        ..refused(name, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        ..error_result(name, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     }
 }
 
-fn refused(name: String, error_code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+fn error_result(name: String, error_code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic { error_code, name: Some(name), ..Default::default() }
 }
 
@@ -91,7 +91,7 @@ fn describe(
     topic: &Arc<Topic>,
     start: i32,
     limit: usize,
-    reachable: &Reachable,
+    reachable: &ReachableBrokers,
 ) -> DescribeTopicPartitionsResponseTopic {
     let partitions = topic.partitions.iter().enumerate().skip(usize::try_from(start).unwrap_or(0)).take(limit);
     DescribeTopicPartitionsResponseTopic {
@@ -110,7 +110,7 @@ fn describe(
                     isr_nodes: partition.isr.clone(),
                     eligible_leader_replicas: Some(partition.elr.clone()),
                     last_known_elr: Some(partition.last_known_elr.clone()),
-                    offline_replicas: reachable.offline(partition),
+                    offline_replicas: reachable.offline_replicas(partition),
                 }
             })
             .collect(),

@@ -29,22 +29,22 @@ pub(crate) async fn handle(
     if users.is_empty() {
         users.extend(image.all_scram_credentials().map(|(user, _)| (user.to_owned(), 1)));
     }
-    let results = users.into_iter().map(|(user, times)| describe(&image, user, times > 1));
+    let results = users.into_iter().map(|(user, count)| describe(&image, user, count > 1));
     DescribeUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
 }
 
-fn describe(image: &Image, user: String, is_twice: bool) -> DescribeUserScramCredentialsResult {
-    let refused = |error_code, words: &str| {
-        let error_message = Some(format!("{words}: {user}"));
+fn describe(image: &Image, user: String, is_duplicate: bool) -> DescribeUserScramCredentialsResult {
+    let error_result = |error_code, message: &str| {
+        let error_message = Some(format!("{message}: {user}"));
         DescribeUserScramCredentialsResult { user: user.clone(), error_code, error_message, ..Default::default() }
     };
-    if is_twice {
-        let words = "Cannot describe SCRAM credentials for the same user twice in a single request";
-        return refused(ErrorCode::DUPLICATE_RESOURCE, words);
+    if is_duplicate {
+        let message = "Cannot describe SCRAM credentials for the same user twice in a single request";
+        return error_result(ErrorCode::DUPLICATE_RESOURCE, message);
     }
     let Some(credentials) = image.scram_credentials(&user) else {
-        let words = "Attempt to describe a user credential that does not exist";
-        return refused(ErrorCode::RESOURCE_NOT_FOUND, words);
+        let message = "Attempt to describe a user credential that does not exist";
+        return error_result(ErrorCode::RESOURCE_NOT_FOUND, message);
     };
     let info = |(mechanism, credential): (&i8, &state::cluster::StoredScram)| CredentialInfo {
         mechanism: *mechanism,

@@ -23,8 +23,8 @@ type Outcome = Result<(), (ErrorCode, String)>;
 
 /// Elects leaders where needed. If all partitions are requested, the response omits those that needed no election.
 pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    if let Err(refusal) = context.check_cluster(Operation::Alter) {
-        return refuse_all(request.topic_partitions, &refusal);
+    if let Err(error) = context.check_cluster(Operation::Alter) {
+        return reject_all(request.topic_partitions, &error);
     }
     // v0 has only preferred elections.
     let kind = match if context.version == 0 { PREFERRED } else { request.election_type } {
@@ -33,64 +33,74 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> El
         // An empty request succeeds regardless of its election type.
         _ if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) => return ElectLeadersResponse::default(),
         unknown => {
-            let refusal = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {unknown}"));
-            return refuse_all(request.topic_partitions, &refusal);
+            let error = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {unknown}"));
+            return reject_all(request.topic_partitions, &error);
         }
     };
     let image = context.broker.image();
-    let are_all = request.topic_partitions.is_none();
-    let asked = request.topic_partitions.unwrap_or_else(|| all(&image));
+    let all_requested = request.topic_partitions.is_none();
+    let requested = request.topic_partitions.unwrap_or_else(|| all_partitions(&image));
     let needed = |topic: &TopicPartitions| -> Vec<PartitionId> {
-        topic.partitions.iter().filter_map(|index| needs_one(&image, &topic.topic, *index, kind).ok()).collect()
+        topic
+            .partitions
+            .iter()
+            .filter_map(|index| check_election_needed(&image, &topic.topic, *index, kind).ok())
+            .collect()
     };
-    let elected = elect(&context, kind, asked.iter().flat_map(needed).collect()).await;
-    let results = asked.into_iter().map(|topic| {
+    let elected = elect(&context, kind, requested.iter().flat_map(needed).collect()).await;
+    let results = requested.into_iter().map(|topic| {
         let outcome = |index: &i32| {
-            let outcome = needs_one(&image, &topic.topic, *index, kind)
+            let outcome = check_election_needed(&image, &topic.topic, *index, kind)
                 .and_then(|partition| elected.get(&partition).cloned().unwrap_or(Ok(())));
             result(*index, outcome)
         };
-        let is_told = |result: &PartitionResult| !are_all || result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
-        let partition_result = topic.partitions.iter().map(outcome).filter(is_told).collect();
+        let is_included =
+            |result: &PartitionResult| !all_requested || result.error_code != ErrorCode::ELECTION_NOT_NEEDED;
+        let partition_result = topic.partitions.iter().map(outcome).filter(is_included).collect();
         ReplicaElectionResult { topic: topic.topic, partition_result }
     });
     ElectLeadersResponse { replica_election_results: results.collect(), ..Default::default() }
 }
 
-fn refuse_all(asked: Option<Vec<TopicPartitions>>, refusal: &ApiError) -> ElectLeadersResponse {
-    let refused = || Err((refusal.error, refusal.message.clone()));
-    let topic = |asked: TopicPartitions| ReplicaElectionResult {
-        topic: asked.topic,
-        partition_result: asked.partitions.into_iter().map(|id| result(id, refused())).collect(),
+fn reject_all(requested: Option<Vec<TopicPartitions>>, error: &ApiError) -> ElectLeadersResponse {
+    let rejection = || Err((error.error, error.message.clone()));
+    let topic = |requested: TopicPartitions| ReplicaElectionResult {
+        topic: requested.topic,
+        partition_result: requested.partitions.into_iter().map(|id| result(id, rejection())).collect(),
     };
     ElectLeadersResponse {
-        error_code: refusal.error,
-        replica_election_results: asked.unwrap_or_default().into_iter().map(topic).collect(),
+        error_code: error.error,
+        replica_election_results: requested.unwrap_or_default().into_iter().map(topic).collect(),
         ..Default::default()
     }
 }
 
-fn all(image: &Image) -> Vec<TopicPartitions> {
-    let every = image.topics().map(|topic| TopicPartitions {
+fn all_partitions(image: &Image) -> Vec<TopicPartitions> {
+    let topics = image.topics().map(|topic| TopicPartitions {
         topic: topic.name.to_string(),
         partitions: (0..topic.partition_count()).collect(),
     });
-    every.collect()
+    topics.collect()
 }
 
 /// Returns the partition's id if it needs an election.
-fn needs_one(image: &Image, name: &str, index: i32, kind: ElectionKind) -> Result<PartitionId, (ErrorCode, String)> {
+fn check_election_needed(
+    image: &Image,
+    name: &str,
+    index: i32,
+    kind: ElectionKind,
+) -> Result<PartitionId, (ErrorCode, String)> {
     let unknown = |message| (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
     let topic = image.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
     let partition = topic.partition(index).ok_or_else(|| unknown(format!("No such partition as {name}-{index}")))?;
-    if is_right(partition, kind) {
+    if has_desired_leader(partition, kind) {
         let code = ErrorCode::ELECTION_NOT_NEEDED;
         return Err((code, code.default_message().to_string()));
     }
     Ok(PartitionId { topic_id: topic.id, partition: index })
 }
 
-fn is_right(partition: &PartitionState, kind: ElectionKind) -> bool {
+fn has_desired_leader(partition: &PartitionState, kind: ElectionKind) -> bool {
     match kind {
         ElectionKind::Preferred => partition.replicas.first() == Some(&partition.leader),
         ElectionKind::Unclean => partition.leader != NO_LEADER,
@@ -109,7 +119,7 @@ async fn elect(
         match context.broker.cluster().propose(command).await {
             Ok(applied) => {
                 let outcomes = applied.into_items().into_iter();
-                let outcomes = outcomes.map(|item| item.map_err(|refusal| (refusal.error, refusal.message)));
+                let outcomes = outcomes.map(|item| item.map_err(|error| (error.error, error.message)));
                 elected.extend(partitions.iter().copied().zip(outcomes));
             }
             Err(code) => {
@@ -138,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_leads_already_is_not_elected() {
+    fn no_election_is_needed_if_the_desired_leader_leads() {
         let led_by = |leader| PartitionState::new(vec![1, 2], vec![1, 2], leader);
         for (leader, kind, expected) in [
             (1, ElectionKind::Preferred, true),
@@ -147,7 +157,7 @@ mod tests {
             (2, ElectionKind::Unclean, true),
             (NO_LEADER, ElectionKind::Unclean, false),
         ] {
-            assert_eq!(is_right(&led_by(leader), kind), expected, "{leader} {kind:?}");
+            assert_eq!(has_desired_leader(&led_by(leader), kind), expected, "{leader} {kind:?}");
         }
     }
 }

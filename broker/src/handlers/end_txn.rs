@@ -10,33 +10,33 @@ use protocol::messages::end_txn::*;
 use state::acl::{Operation, Resource};
 use state::transaction::{ProducerResponse, TransactionRequest, TransactionResponse, TransactionVersion};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 2;
-const FIRST_BUMPING_VERSION: i16 = 5;
+const FIRST_EPOCH_BUMP_VERSION: i16 = 5;
 
 /// Ends the transaction and returns the producer id and epoch to use next.
-pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> Later<EndTxnResponse> {
+pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerOutcome<EndTxnResponse> {
     if let Err(error_code) = context.check(Operation::Write, Resource::transactional_id(&request.transactional_id)) {
-        return Later::Now(response(ProducerResponse::failed(error_code)));
+        return HandlerOutcome::Respond(response(ProducerResponse::failed(error_code)));
     }
-    let bumps = context.version >= FIRST_BUMPING_VERSION;
-    Later::wait(async move {
+    let bumps_epoch = context.version >= FIRST_EPOCH_BUMP_VERSION;
+    HandlerOutcome::defer(async move {
         let end = |fresh_producer_id| {
             TransactionRequest::EndTxn(state::transaction::EndTxnRequest {
                 transactional_id: request.transactional_id.clone(),
                 producer_id: request.producer_id,
                 producer_epoch: request.producer_epoch,
                 committed: request.committed,
-                client_transaction_version: if bumps { TransactionVersion::V2 } else { TransactionVersion::V0 },
+                client_transaction_version: if bumps_epoch { TransactionVersion::V2 } else { TransactionVersion::V0 },
                 fresh_producer_id,
                 supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
             })
         };
         let transactions = context.broker.transactions();
-        let answer = transactions.ask_with_id(&request.transactional_id, end).await;
-        response(expected!(answer, TransactionResponse::EndTxn).unwrap_or_else(ProducerResponse::failed))
+        let result = transactions.send_with_producer_id(&request.transactional_id, end).await;
+        response(expect_response!(result, TransactionResponse::EndTxn).unwrap_or_else(ProducerResponse::failed))
     })
 }
 

@@ -1,17 +1,17 @@
 //! Envelope: a client request forwarded by another broker (KIP-590).
 //!
-//! It contains either a Kafka request, which `dispatch/inside.rs` dispatches, or a Schema Registry request.
+//! It contains either a Kafka request, which `dispatch/internal.rs` dispatches, or a Schema Registry request.
 
 use std::net::IpAddr;
 
 use protocol::ErrorCode;
 use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 
-use crate::access::Caller;
-use crate::context::{Context, Later};
+use crate::authz::Caller;
+use crate::context::{Context, HandlerOutcome};
 use crate::panics::contained;
 use crate::principal::Principal;
-use crate::schema_registry::{Asked, internal_error, response_data};
+use crate::schema_registry::{RawRequest, encode_response, internal_error};
 
 /// Whether the envelope holds a Schema Registry request. Those are JSON objects, and no Kafka request starts with `{`.
 pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
@@ -19,7 +19,7 @@ pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
 }
 
 /// The original client's principal and address.
-pub(crate) fn sender(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> {
+pub(crate) fn original_client(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> {
     let principal = match envelope.request_principal.as_deref() {
         Some(name) => Principal::user(std::str::from_utf8(name).ok()?),
         // The forwarder's own request; it has already been authorized as a broker.
@@ -32,17 +32,21 @@ pub(crate) fn sender(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> 
 }
 
 /// Handles a forwarded Schema Registry request as the original client.
-pub(crate) fn handle(context: Context, envelope: &EnvelopeRequest) -> Later<EnvelopeResponse> {
-    let refused = |error_code| EnvelopeResponse { error_code, response_data: None };
-    let Some((asked, (principal, host))) = Asked::read(&envelope.request_data).zip(sender(envelope)) else {
-        return Later::Now(refused(ErrorCode::INVALID_REQUEST));
+pub(crate) fn handle_registry_request(
+    context: Context,
+    envelope: &EnvelopeRequest,
+) -> HandlerOutcome<EnvelopeResponse> {
+    let error_response = |error_code| EnvelopeResponse { error_code, response_data: None };
+    let Some((request, (principal, host))) = RawRequest::decode(&envelope.request_data).zip(original_client(envelope))
+    else {
+        return HandlerOutcome::Respond(error_response(ErrorCode::INVALID_REQUEST));
     };
-    Later::begin(async move {
+    HandlerOutcome::spawn(async move {
         let caller = Caller { principal: &principal, host, api_key: context.api_key };
-        let answered = contained(context.broker.schema_registry().answer_as_leader(&asked, caller)).await;
-        match answered.unwrap_or_else(|_| Ok(internal_error())) {
+        let result = contained(context.broker.schema_registry().handle_as_leader(&request, caller)).await;
+        match result.unwrap_or_else(|_| Ok(internal_error())) {
             Ok(response) => {
-                EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(response_data(&response)) }
+                EnvelopeResponse { error_code: ErrorCode::NONE, response_data: Some(encode_response(&response)) }
             }
             Err(error_code) => EnvelopeResponse { error_code, response_data: None },
         }

@@ -14,7 +14,7 @@ const FIRST_BATCHED_VERSION: i16 = 4;
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-struct Found {
+struct CoordinatorLookup {
     error_code: ErrorCode,
     error_message: Option<String>,
     node_id: i32,
@@ -22,9 +22,15 @@ struct Found {
     port: i32,
 }
 
-impl Found {
-    fn error(error_code: ErrorCode, message: &str) -> Found {
-        Found { error_code, error_message: Some(message.into()), node_id: -1, host: String::new(), port: -1 }
+impl CoordinatorLookup {
+    fn error(error_code: ErrorCode, message: &str) -> CoordinatorLookup {
+        CoordinatorLookup {
+            error_code,
+            error_message: Some(message.into()),
+            node_id: -1,
+            host: String::new(),
+            port: -1,
+        }
     }
 }
 
@@ -55,37 +61,42 @@ pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) ->
     FindCoordinatorResponse { coordinators, ..Default::default() }
 }
 
-async fn find(context: &Context, key_type: i8, key: &str) -> Found {
+async fn find(context: &Context, key_type: i8, key: &str) -> CoordinatorLookup {
     let permitted = match key_type {
         GROUP => context.check(Operation::Describe, Resource::group(key)),
         TRANSACTION => context.check(Operation::Describe, Resource::transactional_id(key)),
         _ => Ok(()),
     };
     if let Err(code) = permitted {
-        return Found::error(code, code.default_message());
+        return CoordinatorLookup::error(code, code.default_message());
     }
     let broker = &context.broker;
     let found = match key_type {
-        GROUP => broker.groups().coordinator_of(key).await,
-        TRANSACTION => broker.transactions().coordinator_of(key).await,
-        _ => return Found::error(ErrorCode::INVALID_REQUEST, "unknown coordinator type"),
+        GROUP => broker.groups().coordinator_broker(key).await,
+        TRANSACTION => broker.transactions().coordinator_broker(key).await,
+        _ => return CoordinatorLookup::error(ErrorCode::INVALID_REQUEST, "unknown coordinator type"),
     };
     match found {
-        Ok(node_id) => match context.endpoint_of(node_id) {
-            Some((host, port)) => {
-                Found { error_code: ErrorCode::NONE, error_message: None, node_id, host, port: i32::from(port) }
-            }
-            None => {
-                Found::error(ErrorCode::COORDINATOR_NOT_AVAILABLE, "the coordinator has no listener with this name")
-            }
+        Ok(node_id) => match context.advertised_endpoint(node_id) {
+            Some((host, port)) => CoordinatorLookup {
+                error_code: ErrorCode::NONE,
+                error_message: None,
+                node_id,
+                host,
+                port: i32::from(port),
+            },
+            None => CoordinatorLookup::error(
+                ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                "the coordinator has no listener with this name",
+            ),
         },
         // COORDINATOR_NOT_AVAILABLE is the only code that every client retries.
         Err(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER | ErrorCode::INVALID_REPLICATION_FACTOR) => {
-            Found::error(
+            CoordinatorLookup::error(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 "the coordinator's internal topic could not be created yet",
             )
         }
-        Err(code) => Found::error(code, "the coordinator's internal topic is not available"),
+        Err(code) => CoordinatorLookup::error(code, "the coordinator's internal topic is not available"),
     }
 }

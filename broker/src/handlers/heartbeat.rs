@@ -7,13 +7,13 @@ use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Responds without waiting for a commit.
-pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Later<HeartbeatResponse> {
+pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HandlerOutcome<HeartbeatResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
-        return Later::Now(response(code));
+        return HandlerOutcome::Respond(response(code));
     }
     let group_id = request.group_id.clone();
     let heartbeat = state::group::HeartbeatRequest {
@@ -23,9 +23,9 @@ pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Later
         group_instance_id: request.group_instance_id,
     };
     match context.broker.groups().submit(&group_id, GroupRequest::Heartbeat(heartbeat)).await {
-        Err(code) => Later::Now(response(code)),
-        Ok(receiver) => Later::wait(async move {
-            response(expected!(receiver.await, GroupResponse::Heartbeat).unwrap_or_else(|code| code))
+        Err(code) => HandlerOutcome::Respond(response(code)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            response(expect_response!(receiver.await, GroupResponse::Heartbeat).unwrap_or_else(|code| code))
         }),
     }
 }

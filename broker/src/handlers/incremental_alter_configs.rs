@@ -10,7 +10,7 @@ use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, 
 
 use super::broker_loggers;
 use super::config_resources::{
-    APPEND, Altered, BROKER_LOGGER, DELETE, SET, SUBTRACT, alter_each, check_names, resource,
+    APPEND, AlterResult, BROKER_LOGGER, DELETE, SET, SUBTRACT, alter_each, check_no_duplicate_keys, resource,
 };
 use crate::config;
 use crate::context::Context;
@@ -20,30 +20,27 @@ pub(crate) async fn handle(
     context: Context,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let name_of = |wanted: &AlterConfigsResource| (wanted.resource_type, wanted.resource_name.clone());
-    let altered = alter_each(&context, request.resources, request.validate_only, name_of, alteration).await;
-    let response = |Altered { error_code, error_message, resource_type, resource_name }| AlterConfigsResourceResponse {
-        error_code,
-        error_message,
-        resource_type,
-        resource_name,
+    let resource_key = |requested: &AlterConfigsResource| (requested.resource_type, requested.resource_name.clone());
+    let altered = alter_each(&context, request.resources, request.validate_only, resource_key, alteration).await;
+    let response = |AlterResult { error_code, error_message, resource_type, resource_name }| {
+        AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
     };
     IncrementalAlterConfigsResponse { responses: altered.into_iter().map(response).collect(), ..Default::default() }
 }
 
 fn alteration(
     context: &Context,
-    wanted: AlterConfigsResource,
+    requested: AlterConfigsResource,
     validate_only: bool,
 ) -> Result<Option<ConfigAlteration>, ApiError> {
-    if wanted.resource_type == BROKER_LOGGER {
+    if requested.resource_type == BROKER_LOGGER {
         // Log levels are local to this process and are not stored in the metadata log.
-        return broker_loggers::alter(context, wanted, validate_only).map(|()| None);
+        return broker_loggers::alter(context, requested, validate_only).map(|()| None);
     }
-    let resource = resource(context, wanted.resource_type, &wanted.resource_name)?;
-    check_names(wanted.configs.iter().map(|config| config.name.as_str()))?;
+    let resource = resource(context, requested.resource_type, &requested.resource_name)?;
+    check_no_duplicate_keys(requested.configs.iter().map(|config| config.name.as_str()))?;
     let mut operations = BTreeMap::new();
-    for config in wanted.configs {
+    for config in requested.configs {
         operations.insert(config.name.clone(), operation(context, &resource, config)?);
     }
     Ok(Some(ConfigAlteration { resource, change: ConfigChange::Update(operations) }))
@@ -65,13 +62,13 @@ fn operation(
     match config.config_operation {
         SET => Ok(ConfigOperation::Set(value)),
         APPEND | SUBTRACT => {
-            let of_clients = matches!(resource, ConfigResource::ClientMetrics(_));
-            if of_clients || !config::is_list(&config.name) {
-                let why = if of_clients { "can only be set as a whole" } else { "is not a list" };
-                let message = format!("Can't append or subtract: {} {why}", config.name);
+            let is_client_metrics = matches!(resource, ConfigResource::ClientMetrics(_));
+            if is_client_metrics || !config::is_list(&config.name) {
+                let reason = if is_client_metrics { "can only be set as a whole" } else { "is not a list" };
+                let message = format!("Can't append or subtract: {} {reason}", config.name);
                 return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
             }
-            let default = config::default_of_list(&context.broker.config(), &config.name);
+            let default = config::list_default(&context.broker.config(), &config.name);
             Ok(match config.config_operation {
                 APPEND => ConfigOperation::Append { items: items(), default },
                 _ => ConfigOperation::Subtract { items: items(), default },

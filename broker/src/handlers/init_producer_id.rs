@@ -12,27 +12,27 @@ use protocol::messages::init_producer_id::*;
 use state::acl::{Operation, Resource, ResourceType};
 use state::transaction::{ProducerResponse, TransactionRequest, TransactionResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 4;
 /// The backoff and timeout for waiting on the previous transaction. Most complete within milliseconds, whereas a
 /// client retry takes 100 ms.
-const ENDING: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const CONCURRENT_TXN_RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 
 /// Returns a new id with epoch 0, or the transaction coordinator's response. Waits for the previous transaction to
 /// complete.
-pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> Later<InitProducerIdResponse> {
-    if let Err(code) = check(&context, request.transactional_id.as_deref()) {
-        return Later::Now(response(ProducerResponse::failed(code)));
+pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> HandlerOutcome<InitProducerIdResponse> {
+    if let Err(code) = authorize(&context, request.transactional_id.as_deref()) {
+        return HandlerOutcome::Respond(response(ProducerResponse::failed(code)));
     }
     let Some(transactional_id) = request.transactional_id.clone() else {
-        return Later::Now(response(idempotent(&context, &request).await));
+        return HandlerOutcome::Respond(response(init_idempotent(&context, &request).await));
     };
     if transactional_id.is_empty() {
-        return Later::Now(response(ProducerResponse::failed(ErrorCode::INVALID_REQUEST)));
+        return HandlerOutcome::Respond(response(ProducerResponse::failed(ErrorCode::INVALID_REQUEST)));
     }
-    Later::wait(async move {
+    HandlerOutcome::defer(async move {
         let init = |fresh_producer_id| {
             TransactionRequest::InitProducerId(state::transaction::InitProducerIdRequest {
                 transactional_id: transactional_id.clone(),
@@ -44,26 +44,26 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
             })
         };
         let transactions = context.broker.transactions();
-        let attempt = || transactions.ask_with_id(&transactional_id, &init);
-        let is_ending = |answer: &Result<TransactionResponse, ErrorCode>| match answer {
-            Ok(TransactionResponse::InitProducerId(given)) => given.error == ErrorCode::CONCURRENT_TRANSACTIONS,
+        let attempt = || transactions.send_with_producer_id(&transactional_id, &init);
+        let is_completing = |result: &Result<TransactionResponse, ErrorCode>| match result {
+            Ok(TransactionResponse::InitProducerId(producer)) => producer.error == ErrorCode::CONCURRENT_TRANSACTIONS,
             _ => false,
         };
-        let answer = transactions.until_out_of_the_way(ENDING, attempt, is_ending).await;
-        response(expected!(answer, TransactionResponse::InitProducerId).unwrap_or_else(ProducerResponse::failed))
+        let result = transactions.retry_while_concurrent(CONCURRENT_TXN_RETRY, attempt, is_completing).await;
+        response(expect_response!(result, TransactionResponse::InitProducerId).unwrap_or_else(ProducerResponse::failed))
     })
 }
 
 /// Requires `Write` on the transactional id. Without an id, requires `Write` on any topic or `IdempotentWrite`.
-fn check(context: &Context, transactional_id: Option<&str>) -> Result<(), ErrorCode> {
+fn authorize(context: &Context, transactional_id: Option<&str>) -> Result<(), ErrorCode> {
     match transactional_id {
         Some(id) => context.check(Operation::Write, Resource::transactional_id(id)),
-        None if context.may_with_any(Operation::Write, ResourceType::Topic) => Ok(()),
+        None if context.authorize_by_resource_type(Operation::Write, ResourceType::Topic) => Ok(()),
         None => context.check(Operation::IdempotentWrite, Resource::CLUSTER),
     }
 }
 
-async fn idempotent(context: &Context, request: &InitProducerIdRequest) -> ProducerResponse {
+async fn init_idempotent(context: &Context, request: &InitProducerIdRequest) -> ProducerResponse {
     // The producer id and epoch must be both set or both unset.
     if (request.producer_id == -1) != (request.producer_epoch == -1) {
         return ProducerResponse::failed(ErrorCode::INVALID_REQUEST);
@@ -76,7 +76,7 @@ async fn idempotent(context: &Context, request: &InitProducerIdRequest) -> Produ
     }
 }
 
-fn response(given: ProducerResponse) -> InitProducerIdResponse {
-    let ProducerResponse { error: error_code, producer_id, producer_epoch } = given;
+fn response(producer: ProducerResponse) -> InitProducerIdResponse {
+    let ProducerResponse { error: error_code, producer_id, producer_epoch } = producer;
     InitProducerIdResponse { error_code, producer_id, producer_epoch, ..Default::default() }
 }

@@ -9,8 +9,8 @@ use protocol::messages::join_group::*;
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse, JoinRequest, JoinResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_REBALANCE_TIMEOUT_VERSION: i16 = 1;
 const FIRST_KNOWN_MEMBER_VERSION: i16 = 4;
@@ -19,31 +19,31 @@ const FIRST_NULL_PROTOCOL_VERSION: i16 = 7;
 const FIRST_SKIP_ASSIGNMENT_VERSION: i16 = 9;
 
 /// Responds when the rebalance completes.
-pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> Later<JoinGroupResponse> {
+pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> HandlerOutcome<JoinGroupResponse> {
     let version = context.version;
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
-        return Later::Now(failed(version, String::new(), code));
+        return HandlerOutcome::Respond(error_response(version, String::new(), code));
     }
     let member_id = request.member_id.clone();
     let group_id = request.group_id.clone();
-    let join = match translate(&context, request) {
+    let join = match to_coordinator_request(&context, request) {
         Ok(join) => join,
-        Err(code) => return Later::Now(failed(version, member_id, code)),
+        Err(code) => return HandlerOutcome::Respond(error_response(version, member_id, code)),
     };
     match context.broker.groups().submit(&group_id, GroupRequest::Join(join)).await {
-        Err(code) => Later::Now(failed(version, member_id, code)),
-        Ok(receiver) => Later::wait(async move {
-            expected!(receiver.await, GroupResponse::Join)
-                .map_or_else(|code| failed(version, member_id, code), |joined| response(version, joined))
+        Err(code) => HandlerOutcome::Respond(error_response(version, member_id, code)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            expect_response!(receiver.await, GroupResponse::Join)
+                .map_or_else(|code| error_response(version, member_id, code), |joined| response(version, joined))
         }),
     }
 }
 
-fn translate(context: &Context, request: JoinGroupRequest) -> Result<JoinRequest, ErrorCode> {
-    let named = request.group_instance_id.as_deref().unwrap_or(&context.client_id);
+fn to_coordinator_request(context: &Context, request: JoinGroupRequest) -> Result<JoinRequest, ErrorCode> {
+    let prefix = request.group_instance_id.as_deref().unwrap_or(&context.client_id);
     let unique = crate::cluster::random_uuid()?;
     Ok(JoinRequest {
-        fresh_member_id: format!("{named}-{unique}"),
+        fresh_member_id: format!("{prefix}-{unique}"),
         client_id: context.client_id.to_string(),
         client_host: context.client_host(),
         group_id: request.group_id,
@@ -60,11 +60,11 @@ fn translate(context: &Context, request: JoinGroupRequest) -> Result<JoinRequest
         require_known_member_id: context.version >= FIRST_KNOWN_MEMBER_VERSION,
         supports_skipping_assignment: context.version >= FIRST_SKIP_ASSIGNMENT_VERSION,
         reason: request.reason,
-        topics: context.topics(),
+        topics: context.describable_topics(),
     })
 }
 
-fn failed(version: i16, member_id: String, error_code: ErrorCode) -> JoinGroupResponse {
+fn error_response(version: i16, member_id: String, error_code: ErrorCode) -> JoinGroupResponse {
     JoinGroupResponse {
         error_code,
         generation_id: -1,

@@ -8,16 +8,16 @@ use protocol::messages::leave_group::*;
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse, LeaveRequest, LeaveResponse, LeavingMember};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Older versions remove one member and report its error at the top level.
 const FIRST_BATCHED_VERSION: i16 = 3;
 
 /// Responds once the removal is durable.
-pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> Later<LeaveGroupResponse> {
+pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> HandlerOutcome<LeaveGroupResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
-        return Later::Now(failed(code));
+        return HandlerOutcome::Respond(error_response(code));
     }
     let version = context.version;
     let group_id = request.group_id.clone();
@@ -33,25 +33,26 @@ pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> Late
     };
     let leave = LeaveRequest { group_id: request.group_id, members };
     match context.broker.groups().submit(&group_id, GroupRequest::Leave(leave)).await {
-        Err(code) => Later::Now(failed(code)),
-        Ok(receiver) => Later::wait(async move {
-            expected!(receiver.await, GroupResponse::Leave).map_or_else(failed, |left| response(version, left))
+        Err(code) => HandlerOutcome::Respond(error_response(code)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            expect_response!(receiver.await, GroupResponse::Leave)
+                .map_or_else(error_response, |reply| response(version, reply))
         }),
     }
 }
 
-fn failed(error_code: ErrorCode) -> LeaveGroupResponse {
+fn error_response(error_code: ErrorCode) -> LeaveGroupResponse {
     LeaveGroupResponse { error_code, ..Default::default() }
 }
 
-fn response(version: i16, left: LeaveResponse) -> LeaveGroupResponse {
-    if version < FIRST_BATCHED_VERSION && left.error.is_none() {
-        return failed(left.members.first().map_or(ErrorCode::NONE, |member| member.error));
+fn response(version: i16, reply: LeaveResponse) -> LeaveGroupResponse {
+    if version < FIRST_BATCHED_VERSION && reply.error.is_none() {
+        return error_response(reply.members.first().map_or(ErrorCode::NONE, |member| member.error));
     }
-    let members = left.members.into_iter().map(|member| MemberResponse {
+    let members = reply.members.into_iter().map(|member| MemberResponse {
         member_id: member.member_id,
         group_instance_id: member.group_instance_id,
         error_code: member.error,
     });
-    LeaveGroupResponse { error_code: left.error, members: members.collect(), ..Default::default() }
+    LeaveGroupResponse { error_code: reply.error, members: members.collect(), ..Default::default() }
 }

@@ -8,12 +8,12 @@ use protocol::ErrorCode;
 use protocol::messages::ListConfigResourcesRequest;
 use protocol::messages::list_config_resources::*;
 use state::acl::{Operation, Resource};
-use state::cluster::{ConfigResource as Configured, Image};
+use state::cluster::{ConfigResource as StoredResource, Image};
 
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::context::Context;
 
-const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
+const ALL_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
 /// Lists resources of the requested types, or of all types, in Kafka's type order. Groups are listed only if they have
 /// overrides.
@@ -25,26 +25,29 @@ pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest
     if context.version == 0 {
         types = BTreeSet::from([CLIENT_METRICS]);
     } else if types.is_empty() {
-        types.extend(ALL);
+        types.extend(ALL_TYPES);
     }
-    if types.iter().any(|resource_type| !ALL.contains(resource_type)) {
+    if types.iter().any(|resource_type| !ALL_TYPES.contains(resource_type)) {
         return ListConfigResourcesResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..Default::default() };
     }
     let image = context.broker.image();
-    let of_type = |resource_type: i8| {
+    let resources_of_type = |resource_type: i8| {
         let resource = move |resource_name: String| ConfigResource { resource_name, resource_type };
         names(&image, resource_type).into_iter().map(resource)
     };
     ListConfigResourcesResponse {
-        config_resources: types.into_iter().rev().flat_map(of_type).collect(),
+        config_resources: types.into_iter().rev().flat_map(resources_of_type).collect(),
         ..Default::default()
     }
 }
 
 fn names(image: &Image, resource_type: i8) -> Vec<String> {
-    let group = |configured: &Configured| match configured {
-        Configured::Group(id) => Some(id.clone()),
-        Configured::Topic(_) | Configured::Broker(_) | Configured::DefaultBroker | Configured::ClientMetrics(_) => None,
+    let group = |configured: &StoredResource| match configured {
+        StoredResource::Group(id) => Some(id.clone()),
+        StoredResource::Topic(_)
+        | StoredResource::Broker(_)
+        | StoredResource::DefaultBroker
+        | StoredResource::ClientMetrics(_) => None,
     };
     match resource_type {
         TOPIC => image.topics().map(|topic| topic.name.to_string()).collect(),

@@ -8,23 +8,25 @@ use protocol::messages::list_groups::*;
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse, ListRequest};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Lists the groups of all local coordinators that the client may describe.
-pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Later<ListGroupsResponse> {
+pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> HandlerOutcome<ListGroupsResponse> {
     let list = ListRequest { states_filter: request.states_filter, types_filter: request.types_filter };
     let groups = context.broker.groups();
     let receivers = groups.submit_to_all(|| GroupRequest::List(list.clone())).await;
-    Later::wait(async move {
-        let may_see_all = context.may_see(Operation::Describe, Resource::CLUSTER);
-        let is_seen = |group_id: &str| may_see_all || context.may_see(Operation::Describe, Resource::group(group_id));
+    HandlerOutcome::defer(async move {
+        let can_describe_all = context.authorize_quietly(Operation::Describe, Resource::CLUSTER);
+        let is_visible = |group_id: &str| {
+            can_describe_all || context.authorize_quietly(Operation::Describe, Resource::group(group_id))
+        };
         let mut response = ListGroupsResponse::default();
         for receiver in receivers {
-            match expected!(receiver.await, GroupResponse::List) {
+            match expect_response!(receiver.await, GroupResponse::List) {
                 Ok(listed) => {
-                    let seen = listed.into_iter().filter(|group| is_seen(&group.group_id));
-                    response.groups.extend(seen.map(|group| ListedGroup {
+                    let visible = listed.into_iter().filter(|group| is_visible(&group.group_id));
+                    response.groups.extend(visible.map(|group| ListedGroup {
                         group_id: group.group_id,
                         protocol_type: group.protocol_type,
                         group_state: group.state.to_owned(),

@@ -35,31 +35,31 @@ const FIRST_EARLIEST_PENDING_VERSION: i16 = 11;
 
 /// How much of the log is visible to the requester.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sight {
-    Everything,
-    Committed,
+enum Isolation {
+    LogEnd,
+    HighWatermark,
     /// Up to the last stable offset.
-    Stable,
+    LastStable,
 }
 
 /// A lookup result. The offset and timestamp are −1 if nothing matched.
-struct Found {
+struct TimestampAndOffset {
     offset: i64,
     timestamp: i64,
     leader_epoch: i32,
 }
 
-const NOTHING: Found = Found { offset: -1, timestamp: -1, leader_epoch: -1 };
+const NOT_FOUND: TimestampAndOffset = TimestampAndOffset { offset: -1, timestamp: -1, leader_epoch: -1 };
 
 pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
-    let sight = match (request.replica_id, request.isolation_level) {
-        (CONSUMER, READ_COMMITTED) => Sight::Stable,
-        (CONSUMER, _) => Sight::Committed,
-        _ => Sight::Everything,
+    let isolation = match (request.replica_id, request.isolation_level) {
+        (CONSUMER, READ_COMMITTED) => Isolation::LastStable,
+        (CONSUMER, _) => Isolation::HighWatermark,
+        _ => Isolation::LogEnd,
     };
     // Followers query the start and end of the leader's logs.
-    let is_follower = request.replica_id > CONSUMER && context.may_act_as_broker();
+    let is_follower = request.replica_id > CONSUMER && context.has_cluster_action();
     for topic in request.topics {
         let permitted = match is_follower {
             true => Ok(()),
@@ -67,15 +67,15 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         };
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let mut counts: HashMap<i32, usize> = HashMap::new();
-        topic.partitions.iter().for_each(|wanted| *counts.entry(wanted.partition_index).or_default() += 1);
-        for wanted in &topic.partitions {
-            let Some(count) = counts.remove(&wanted.partition_index) else { continue };
+        topic.partitions.iter().for_each(|requested| *counts.entry(requested.partition_index).or_default() += 1);
+        for requested in &topic.partitions {
+            let Some(count) = counts.remove(&requested.partition_index) else { continue };
             // Reject duplicate partitions, because the client could not tell their results apart.
-            let again = count > 1;
+            let is_duplicate = count > 1;
             partitions.push(match permitted {
-                Err(code) => failed(wanted.partition_index, code),
-                Ok(()) if again => failed(wanted.partition_index, ErrorCode::INVALID_REQUEST),
-                Ok(()) => partition_response(&context, &topic.name, wanted, sight).await,
+                Err(code) => error_result(requested.partition_index, code),
+                Ok(()) if is_duplicate => error_result(requested.partition_index, ErrorCode::INVALID_REQUEST),
+                Ok(()) => partition_response(&context, &topic.name, requested, isolation).await,
             });
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
@@ -83,42 +83,42 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
     ListOffsetsResponse { topics, ..Default::default() }
 }
 
-fn failed(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPartitionResponse {
+fn error_result(partition_index: i32, error_code: ErrorCode) -> ListOffsetsPartitionResponse {
     ListOffsetsPartitionResponse { partition_index, error_code, ..Default::default() }
 }
 
 async fn partition_response(
     context: &Context,
     topic: &str,
-    wanted: &ListOffsetsPartition,
-    sight: Sight,
+    requested: &ListOffsetsPartition,
+    isolation: Isolation,
 ) -> ListOffsetsPartitionResponse {
-    let index = wanted.partition_index;
-    if !is_known(context.version, wanted.timestamp) {
-        return failed(index, ErrorCode::UNSUPPORTED_VERSION);
+    let index = requested.partition_index;
+    if !is_supported_timestamp(context.version, requested.timestamp) {
+        return error_result(index, ErrorCode::UNSUPPORTED_VERSION);
     }
     let partitions = context.broker.partitions();
-    let found = match sight {
+    let found = match isolation {
         // A follower truncates based on the response, so the leader must hold its lease.
-        Sight::Everything => partitions.leader_by_name(topic, index),
-        Sight::Committed | Sight::Stable => partitions.last_leader_by_name(topic, index),
+        Isolation::LogEnd => partitions.leader_by_name(topic, index),
+        Isolation::HighWatermark | Isolation::LastStable => partitions.read_leader_by_name(topic, index),
     };
     let partition = match found {
         Ok(partition) => partition,
-        Err(code) => return failed(index, code),
+        Err(code) => return error_result(index, code),
     };
-    if let Err(code) = partition.check_leader_epoch(wanted.current_leader_epoch) {
-        return failed(index, code);
+    if let Err(code) = partition.check_leader_epoch(requested.current_leader_epoch) {
+        return error_result(index, code);
     }
     if context.version == 0 {
-        let offsets = partition.segment_offsets_before(wanted.timestamp, wanted.max_num_offsets);
+        let offsets = partition.segment_offsets_before(requested.timestamp, requested.max_num_offsets);
         return ListOffsetsPartitionResponse {
             partition_index: index,
             old_style_offsets: offsets,
             ..Default::default()
         };
     }
-    match find(&partition, wanted.timestamp, sight).await {
+    match find(&partition, requested.timestamp, isolation).await {
         Ok(found) => ListOffsetsPartitionResponse {
             partition_index: index,
             offset: found.offset,
@@ -127,34 +127,41 @@ async fn partition_response(
             ..Default::default()
         },
         Err(ErrorCode::OFFSET_NOT_AVAILABLE) if context.version < FIRST_NOT_AVAILABLE_VERSION => {
-            failed(index, ErrorCode::LEADER_NOT_AVAILABLE)
+            error_result(index, ErrorCode::LEADER_NOT_AVAILABLE)
         }
-        Err(code) => failed(index, code),
+        Err(code) => error_result(index, code),
     }
 }
 
-async fn find(partition: &Arc<Partition>, timestamp: i64, sight: Sight) -> Result<Found, ErrorCode> {
+async fn find(
+    partition: &Arc<Partition>,
+    timestamp: i64,
+    isolation: Isolation,
+) -> Result<TimestampAndOffset, ErrorCode> {
     let high_watermark = partition.high_watermark();
-    let end = match sight {
-        Sight::Everything => partition.log_end_offset(),
-        Sight::Committed => high_watermark,
-        Sight::Stable => partition.log().last_stable_offset(high_watermark),
+    let end = match isolation {
+        Isolation::LogEnd => partition.log_end_offset(),
+        Isolation::HighWatermark => high_watermark,
+        Isolation::LastStable => partition.log().last_stable_offset(high_watermark),
     };
-    if sight != Sight::Everything && ![EARLIEST, EARLIEST_LOCAL].contains(&timestamp) && !partition.knows_its_end() {
+    if isolation != Isolation::LogEnd
+        && ![EARLIEST, EARLIEST_LOCAL].contains(&timestamp)
+        && !partition.is_high_watermark_current()
+    {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
-    let at = |offset| Found { offset, timestamp: -1, leader_epoch: partition.epoch_of(offset) };
+    let at = |offset| TimestampAndOffset { offset, timestamp: -1, leader_epoch: partition.epoch_for_offset(offset) };
     match timestamp {
-        LATEST => Ok(Found { leader_epoch: partition.latest_epoch(), ..at(end) }),
+        LATEST => Ok(TimestampAndOffset { leader_epoch: partition.latest_epoch(), ..at(end) }),
         EARLIEST | EARLIEST_LOCAL => Ok(at(partition.log_start_offset())),
-        MAX_TIMESTAMP => by_time(partition, None, end).await,
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOTHING),
-        moment => by_time(partition, Some(moment), end).await,
+        MAX_TIMESTAMP => find_by_timestamp(partition, None, end).await,
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
+        target_timestamp => find_by_timestamp(partition, Some(target_timestamp), end).await,
     }
 }
 
 /// Whether `version` supports this special timestamp. Non-negative timestamps are valid in all versions.
-fn is_known(version: i16, timestamp: i64) -> bool {
+fn is_supported_timestamp(version: i16, timestamp: i64) -> bool {
     match timestamp {
         LATEST | EARLIEST | 0.. => true,
         MAX_TIMESTAMP => version >= FIRST_MAX_TIMESTAMP_VERSION,
@@ -165,12 +172,19 @@ fn is_known(version: i16, timestamp: i64) -> bool {
     }
 }
 
-/// The first record at or after `moment`, or, without one, the record with the largest timestamp, if it is before `end`.
-async fn by_time(partition: &Arc<Partition>, moment: Option<i64>, end: i64) -> Result<Found, ErrorCode> {
-    let found = Arc::clone(partition).find_by_time(moment).await.map_err(|error| read_code(partition, &error))?;
-    Ok(found.filter(|(offset, _)| *offset < end).map_or(NOTHING, |(offset, timestamp)| Found {
+/// The first record at or after `target_timestamp`, or, without one, the record with the largest timestamp, if it is before `end`.
+async fn find_by_timestamp(
+    partition: &Arc<Partition>,
+    target_timestamp: Option<i64>,
+    end: i64,
+) -> Result<TimestampAndOffset, ErrorCode> {
+    let found = Arc::clone(partition)
+        .find_by_timestamp(target_timestamp)
+        .await
+        .map_err(|error| read_code(partition, &error))?;
+    Ok(found.filter(|(offset, _)| *offset < end).map_or(NOT_FOUND, |(offset, timestamp)| TimestampAndOffset {
         offset,
         timestamp,
-        leader_epoch: partition.epoch_of(offset),
+        leader_epoch: partition.epoch_for_offset(offset),
     }))
 }

@@ -20,23 +20,23 @@ pub(crate) async fn handle(
     let image = context.broker.image();
     let topics: Vec<OngoingTopicReassignment> = match request.topics {
         None => image.topics().filter_map(|topic| ongoing(topic, 0..topic.partition_count())).collect(),
-        Some(asked) => {
-            let of_topic = |asked: ListPartitionReassignmentsTopics| {
-                image.topic(&asked.name).and_then(|topic| ongoing(topic, asked.partition_indexes))
+        Some(requested) => {
+            let topic_reassignments = |requested: ListPartitionReassignmentsTopics| {
+                image.topic(&requested.name).and_then(|topic| ongoing(topic, requested.partition_indexes))
             };
-            asked.into_iter().filter_map(of_topic).collect()
+            requested.into_iter().filter_map(topic_reassignments).collect()
         }
     };
     ListPartitionReassignmentsResponse { topics, ..Default::default() }
 }
 
 fn ongoing(topic: &Arc<Topic>, indexes: impl IntoIterator<Item = i32>) -> Option<OngoingTopicReassignment> {
-    let moving = |index: i32| {
+    let reassignment = |index: i32| {
         let partition = topic.partition(index).filter(|partition| partition.is_reassigning())?;
         let PartitionState { replicas, adding, removing, .. } = partition.clone();
         let (adding_replicas, removing_replicas) = (adding, removing);
         Some(OngoingPartitionReassignment { partition_index: index, replicas, adding_replicas, removing_replicas })
     };
-    let partitions: Vec<_> = indexes.into_iter().filter_map(moving).collect();
+    let partitions: Vec<_> = indexes.into_iter().filter_map(reassignment).collect();
     (!partitions.is_empty()).then(|| OngoingTopicReassignment { name: topic.name.to_string(), partitions })
 }

@@ -9,19 +9,22 @@ use re2::Pattern;
 use state::acl::{Operation, Resource};
 use state::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 /// Lists the transactions that match all filters and that the client may describe.
-pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -> Later<ListTransactionsResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: ListTransactionsRequest,
+) -> HandlerOutcome<ListTransactionsResponse> {
     let Ok(pattern) = pattern(request.transactional_id_pattern.as_deref()) else {
         let error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
-        return Later::Now(ListTransactionsResponse { error_code, ..Default::default() });
+        return HandlerOutcome::Respond(ListTransactionsResponse { error_code, ..Default::default() });
     };
     let is_known = |name: &String| state::transaction::TransactionState::from_name(name).is_some();
     let (known, unknown_state_filters): (Vec<_>, Vec<_>) = request.state_filters.into_iter().partition(is_known);
     if known.is_empty() && !unknown_state_filters.is_empty() {
-        return Later::Now(ListTransactionsResponse { unknown_state_filters, ..Default::default() });
+        return HandlerOutcome::Respond(ListTransactionsResponse { unknown_state_filters, ..Default::default() });
     }
     let list = ListRequest {
         states: known.iter().filter_map(|name| state::transaction::TransactionState::from_name(name)).collect(),
@@ -30,20 +33,20 @@ pub(crate) async fn handle(context: Context, request: ListTransactionsRequest) -
     };
     let transactions = context.broker.transactions();
     let receivers = transactions.submit_to_all(|| TransactionRequest::List(list.clone())).await;
-    Later::wait(async move {
+    HandlerOutcome::defer(async move {
         let mut response = ListTransactionsResponse { unknown_state_filters, ..Default::default() };
         for receiver in receivers {
-            match expected!(receiver.await, TransactionResponse::List) {
+            match expect_response!(receiver.await, TransactionResponse::List) {
                 Ok(listed) => {
-                    let passes = |id: &str| {
+                    let is_included = |id: &str| {
                         pattern.as_ref().is_none_or(|pattern| pattern.matches(id))
-                            && context.may_see(Operation::Describe, Resource::transactional_id(id))
+                            && context.authorize_quietly(Operation::Describe, Resource::transactional_id(id))
                     };
-                    let passing = listed.into_iter().filter(|one| passes(&one.transactional_id));
-                    response.transaction_states.extend(passing.map(|one| TransactionState {
-                        transactional_id: one.transactional_id,
-                        producer_id: one.producer_id,
-                        transaction_state: one.state.name().to_owned(),
+                    let included = listed.into_iter().filter(|transaction| is_included(&transaction.transactional_id));
+                    response.transaction_states.extend(included.map(|transaction| TransactionState {
+                        transactional_id: transaction.transactional_id,
+                        producer_id: transaction.producer_id,
+                        transaction_state: transaction.state.name().to_owned(),
                     }));
                 }
                 // These transactions have moved to another broker, which lists them.

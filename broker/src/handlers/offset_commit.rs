@@ -13,8 +13,8 @@ use state::acl::{Operation, Resource};
 use state::cluster::Image;
 use state::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 const FIRST_ID_VERSION: i16 = 10;
@@ -22,19 +22,19 @@ const FIRST_ID_VERSION: i16 = 10;
 const TIMESTAMP_VERSION: i16 = 1;
 
 /// Commits the offsets of existing partitions and responds once they are durable.
-pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Later<OffsetCommitResponse> {
+pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> HandlerOutcome<OffsetCommitResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
-        let refused = |topic: OffsetCommitRequestTopic| {
-            results(&commit_topic(context.version, topic.name, topic.topic_id, topic.partitions), code)
+        let error_result = |topic: OffsetCommitRequestTopic| {
+            topic_result(&commit_topic(context.version, topic.name, topic.topic_id, topic.partitions), code)
         };
-        return Later::Now(response(request.topics.into_iter().map(refused).collect(), Vec::new()));
+        return HandlerOutcome::Respond(response(request.topics.into_iter().map(error_result).collect(), Vec::new()));
     }
     let (topics, unknown) = resolve(&context, request.topics);
     if topics.is_empty() {
-        return Later::Now(response(Vec::new(), unknown));
+        return HandlerOutcome::Respond(response(Vec::new(), unknown));
     }
     let group_id = request.group_id.clone();
-    let names: Vec<CommitTopicResult> = topics.iter().map(|topic| results(topic, ErrorCode::NONE)).collect();
+    let names: Vec<CommitTopicResult> = topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
     let commit = state::group::OffsetCommitRequest {
         group_id: request.group_id,
         committer: Committer {
@@ -47,9 +47,9 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> La
         topics,
     };
     match context.broker.groups().submit(&group_id, GroupRequest::OffsetCommit(commit)).await {
-        Err(code) => Later::Now(response(with_code(names, code), unknown)),
-        Ok(receiver) => Later::wait(async move {
-            let committed = expected!(receiver.await, GroupResponse::OffsetCommit);
+        Err(code) => HandlerOutcome::Respond(response(with_code(names, code), unknown)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            let committed = expect_response!(receiver.await, GroupResponse::OffsetCommit);
             response(committed.unwrap_or_else(|code| with_code(names, code)), unknown)
         }),
     }
@@ -69,20 +69,20 @@ fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<Com
             Ok(found) => found,
             Err(code) => {
                 let commit = commit_topic(context.version, topic.name.clone(), topic.topic_id, topic.partitions);
-                unknown.push(results(&commit, code));
+                unknown.push(topic_result(&commit, code));
                 continue;
             }
         };
         let count = found.partitions.len() as i32;
-        let (inside, outside): (Vec<_>, Vec<_>) =
+        let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.into_iter().partition(|partition| (0..count).contains(&partition.partition_index));
         let name = found.name.to_string();
-        if !outside.is_empty() {
-            let commit = commit_topic(context.version, name.clone(), found.id, outside);
-            unknown.push(results(&commit, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        if !missing.is_empty() {
+            let commit = commit_topic(context.version, name.clone(), found.id, missing);
+            unknown.push(topic_result(&commit, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
-        if !inside.is_empty() {
-            known.push(commit_topic(context.version, name, found.id, inside));
+        if !existing.is_empty() {
+            known.push(commit_topic(context.version, name, found.id, existing));
         }
     }
     (known, unknown)
@@ -100,7 +100,7 @@ fn commit_topic(version: i16, name: String, id: Uuid, partitions: Vec<OffsetComm
 }
 
 /// Returns `code` for every partition of a topic.
-pub(super) fn results(topic: &CommitTopic, code: ErrorCode) -> CommitTopicResult {
+pub(super) fn topic_result(topic: &CommitTopic, code: ErrorCode) -> CommitTopicResult {
     let partitions = topic.partitions.iter().map(|partition| (partition.partition_index, code)).collect();
     CommitTopicResult { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
 }

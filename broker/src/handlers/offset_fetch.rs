@@ -12,8 +12,8 @@ use state::group::{
 };
 
 use super::offset_commit::topic_id;
-use crate::context::{Context, Later};
-use crate::coordinator::{Awaited, expected};
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::{CoordinatorResponseFuture, expect_response};
 
 const FIRST_BATCHED_VERSION: i16 = 8;
 const FIRST_ID_VERSION: i16 = 10;
@@ -21,42 +21,43 @@ const FIRST_ID_VERSION: i16 = 10;
 const FIRST_TOP_LEVEL_ERROR_VERSION: i16 = 2;
 
 /// Topics rejected before reaching the coordinator, with their errors.
-type Refused = Vec<(TopicPartitionIndexes, ErrorCode)>;
+type RejectedTopics = Vec<(TopicPartitionIndexes, ErrorCode)>;
 
 /// One group's pending result, with the requested topics that are unknown or unauthorized.
-struct Asked {
+struct PendingGroup {
     group_id: String,
-    receiver: Result<Awaited<GroupResponse>, ErrorCode>,
-    refused: Refused,
+    receiver: Result<CoordinatorResponseFuture<GroupResponse>, ErrorCode>,
+    rejected: RejectedTopics,
     /// The explicitly requested topics, kept so that an error can be reported per partition.
     topics: Option<Vec<TopicPartitionIndexes>>,
 }
 
 /// Fetches for each group, in the order of the request.
-pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Later<OffsetFetchResponse> {
+pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> HandlerOutcome<OffsetFetchResponse> {
     let require_stable = request.require_stable;
-    let there_are = Topics::new(context.broker.image());
-    let mut asked = Vec::new();
+    let existing_topics = Topics::new(context.broker.image());
+    let mut pending = Vec::new();
     for mut group in groups(context.version, request) {
         let group_id = group.group_id.clone();
         let permitted = context.check(Operation::Describe, Resource::group(&group_id));
         // If the group is unauthorized, reveal nothing about its topics either.
-        let refused = match &mut group.topics {
-            Some(topics) if permitted.is_ok() => split_off_refused(&context, topics),
-            _ => Refused::new(),
+        let rejected = match &mut group.topics {
+            Some(topics) if permitted.is_ok() => split_off_rejected(&context, topics),
+            _ => RejectedTopics::new(),
         };
         let topics = group.topics.clone();
-        let fetch = state::group::OffsetFetchRequest { groups: vec![group], require_stable, topics: there_are.clone() };
+        let fetch =
+            state::group::OffsetFetchRequest { groups: vec![group], require_stable, topics: existing_topics.clone() };
         let receiver = match permitted {
             Ok(()) => context.broker.groups().submit(&group_id, GroupRequest::OffsetFetch(fetch)).await,
             Err(code) => Err(code),
         };
-        asked.push(Asked { group_id, receiver, refused, topics });
+        pending.push(PendingGroup { group_id, receiver, rejected, topics });
     }
-    Later::wait(async move {
-        let mut groups = Vec::with_capacity(asked.len());
-        for asked in asked {
-            groups.push(fetched(&context, asked).await);
+    HandlerOutcome::defer(async move {
+        let mut groups = Vec::with_capacity(pending.len());
+        for pending in pending {
+            groups.push(await_group(&context, pending).await);
         }
         response(context.version, groups)
     })
@@ -87,9 +88,9 @@ fn groups(version: i16, request: OffsetFetchRequest) -> Vec<OffsetFetchGroup> {
 }
 
 /// Removes unknown and unauthorized topics, and resolves topic ids to names.
-fn split_off_refused(context: &Context, topics: &mut Vec<TopicPartitionIndexes>) -> Refused {
+fn split_off_rejected(context: &Context, topics: &mut Vec<TopicPartitionIndexes>) -> RejectedTopics {
     let image = context.broker.image();
-    let mut refused = Refused::new();
+    let mut rejected = RejectedTopics::new();
     for mut topic in std::mem::take(topics) {
         let permitted = context.check_topic(Operation::Describe, &topic.name, topic.topic_id);
         let name = match image.topic_by_id(topic.topic_id) {
@@ -102,25 +103,25 @@ fn split_off_refused(context: &Context, topics: &mut Vec<TopicPartitionIndexes>)
                 topic.name = name.unwrap_or(topic.name);
                 topics.push(topic);
             }
-            Err(code) => refused.push((topic, code)),
+            Err(code) => rejected.push((topic, code)),
         }
     }
-    refused
+    rejected
 }
 
-async fn fetched(context: &Context, asked: Asked) -> FetchedGroup {
-    let are_all = asked.topics.is_none();
-    let answer = match asked.receiver {
+async fn await_group(context: &Context, pending: PendingGroup) -> FetchedGroup {
+    let all_requested = pending.topics.is_none();
+    let result = match pending.receiver {
         Ok(receiver) => receiver.await,
         Err(code) => Err(code),
     };
-    let mut group = match expected!(answer, GroupResponse::OffsetFetch) {
+    let mut group = match expect_response!(result, GroupResponse::OffsetFetch) {
         Ok(groups) => groups.into_iter().next(),
-        Err(code) => Some(failed(asked.group_id.clone(), asked.topics.unwrap_or_default(), code)),
+        Err(code) => Some(failed_group(pending.group_id.clone(), pending.topics.unwrap_or_default(), code)),
     }
-    .unwrap_or_else(|| failed(asked.group_id, Vec::new(), ErrorCode::UNKNOWN_SERVER_ERROR));
-    if are_all {
-        group.topics.retain(|topic| context.may_see(Operation::Describe, Resource::topic(&topic.name)));
+    .unwrap_or_else(|| failed_group(pending.group_id, Vec::new(), ErrorCode::UNKNOWN_SERVER_ERROR));
+    if all_requested {
+        group.topics.retain(|topic| context.authorize_quietly(Operation::Describe, Resource::topic(&topic.name)));
     }
     if context.version >= FIRST_ID_VERSION {
         let image = context.broker.image();
@@ -130,11 +131,11 @@ async fn fetched(context: &Context, asked: Asked) -> FetchedGroup {
         // A deleted topic has no id to report.
         group.topics.retain(|topic| !topic.topic_id.is_zero());
     }
-    group.topics.extend(asked.refused.into_iter().map(|(topic, code)| without_offsets(topic, code)));
+    group.topics.extend(pending.rejected.into_iter().map(|(topic, code)| without_offsets(topic, code)));
     group
 }
 
-fn failed(group_id: String, topics: Vec<TopicPartitionIndexes>, error: ErrorCode) -> FetchedGroup {
+fn failed_group(group_id: String, topics: Vec<TopicPartitionIndexes>, error: ErrorCode) -> FetchedGroup {
     let topics = topics.into_iter().map(|topic| without_offsets(topic, error)).collect();
     FetchedGroup { group_id, error, topics }
 }
@@ -153,9 +154,9 @@ fn response(version: i16, groups: Vec<FetchedGroup>) -> OffsetFetchResponse {
         };
     }
     let Some(group) = groups.into_iter().next() else { return OffsetFetchResponse::default() };
-    let everywhere = if version < FIRST_TOP_LEVEL_ERROR_VERSION { group.error } else { ErrorCode::NONE };
+    let per_partition_error = if version < FIRST_TOP_LEVEL_ERROR_VERSION { group.error } else { ErrorCode::NONE };
     // Omit the partitions when the error is reported at the top level.
-    let topics = if group.error == everywhere { group.topics } else { Vec::new() };
+    let topics = if group.error == per_partition_error { group.topics } else { Vec::new() };
     let topics = topics.into_iter().map(|topic| OffsetFetchResponseTopic {
         name: topic.name,
         partitions: topic
@@ -166,7 +167,7 @@ fn response(version: i16, groups: Vec<FetchedGroup>) -> OffsetFetchResponse {
                 committed_offset: partition.committed_offset,
                 committed_leader_epoch: partition.committed_leader_epoch,
                 metadata: Some(partition.metadata),
-                error_code: if everywhere.is_error() { everywhere } else { partition.error },
+                error_code: if per_partition_error.is_error() { per_partition_error } else { partition.error },
             })
             .collect(),
     });

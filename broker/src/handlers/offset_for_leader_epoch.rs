@@ -13,7 +13,7 @@ use crate::context::Context;
 /// For each partition, returns the largest known epoch not above the requested one and its end offset. Both are −1 if
 /// there is none.
 pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
-    let is_broker = context.may_act_as_broker();
+    let is_broker = context.has_cluster_action();
     let topics = request
         .topics
         .into_iter()
@@ -22,31 +22,31 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
                 true => Ok(()),
                 false => context.check(Operation::Describe, Resource::topic(&topic.topic)),
             };
-            let answer = |wanted: &OffsetForLeaderPartition| match permitted {
-                Ok(()) => partition_response(&context, &topic.topic, wanted),
-                Err(error_code) => EpochEndOffset { partition: wanted.partition, error_code, ..Default::default() },
+            let result = |requested: &OffsetForLeaderPartition| match permitted {
+                Ok(()) => partition_response(&context, &topic.topic, requested),
+                Err(error_code) => EpochEndOffset { partition: requested.partition, error_code, ..Default::default() },
             };
-            let partitions = topic.partitions.iter().map(answer).collect();
+            let partitions = topic.partitions.iter().map(result).collect();
             OffsetForLeaderTopicResult { topic: topic.topic, partitions }
         })
         .collect();
     OffsetForLeaderEpochResponse { topics, ..Default::default() }
 }
 
-fn partition_response(context: &Context, topic: &str, wanted: &OffsetForLeaderPartition) -> EpochEndOffset {
-    let mut answer = EpochEndOffset { partition: wanted.partition, ..Default::default() };
-    let found = context.broker.partitions().last_leader_by_name(topic, wanted.partition).and_then(|partition| {
-        partition.check_leader_epoch(wanted.current_leader_epoch)?;
-        Ok(partition.end_offset_for_epoch(wanted.leader_epoch))
+fn partition_response(context: &Context, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
+    let mut result = EpochEndOffset { partition: requested.partition, ..Default::default() };
+    let found = context.broker.partitions().read_leader_by_name(topic, requested.partition).and_then(|partition| {
+        partition.check_leader_epoch(requested.current_leader_epoch)?;
+        Ok(partition.end_offset_for_epoch(requested.leader_epoch))
     });
     match found {
         Ok(Some((epoch, end_offset))) => {
-            answer.leader_epoch = epoch;
-            answer.end_offset = end_offset;
+            result.leader_epoch = epoch;
+            result.end_offset = end_offset;
         }
         Ok(None) => {}
-        Err(code) => answer.error_code = code,
+        Err(code) => result.error_code = code,
     }
-    debug_assert!(answer.error_code == ErrorCode::NONE || answer.end_offset == -1);
-    answer
+    debug_assert!(result.error_code == ErrorCode::NONE || result.end_offset == -1);
+    result
 }

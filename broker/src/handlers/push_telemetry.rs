@@ -8,7 +8,7 @@ use tracing::{debug, warn};
 use crate::context::Context;
 
 /// Limits concurrent decompression and decoding. Further pushes wait, which blocks their connections.
-static READING: Semaphore = Semaphore::const_new(2);
+static DECODE_PERMITS: Semaphore = Semaphore::const_new(2);
 
 /// Stores the pushed metrics for `/metrics`.
 pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> PushTelemetryResponse {
@@ -18,7 +18,7 @@ pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> P
 
 async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), ErrorCode> {
     let (id, client_id) = (request.client_instance_id, &*context.client_id);
-    context.connection.pushes_as(id);
+    context.connection.set_client_instance_id(id);
     let max_bytes = usize::try_from(context.broker.config().telemetry_max_bytes).unwrap_or(0);
     let now_ms = context.broker.clock().now().monotonic_ms;
     let admitted = context.broker.telemetry().admit(&context.telemetry_client(), request, max_bytes, now_ms);
@@ -31,16 +31,16 @@ async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), Er
         }
         error => debug!(client_id, %id, %error, "client metrics rejected"),
     })?;
-    let max_bytes = context.broker.config().limits.push_bytes.max(max_bytes);
-    let reading = READING.acquire().await.expect("it is never closed");
-    let (broker, own_client_id) = (context.broker.clone(), context.client_id.clone());
-    let kept = tokio::task::spawn_blocking(move || {
+    let max_bytes = context.broker.config().limits.telemetry_push_bytes.max(max_bytes);
+    let permit = DECODE_PERMITS.acquire().await.expect("the semaphore is never closed");
+    let (broker, owned_client_id) = (context.broker.clone(), context.client_id.clone());
+    let stored = tokio::task::spawn_blocking(move || {
         // Hold the permit until decoding ends, even if the connection closes.
-        let _reading = reading;
-        broker.telemetry().keep(&push, &own_client_id, max_bytes, now_ms)
+        let _permit = permit;
+        broker.telemetry().store(&push, &owned_client_id, max_bytes, now_ms)
     });
     // The panic hook has already reported any panic.
-    kept.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)).inspect_err(|error| {
+    stored.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)).inspect_err(|error| {
         warn!(
             client_id, %id, %error, max_bytes,
             "failed to decode client metrics: expected OpenTelemetry MetricsData of at most max_bytes uncompressed"

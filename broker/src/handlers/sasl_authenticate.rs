@@ -9,60 +9,69 @@ use protocol::ErrorCode;
 use protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use tokio::time::sleep;
 
-use crate::context::{ConnectionInfo, Context, Later};
-use crate::login::Reply;
+use crate::authn::SaslReply;
+use crate::context::{ConnectionInfo, Context, HandlerOutcome};
 
 /// The first version that returns the session lifetime.
 const FIRST_LIFETIME_VERSION: i16 = 1;
 
 /// Passes a message to the negotiated mechanism.
-pub(crate) async fn handle(context: Context, request: SaslAuthenticateRequest) -> Later<SaslAuthenticateResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: SaslAuthenticateRequest,
+) -> HandlerOutcome<SaslAuthenticateResponse> {
     let connection = &context.connection;
-    let Some(session) = &connection.session else { return Later::Now(illegal()) };
-    match session.hear(request.auth_bytes, context.version >= FIRST_LIFETIME_VERSION).await {
-        Reply::Challenge(challenge) => {
-            Later::Now(SaslAuthenticateResponse { auth_bytes: challenge.into(), ..Default::default() })
+    let Some(session) = &connection.session else { return HandlerOutcome::Respond(illegal_state_response()) };
+    match session.authenticate(request.auth_bytes, context.version >= FIRST_LIFETIME_VERSION).await {
+        SaslReply::Challenge(challenge) => {
+            HandlerOutcome::Respond(SaslAuthenticateResponse { auth_bytes: challenge.into(), ..Default::default() })
         }
-        Reply::LoggedIn { answer, principal, lifetime_ms } => {
-            connection.is_of(principal);
-            let auth_bytes = answer.into();
-            Later::Now(SaslAuthenticateResponse { auth_bytes, session_lifetime_ms: lifetime_ms, ..Default::default() })
+        SaslReply::Authenticated { response: server_message, principal, lifetime_ms } => {
+            connection.set_principal(principal);
+            let auth_bytes = server_message.into();
+            HandlerOutcome::Respond(SaslAuthenticateResponse {
+                auth_bytes,
+                session_lifetime_ms: lifetime_ms,
+                ..Default::default()
+            })
         }
-        Reply::Refused { told, wait } => {
-            sleep(wait).await;
-            Later::Last(refusal(ErrorCode::SASL_AUTHENTICATION_FAILED, told))
+        SaslReply::Failed { client_message: message, delay } => {
+            sleep(delay).await;
+            HandlerOutcome::RespondAndClose(error_response(ErrorCode::SASL_AUTHENTICATION_FAILED, message))
         }
-        Reply::Illegal if connection.is_stranger() => Later::Last(illegal()),
-        Reply::Illegal => Later::Now(illegal()),
+        SaslReply::IllegalState if connection.is_unauthenticated() => {
+            HandlerOutcome::RespondAndClose(illegal_state_response())
+        }
+        SaslReply::IllegalState => HandlerOutcome::Respond(illegal_state_response()),
     }
 }
 
-fn illegal() -> SaslAuthenticateResponse {
+fn illegal_state_response() -> SaslAuthenticateResponse {
     let message = "SaslAuthenticate request received without a SaslHandshake request before it";
-    refusal(ErrorCode::ILLEGAL_SASL_STATE, message.to_owned())
+    error_response(ErrorCode::ILLEGAL_SASL_STATE, message.to_owned())
 }
 
-fn refusal(error_code: ErrorCode, message: String) -> SaslAuthenticateResponse {
+fn error_response(error_code: ErrorCode, message: String) -> SaslAuthenticateResponse {
     SaslAuthenticateResponse { error_code, error_message: Some(message), ..Default::default() }
 }
 
 /// Handles a raw SASL frame from a client that predates KIP-152. On failure the connection closes without an error
 /// message.
-pub(crate) async fn handle_bare(connection: Arc<ConnectionInfo>, message: Bytes) -> Later<Vec<Bytes>> {
-    let Some(session) = &connection.session else { return Later::Close };
-    let answer = match session.hear(message, false).await {
-        Reply::Challenge(challenge) => challenge,
-        Reply::LoggedIn { answer, principal, .. } => {
-            connection.is_of(principal);
-            answer
+pub(crate) async fn handle_raw_frame(connection: Arc<ConnectionInfo>, message: Bytes) -> HandlerOutcome<Vec<Bytes>> {
+    let Some(session) = &connection.session else { return HandlerOutcome::Close };
+    let server_message = match session.authenticate(message, false).await {
+        SaslReply::Challenge(challenge) => challenge,
+        SaslReply::Authenticated { response: server_message, principal, .. } => {
+            connection.set_principal(principal);
+            server_message
         }
-        Reply::Refused { wait, .. } => {
-            sleep(wait).await;
-            return Later::Close;
+        SaslReply::Failed { delay, .. } => {
+            sleep(delay).await;
+            return HandlerOutcome::Close;
         }
-        Reply::Illegal => return Later::Close,
+        SaslReply::IllegalState => return HandlerOutcome::Close,
     };
     let mut length = BytesMut::with_capacity(4);
-    length.put_u32(u32::try_from(answer.len()).unwrap_or(u32::MAX));
-    Later::Now(vec![length.freeze(), answer.into()])
+    length.put_u32(u32::try_from(server_message.len()).unwrap_or(u32::MAX));
+    HandlerOutcome::Respond(vec![length.freeze(), server_message.into()])
 }

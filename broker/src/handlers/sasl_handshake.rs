@@ -6,30 +6,30 @@ use protocol::ErrorCode;
 use protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 use tokio::time::sleep;
 
-use crate::cluster::PEER_CLIENT_ID;
-use crate::context::{Context, Later};
-use crate::login::Choice;
+use crate::authn::HandshakeOutcome;
+use crate::cluster::PEER_CLIENT_ID_PREFIX;
+use crate::context::{Context, HandlerOutcome};
 
 /// Returns the enabled mechanisms. Closes the connection if the requested one is not among them.
-pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> Later<SaslHandshakeResponse> {
+pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> HandlerOutcome<SaslHandshakeResponse> {
     let Some(session) = &context.connection.session else {
         let reason = "the client requested SASL, but this listener has no SASL: set security.protocol to PLAINTEXT \
                       or SSL in the client, or map the listener to SASL_PLAINTEXT or SASL_SSL in \
                       listener.security.protocol.map";
-        context.connection.door.note_refusal(context.connection.peer, reason);
-        return Later::Now(answer(ErrorCode::ILLEGAL_SASL_STATE, Vec::new()));
+        context.connection.authenticator.record_failure(context.connection.peer, reason);
+        return HandlerOutcome::Respond(response(ErrorCode::ILLEGAL_SASL_STATE, Vec::new()));
     };
-    let is_peer = context.client_id.starts_with(PEER_CLIENT_ID);
-    match session.choose(&request.mechanism, context.version, is_peer) {
-        Choice::Granted => Later::Now(answer(ErrorCode::NONE, session.mechanisms())),
-        Choice::Illegal => Later::Now(answer(ErrorCode::ILLEGAL_SASL_STATE, Vec::new())),
-        Choice::Unsupported(wait) => {
-            sleep(wait).await;
-            Later::Last(answer(ErrorCode::UNSUPPORTED_SASL_MECHANISM, session.mechanisms()))
+    let is_peer = context.client_id.starts_with(PEER_CLIENT_ID_PREFIX);
+    match session.handshake(&request.mechanism, context.version, is_peer) {
+        HandshakeOutcome::Accepted => HandlerOutcome::Respond(response(ErrorCode::NONE, session.mechanisms())),
+        HandshakeOutcome::IllegalState => HandlerOutcome::Respond(response(ErrorCode::ILLEGAL_SASL_STATE, Vec::new())),
+        HandshakeOutcome::Unsupported(delay) => {
+            sleep(delay).await;
+            HandlerOutcome::RespondAndClose(response(ErrorCode::UNSUPPORTED_SASL_MECHANISM, session.mechanisms()))
         }
     }
 }
 
-fn answer(error_code: ErrorCode, mechanisms: Vec<String>) -> SaslHandshakeResponse {
+fn response(error_code: ErrorCode, mechanisms: Vec<String>) -> SaslHandshakeResponse {
     SaslHandshakeResponse { error_code, mechanisms }
 }

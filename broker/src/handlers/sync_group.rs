@@ -8,20 +8,20 @@ use protocol::messages::sync_group::*;
 use state::acl::{Operation, Resource};
 use state::group::{GroupRequest, GroupResponse, SyncRequest, Topics};
 
-use crate::context::{Context, Later};
-use crate::coordinator::expected;
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::expect_response;
 
 const FIRST_PROTOCOL_VERSION: i16 = 5;
 
 /// Responds to other members once the group leader has sent the assignments.
-pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Later<SyncGroupResponse> {
+pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> HandlerOutcome<SyncGroupResponse> {
     // v5 requires the protocol fields, so that a member with a different protocol is detected.
     let missing = request.protocol_type.is_none() || request.protocol_name.is_none();
     if context.version >= FIRST_PROTOCOL_VERSION && missing {
-        return Later::Now(failed(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
+        return HandlerOutcome::Respond(error_response(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
-        return Later::Now(failed(code));
+        return HandlerOutcome::Respond(error_response(code));
     }
     let group_id = request.group_id.clone();
     let sync = SyncRequest {
@@ -35,9 +35,9 @@ pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Later
         topics: Topics::new(context.broker.image()),
     };
     match context.broker.groups().submit(&group_id, GroupRequest::Sync(sync)).await {
-        Err(code) => Later::Now(failed(code)),
-        Ok(receiver) => Later::wait(async move {
-            match expected!(receiver.await, GroupResponse::Sync) {
+        Err(code) => HandlerOutcome::Respond(error_response(code)),
+        Ok(receiver) => HandlerOutcome::defer(async move {
+            match expect_response!(receiver.await, GroupResponse::Sync) {
                 Ok(synced) => SyncGroupResponse {
                     error_code: synced.error,
                     protocol_type: synced.protocol_type,
@@ -45,12 +45,12 @@ pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> Later
                     assignment: synced.assignment,
                     ..Default::default()
                 },
-                Err(code) => failed(code),
+                Err(code) => error_response(code),
             }
         }),
     }
 }
 
-fn failed(error_code: ErrorCode) -> SyncGroupResponse {
+fn error_response(error_code: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse { error_code, ..Default::default() }
 }

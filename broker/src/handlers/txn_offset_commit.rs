@@ -12,36 +12,39 @@ use state::acl::{Operation, Resource};
 use state::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 use storage::{TransactionCheck, VerificationRequest};
 
-use super::offset_commit::{results, with_code};
-use crate::context::{Context, Later};
-use crate::coordinator::{InTransaction, Understanding, Writer, expected};
-use crate::disk_work::Writers;
+use super::offset_commit::{topic_result, with_code};
+use crate::context::{Context, HandlerOutcome};
+use crate::coordinator::{TransactionalRequest, TxnProducer, TxnSupport, expect_response};
+use crate::disk_pool::WriterClass;
 
 const FIRST_ABORTABLE_VERSION: i16 = 4;
-const FIRST_ADDING_VERSION: i16 = 5;
+const FIRST_IMPLICIT_ADD_VERSION: i16 = 5;
 /// Below this version COORDINATOR_LOAD_IN_PROGRESS is not known.
 const FIRST_LOAD_IN_PROGRESS_VERSION: i16 = 2;
 /// Coordinator records have no sequence number.
 const NO_SEQUENCE: i32 = -1;
 
 /// Commits the offsets of existing partitions and responds once they are durable.
-pub(crate) async fn handle(context: Context, request: TxnOffsetCommitRequest) -> Later<TxnOffsetCommitResponse> {
+pub(crate) async fn handle(
+    context: Context,
+    request: TxnOffsetCommitRequest,
+) -> HandlerOutcome<TxnOffsetCommitResponse> {
     let permitted = context
         .check(Operation::Write, Resource::transactional_id(&request.transactional_id))
         .and_then(|()| context.check(Operation::Read, Resource::group(&request.group_id)));
     if let Err(code) = permitted {
-        let refused = request.topics.iter().map(|topic| refused(topic, code)).collect();
-        return Later::Now(response(refused, Vec::new()));
+        let rejected = request.topics.iter().map(|topic| error_result(topic, code)).collect();
+        return HandlerOutcome::Respond(response(rejected, Vec::new()));
     }
-    Later::wait(async move {
+    HandlerOutcome::defer(async move {
         let (topics, unknown) = resolve(&context, &request.topics);
         if topics.is_empty() {
             return response(Vec::new(), unknown);
         }
-        let names: Vec<CommitTopicResult> = topics.iter().map(|topic| results(topic, ErrorCode::NONE)).collect();
+        let names: Vec<CommitTopicResult> = topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
         let committed = match commit(&context, request, topics, names.clone()).await {
             Ok(committed) => committed,
-            Err(code) => with_code(names, known(code, context.version)),
+            Err(code) => with_code(names, group_error_code(code, context.version)),
         };
         response(committed, unknown)
     })
@@ -58,18 +61,18 @@ async fn commit(
     }
     let (broker, version) = (&context.broker, context.version);
     let groups = broker.groups();
-    let partition = groups.partition_of(&request.group_id).await?;
-    let understanding = match version {
-        FIRST_ADDING_VERSION.. => Understanding::AddsByWriting,
-        FIRST_ABORTABLE_VERSION.. => Understanding::Abortable,
-        _ => Understanding::Oldest,
+    let partition = groups.partition_for(&request.group_id).await?;
+    let txn_support = match version {
+        FIRST_IMPLICIT_ADD_VERSION.. => TxnSupport::ImplicitAdd,
+        FIRST_ABORTABLE_VERSION.. => TxnSupport::Abortable,
+        _ => TxnSupport::Legacy,
     };
     let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
-    let writers = Writers::Coordinators;
+    let writer_class = WriterClass::Coordinators;
     let transactional_id = request.transactional_id;
-    let writer = Writer { transactional_id, producer_id, producer_epoch, understanding, writers };
-    let admitted = broker.transactions().admit(&writer, &[(Arc::clone(&partition), NO_SEQUENCE)]).await;
-    let check: TransactionCheck = admitted.into_iter().next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))?;
+    let producer = TxnProducer { transactional_id, producer_id, producer_epoch, txn_support, writer_class };
+    let verified = broker.transactions().verify_partitions(&producer, &[(Arc::clone(&partition), NO_SEQUENCE)]).await;
+    let check: TransactionCheck = verified.into_iter().next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))?;
     let commit = state::group::TxnOffsetCommitRequest {
         group_id: request.group_id.clone(),
         producer_id,
@@ -81,23 +84,25 @@ async fn commit(
         },
         topics,
     };
-    let asked = InTransaction {
+    let transactional_request = TransactionalRequest {
         request: GroupRequest::TxnOffsetCommit(commit),
         applicant: VerificationRequest {
             producer_id,
             epoch: producer_epoch,
             sequence: NO_SEQUENCE,
-            supports_epoch_bump: understanding == Understanding::AddsByWriting,
+            supports_epoch_bump: txn_support == TxnSupport::ImplicitAdd,
         },
         check,
-        refused: Box::new(move |code| GroupResponse::TxnOffsetCommit(with_code(names, known(code, version)))),
+        on_rejected: Box::new(move |code| {
+            GroupResponse::TxnOffsetCommit(with_code(names, group_error_code(code, version)))
+        }),
     };
-    let receiver = groups.submit_in_transaction(&request.group_id, asked).await?;
-    expected!(receiver.await, GroupResponse::TxnOffsetCommit)
+    let receiver = groups.submit_in_transaction(&request.group_id, transactional_request).await?;
+    expect_response!(receiver.await, GroupResponse::TxnOffsetCommit)
 }
 
 /// Maps a log or transaction coordinator error to a group coordinator error.
-fn known(code: ErrorCode, version: i16) -> ErrorCode {
+fn group_error_code(code: ErrorCode, version: i16) -> ErrorCode {
     let code = match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::NOT_ENOUGH_REPLICAS => ErrorCode::COORDINATOR_NOT_AVAILABLE,
         ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => ErrorCode::NOT_COORDINATOR,
@@ -117,25 +122,25 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
     for topic in topics {
         if let Err(code) = context.check(Operation::Read, Resource::topic(&topic.name)) {
-            unknown.push(refused(topic, code));
+            unknown.push(error_result(topic, code));
             continue;
         }
         let found = image.topic(&topic.name);
         let (id, count) = found.map_or((Uuid::ZERO, 0), |found| (found.id, found.partitions.len() as i32));
-        let (inside, outside): (Vec<_>, Vec<_>) =
+        let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.iter().partition(|partition| (0..count).contains(&partition.partition_index));
-        if !outside.is_empty() {
-            unknown.push(results(&commit_topic(topic, id, &outside), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        if !missing.is_empty() {
+            unknown.push(topic_result(&commit_topic(topic, id, &missing), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
-        if !inside.is_empty() {
-            known.push(commit_topic(topic, id, &inside));
+        if !existing.is_empty() {
+            known.push(commit_topic(topic, id, &existing));
         }
     }
     (known, unknown)
 }
 
 /// Returns `code` for every requested partition of a topic.
-fn refused(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> CommitTopicResult {
+fn error_result(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> CommitTopicResult {
     let partitions = topic.partitions.iter().map(|partition| (partition.partition_index, code)).collect();
     CommitTopicResult { name: topic.name.clone(), topic_id: Uuid::ZERO, partitions }
 }
@@ -163,8 +168,8 @@ fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) 
             .partitions
             .into_iter()
             .map(|(partition_index, error_code)| TxnOffsetCommitResponsePartition { partition_index, error_code });
-        match topics.iter_mut().find(|known| known.name == topic.name) {
-            Some(known) => known.partitions.extend(partitions),
+        match topics.iter_mut().find(|existing| existing.name == topic.name) {
+            Some(existing) => existing.partitions.extend(partitions),
             None => topics.push(TxnOffsetCommitResponseTopic { name: topic.name, partitions: partitions.collect() }),
         }
     }

@@ -23,9 +23,11 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
     if let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Alter) {
         return UpdateFeaturesResponse { error_code, error_message: Some(message), ..Default::default() };
     }
-    let refused =
-        request.feature_updates.iter().find_map(|update| Some((update, refusal(update, context.broker.node_id())?)));
-    let Some((update, reason)) = refused else {
+    let rejected = request
+        .feature_updates
+        .iter()
+        .find_map(|update| Some((update, rejection_reason(update, context.broker.node_id())?)));
+    let Some((update, reason)) = rejected else {
         let done = |update: FeatureUpdateKey| UpdatableFeatureResult { feature: update.feature, ..Default::default() };
         let results = request.feature_updates.into_iter().map(done).collect();
         return UpdateFeaturesResponse { results, ..Default::default() };
@@ -44,7 +46,7 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
 }
 
 /// Returns the reason for rejecting an update, or `None` if it requests the current level.
-fn refusal(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
+fn rejection_reason(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
     let level = update.max_version_level;
     if !UPGRADE_TYPES.contains(&update.upgrade_type) {
         return Some("The controller does not support the given upgrade type.".into());
@@ -70,22 +72,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_is_said_in_kafkas_order() {
-        let refused_of = |feature: &str, max_version_level, upgrade_type| {
+    fn validation_errors_have_kafkas_precedence() {
+        let reason_for = |feature: &str, max_version_level, upgrade_type| {
             let update =
                 FeatureUpdateKey { feature: feature.into(), max_version_level, upgrade_type, ..Default::default() };
-            refusal(&update, 7).unwrap_or_default()
+            rejection_reason(&update, 7).unwrap_or_default()
         };
-        let refused = |level, upgrade_type| refused_of("f", level, upgrade_type);
-        assert_eq!(refused(-1, 0), "The controller does not support the given upgrade type.");
-        assert_eq!(refused(-1, 1), "A feature version cannot be less than 0.");
-        assert_eq!(refused(0, 3), "Feature f not found.");
-        assert_eq!(refused(1, 1), "Local controller 7 does not support this feature.");
-        let transactions = |level| refused_of("transaction.version", level, 1);
+        let rejected = |level, upgrade_type| reason_for("f", level, upgrade_type);
+        assert_eq!(rejected(-1, 0), "The controller does not support the given upgrade type.");
+        assert_eq!(rejected(-1, 1), "A feature version cannot be less than 0.");
+        assert_eq!(rejected(0, 3), "Feature f not found.");
+        assert_eq!(rejected(1, 1), "Local controller 7 does not support this feature.");
+        let transactions = |level| reason_for("transaction.version", level, 1);
         assert_eq!(transactions(3), "Local controller 7 only supports versions 0-2");
         assert_eq!(transactions(1), "This release only supports level 2.");
         assert_eq!(transactions(2), "");
-        let metadata = |level| refused_of("metadata.version", level, 2);
+        let metadata = |level| reason_for("metadata.version", level, 2);
         assert_eq!(metadata(0), "Local controller 7 only supports versions 7-30");
         assert_eq!(metadata(29), "This release only supports level 30.");
         assert_eq!(metadata(30), "");

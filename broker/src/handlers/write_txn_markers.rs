@@ -11,19 +11,22 @@ use state::acl::{Operation, Resource};
 use state::transaction::Partitions;
 use storage::TxnMarker;
 
-use crate::context::{Context, Later};
+use crate::context::{Context, HandlerOutcome};
 
 /// Writes the markers and responds once they are committed. Requires `ClusterAction`, or `Alter` on the cluster for
 /// operators.
-pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) -> Later<WriteTxnMarkersResponse> {
-    if !context.may_see(Operation::Alter, Resource::CLUSTER)
+pub(crate) async fn handle(
+    context: Context,
+    request: WriteTxnMarkersRequest,
+) -> HandlerOutcome<WriteTxnMarkersResponse> {
+    if !context.authorize_quietly(Operation::Alter, Resource::CLUSTER)
         && let Err(code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {
-        return Later::Now(refused(request, code));
+        return HandlerOutcome::Respond(error_response(request, code));
     }
     // Start immediately: a coordinator sends all its markers over one connection, and a stalled transaction must not
     // block the others.
-    Later::begin(async move {
+    HandlerOutcome::spawn(async move {
         let mut markers = Vec::with_capacity(request.markers.len());
         for marker in request.markers {
             markers.push(write(&context, marker).await);
@@ -32,7 +35,7 @@ pub(crate) async fn handle(context: Context, request: WriteTxnMarkersRequest) ->
     })
 }
 
-fn refused(request: WriteTxnMarkersRequest, error_code: ErrorCode) -> WriteTxnMarkersResponse {
+fn error_response(request: WriteTxnMarkersRequest, error_code: ErrorCode) -> WriteTxnMarkersResponse {
     let partition = |partition_index| WritableTxnMarkerPartitionResult { partition_index, error_code };
     let topic = |topic: WritableTxnMarkerTopic| WritableTxnMarkerTopicResult {
         name: topic.name,
@@ -45,32 +48,32 @@ fn refused(request: WriteTxnMarkersRequest, error_code: ErrorCode) -> WriteTxnMa
     WriteTxnMarkersResponse { markers: request.markers.into_iter().map(marker).collect() }
 }
 
-async fn write(context: &Context, wanted: WritableTxnMarker) -> WritableTxnMarkerResult {
+async fn write(context: &Context, requested: WritableTxnMarker) -> WritableTxnMarkerResult {
     let marker = TxnMarker {
-        producer_id: wanted.producer_id,
-        producer_epoch: wanted.producer_epoch,
-        coordinator_epoch: wanted.coordinator_epoch,
-        committed: wanted.transaction_result,
-        transaction_version: wanted.transaction_version,
+        producer_id: requested.producer_id,
+        producer_epoch: requested.producer_epoch,
+        coordinator_epoch: requested.coordinator_epoch,
+        committed: requested.transaction_result,
+        transaction_version: requested.transaction_version,
     };
     let mut partitions = Partitions::new();
-    for topic in wanted.topics {
+    for topic in requested.topics {
         partitions.entry(topic.name).or_default().extend(topic.partition_indexes);
     }
     let mut topics: Vec<WritableTxnMarkerTopicResult> = Vec::new();
     let transactions = context.broker.transactions();
-    for (name, partition_index, error_code) in transactions.write_markers(marker, &partitions).await {
-        let result = WritableTxnMarkerPartitionResult { partition_index, error_code: known(error_code) };
+    for (name, partition_index, error_code) in transactions.write_local_markers(marker, &partitions).await {
+        let result = WritableTxnMarkerPartitionResult { partition_index, error_code: leader_error_code(error_code) };
         match topics.last_mut().filter(|last| last.name == name) {
             Some(last) => last.partitions.push(result),
             None => topics.push(WritableTxnMarkerTopicResult { name, partitions: vec![result] }),
         }
     }
-    WritableTxnMarkerResult { producer_id: wanted.producer_id, topics }
+    WritableTxnMarkerResult { producer_id: requested.producer_id, topics }
 }
 
 /// Maps coordinator errors to leader errors, because this request addresses a partition leader.
-fn known(code: ErrorCode) -> ErrorCode {
+fn leader_error_code(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         code => code,

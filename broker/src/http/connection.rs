@@ -16,14 +16,14 @@ use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::server::TlsStream;
 use tracing::info;
 
-use super::Site;
+use super::ListenerState;
 use super::exchange::Exchange;
 use super::framing::FramingCheck;
 use super::response::ResponseBody;
-use super::routes::Client;
+use super::routes::HttpClient;
 use super::slots::{Phase, Slot};
 use super::transport::{Stream, Transport};
-use crate::login::{Certificates, calculate, principal_by_certificate};
+use crate::authn::{ListenerCertificates, principal_by_certificate, run_limited};
 use crate::mutex::lock;
 use crate::principal::Principal;
 
@@ -35,18 +35,19 @@ const TLS_BUFFER_BYTES: usize = 16 << 10;
 const DISCARDED_MAX_BYTES: u64 = 8 << 20;
 
 /// The response to plain HTTP on a TLS port.
-const USE_TLS: &[u8] =
+const USE_TLS_RESPONSE: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: 34\r\n\r\n\
                          this port speaks https, not http\r\n";
 
 /// Serves requests until either side closes the connection. An I/O error only ends the connection.
-pub(super) async fn serve(site: Arc<Site>, slot: Arc<Slot>, socket: TcpStream, peer: SocketAddr) {
+pub(super) async fn serve(shared: Arc<ListenerState>, slot: Arc<Slot>, socket: TcpStream, peer: SocketAddr) {
     // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = socket.set_nodelay(true);
-    let Some(certificates) = &site.certificates else {
+    let Some(certificates) = &shared.certificates else {
         // hyper allocates its buffers at once, which a connection that sends nothing does not need.
         if socket.readable().await.is_ok() {
-            serve_requests(site, slot, Box::new(socket), Client { principal: Principal::anonymous(), peer }).await;
+            serve_requests(shared, slot, Box::new(socket), HttpClient { principal: Principal::anonymous(), peer })
+                .await;
         }
         return;
     };
@@ -54,7 +55,7 @@ pub(super) async fn serve(site: Arc<Site>, slot: Arc<Slot>, socket: TcpStream, p
     let authenticated = match Box::pin(handshake(certificates, &slot, socket)).await {
         Ok(stream) => {
             let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-            let principal = principal_by_certificate(&site.config.listener, certificate.map(|der| &der[..]));
+            let principal = principal_by_certificate(&shared.config.listener, certificate.map(|der| &der[..]));
             principal.map(|principal| (stream, principal))
         }
         Err(error) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
@@ -63,23 +64,23 @@ pub(super) async fn serve(site: Arc<Site>, slot: Arc<Slot>, socket: TcpStream, p
         },
     };
     match authenticated {
-        Ok((stream, principal)) => serve_requests(site, slot, stream, Client { principal, peer }).await,
-        Err(reason) => match site.login() {
-            Some(login) => drop(login.refuse(peer, &reason)),
-            None => info!(client = %peer, listener = site.config.listener.name, "failed authentication: {reason}"),
+        Ok((stream, principal)) => serve_requests(shared, slot, stream, HttpClient { principal, peer }).await,
+        Err(reason) => match shared.authenticator() {
+            Some(authenticator) => drop(authenticator.reject(peer, &reason)),
+            None => info!(client = %peer, listener = shared.config.listener.name, "failed authentication: {reason}"),
         },
     }
 }
 
 async fn handshake(
-    certificates: &Certificates,
+    certificates: &ListenerCertificates,
     slot: &Arc<Slot>,
     mut socket: TcpStream,
 ) -> io::Result<Box<TlsStream<TcpStream>>> {
     let mut first = [0];
     socket.peek(&mut first).await?;
     if first[0].is_ascii_uppercase() {
-        socket.write_all(USE_TLS).await?;
+        socket.write_all(USE_TLS_RESPONSE).await?;
         socket.shutdown().await?;
         discard_input(slot, &mut socket).await;
         return Err(io::ErrorKind::InvalidData.into());
@@ -89,7 +90,7 @@ async fn handshake(
     // `into_stream_with` computes the signature, so it runs on the limited threads. Waiting for one is not the client's delay.
     slot.enter(Phase::Working);
     let slot = Arc::clone(slot);
-    let finish = calculate(async move {
+    let finish = run_limited(async move {
         let accept = started.into_stream_with(config, |session| session.set_buffer_limit(Some(TLS_BUFFER_BYTES)));
         slot.resume_handshake();
         drop(slot);
@@ -98,10 +99,10 @@ async fn handshake(
     finish.await.map_err(io::Error::other)?.map(Box::new)
 }
 
-async fn serve_requests(site: Arc<Site>, slot: Arc<Slot>, stream: Box<dyn Stream>, client: Client) {
+async fn serve_requests(shared: Arc<ListenerState>, slot: Arc<Slot>, stream: Box<dyn Stream>, client: HttpClient) {
     let framing = Arc::<Mutex<FramingCheck>>::default();
     let transport = Transport::new(stream, Arc::clone(&slot), Arc::clone(&framing));
-    let service = Service { exchange: Exchange { site, slot: Arc::clone(&slot), client }, framing };
+    let service = Service { exchange: Exchange { shared, slot: Arc::clone(&slot), client }, framing };
     let mut builder = http1::Builder::new();
     // The slot enforces all timeouts.
     builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);
@@ -144,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_hint_to_use_tls_announces_its_own_length() {
-        let (head, body) = std::str::from_utf8(USE_TLS).unwrap().split_once("\r\n\r\n").unwrap();
+        let (head, body) = std::str::from_utf8(USE_TLS_RESPONSE).unwrap().split_once("\r\n\r\n").unwrap();
         assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{}", body.len());
     }
 }

@@ -10,12 +10,12 @@ use hyper::body::{Body, Incoming};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use super::framing::Refusal;
-use super::head::Head;
-use super::response::{Response, ResponseBody};
-use super::routes::{Client, Pool, Request};
+use super::framing::HttpRejection;
+use super::head::RequestHead;
+use super::response::{HttpResponse, ResponseBody};
+use super::routes::{HttpClient, Pool, Request};
 use super::slots::{Phase, Resource, Slot, now_or_never};
-use super::{Site, cors};
+use super::{ListenerState, cors};
 use crate::memory::BytePermit;
 use crate::panics::{self, Panicked};
 
@@ -24,93 +24,97 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bodies up to this size are part of a connection's fixed cost, so that small requests never wait for a byte budget.
 const UNCOUNTED_BYTES: usize = 16 << 10;
 
-const BUSY: Refusal = Refusal { status: 503, why: "too many requests are in progress; retry later" };
-const TOO_MANY_STREAMS: Refusal = Refusal {
+const BUSY: HttpRejection = HttpRejection { status: 503, reason: "too many requests are in progress; retry later" };
+const TOO_MANY_STREAMS: HttpRejection = HttpRejection {
     status: 503,
-    why: "too many tails, searches or downloads are open; close one, or raise ottla.memory.limit",
+    reason: "too many tails, searches or downloads are open; close one, or raise ottla.memory.limit",
 };
-const TOO_LARGE: Refusal = Refusal { status: 413, why: "the request body is too large" };
+const TOO_LARGE: HttpRejection = HttpRejection { status: 413, reason: "the request body is too large" };
 
 /// The state shared by the requests of one connection.
 #[derive(Clone)]
 pub(super) struct Exchange {
-    pub(super) site: Arc<Site>,
+    pub(super) shared: Arc<ListenerState>,
     pub(super) slot: Arc<Slot>,
     /// The peer, with the principal of its certificate if it has presented one.
-    pub(super) client: Client,
+    pub(super) client: HttpClient,
 }
 
 impl Exchange {
     pub(super) async fn respond(
         self,
         request: hyper::Request<Incoming>,
-        framing: Result<(), Refusal>,
+        framing: Result<(), HttpRejection>,
     ) -> hyper::Response<ResponseBody> {
-        let (head, incoming) = Head::split(request);
+        let (head, incoming) = RequestHead::split(request);
         let (head, mut unread) = (Arc::new(head), Some(incoming).filter(|body| !body.is_end_stream()));
         let mut response = match framing {
-            Ok(()) => self.handle(&head, &mut unread).await.unwrap_or_else(|refusal| refusal),
-            Err(refusal) => self.refuse(refusal).ending(),
+            Ok(()) => self.handle(&head, &mut unread).await.unwrap_or_else(|rejection| rejection),
+            Err(rejection) => self.reject(rejection).close_connection(),
         };
         // The rest of an unread body would be taken for the next request.
-        if unread.is_some() || self.site.slots.wants_slot_back() {
-            response = response.ending();
+        if unread.is_some() || self.shared.slots.should_release_slot() {
+            response = response.close_connection();
         }
         self.slot.enter(Phase::Responding);
-        cors::add_headers(&self.site.config.cors, &head, response).into_hyper(self.slot)
+        cors::add_headers(&self.shared.config.cors, &head, response).into_hyper(self.slot)
     }
 
     /// Takes the body out of `unread` once all of it has been read.
-    async fn handle(&self, head: &Arc<Head>, unread: &mut Option<Incoming>) -> Result<Response, Response> {
-        if let Some(response) = cors::preflight(&self.site.config.cors, head) {
+    async fn handle(
+        &self,
+        head: &Arc<RequestHead>,
+        unread: &mut Option<Incoming>,
+    ) -> Result<HttpResponse, HttpResponse> {
+        if let Some(response) = cors::preflight(&self.shared.config.cors, head) {
             return Ok(response);
         }
-        let terms = self.site.routes.terms(head.method(), head.path(), head.query());
-        let client = self.admit(head, &terms).await?;
+        let policy = self.shared.routes.policy(head.method(), head.path(), head.query());
+        let client = self.admit(head, &policy).await?;
         let mut body = Bytes::new();
         if let Some(incoming) = unread {
             self.slot.enter(Phase::Body);
-            let read = timeout(BODY_TIMEOUT, self.read_body(incoming, terms.body_max_bytes)).await;
+            let read = timeout(BODY_TIMEOUT, self.read_body(incoming, policy.body_max_bytes)).await;
             self.slot.enter(Phase::Working);
-            let read = read.unwrap_or(Err(Refusal { status: 408, why: "timed out reading the request body" }));
-            body = read.map_err(|refusal| self.refuse(refusal))?;
+            let read = read.unwrap_or(Err(HttpRejection { status: 408, reason: "timed out reading the request body" }));
+            body = read.map_err(|rejection| self.reject(rejection))?;
             *unread = None;
             // A response may echo the request, so the body's share of the budget covers that too.
-            self.slot.keep(body.clone());
+            self.slot.hold_until_written(body.clone());
         }
-        let permit = match terms.pool {
+        let permit = match policy.pool {
             Some(pool) => Some(self.acquire(pool).await?),
             None => None,
         };
-        let response = self.answer_within_budget(Request { head: Arc::clone(head), body, client }).await?;
+        let response = self.call_within_budget(Request { head: Arc::clone(head), body, client }).await?;
         if response.is_stream() {
-            self.slot.keep(permit);
+            self.slot.hold_until_written(permit);
         }
         Ok(response)
     }
 
     /// The budget is charged as bytes arrive, so that announcing a large body reserves nothing.
-    async fn read_body(&self, incoming: &mut Incoming, max_bytes: usize) -> Result<Bytes, Refusal> {
+    async fn read_body(&self, incoming: &mut Incoming, max_bytes: usize) -> Result<Bytes, HttpRejection> {
         if max_bytes == 0 {
-            return Err(Refusal { status: 413, why: "this endpoint does not accept a request body" });
+            return Err(HttpRejection { status: 413, reason: "this endpoint does not accept a request body" });
         }
         let announced = incoming.size_hint().exact().map_or(Ok(max_bytes), usize::try_from);
-        let most_bytes = announced.ok().filter(|bytes| *bytes <= max_bytes).ok_or(TOO_LARGE)?;
-        let (mut body, mut permit) = (Vec::new(), BytePermit::empty(Arc::clone(&self.site.request_budget)));
+        let limit_bytes = announced.ok().filter(|bytes| *bytes <= max_bytes).ok_or(TOO_LARGE)?;
+        let (mut body, mut permit) = (Vec::new(), BytePermit::empty(Arc::clone(&self.shared.request_budget)));
         while let Some(frame) = poll_fn(|context| Pin::new(&mut *incoming).poll_frame(context)).await {
-            let frame = frame.map_err(|_| Refusal {
+            let frame = frame.map_err(|_| HttpRejection {
                 status: 400,
-                why: "the request body is truncated or has invalid chunked encoding",
+                reason: "the request body is truncated or has invalid chunked encoding",
             })?;
             let Some(data) = frame.data_ref() else { continue };
             let length = body.len() + data.len();
-            if length > most_bytes {
+            if length > limit_bytes {
                 return Err(TOO_LARGE);
             }
             if length > body.capacity() {
-                let capacity = length.next_power_of_two().min(most_bytes);
+                let capacity = length.next_power_of_two().min(limit_bytes);
                 if capacity > UNCOUNTED_BYTES {
-                    self.site
+                    self.shared
                         .slots
                         .queue(&self.slot, Resource::RequestBytes, permit.grow_to(capacity))
                         .await
@@ -120,52 +124,52 @@ impl Exchange {
             }
             body.extend_from_slice(data);
         }
-        Ok(permit.keep_with(body.into()))
+        Ok(permit.attach_to(body.into()))
     }
 
     /// Takes one permit of `pool`. Streams can last for hours, so they are refused rather than queued.
-    pub(super) async fn acquire(&self, pool: Pool) -> Result<OwnedSemaphorePermit, Response> {
-        let semaphore = Arc::clone(self.site.permits.of(pool));
+    pub(super) async fn acquire(&self, pool: Pool) -> Result<OwnedSemaphorePermit, HttpResponse> {
+        let semaphore = Arc::clone(self.shared.permits.semaphore(pool));
         if matches!(pool, Pool::Tails | Pool::Searches) {
-            let permit = semaphore.try_acquire_owned().map_err(|_| self.refuse(TOO_MANY_STREAMS))?;
-            self.slot.join(Resource::Pool(pool));
+            let permit = semaphore.try_acquire_owned().map_err(|_| self.reject(TOO_MANY_STREAMS))?;
+            self.slot.mark_held(Resource::Pool(pool));
             return Ok(permit);
         }
-        let permit = self.site.slots.queue(&self.slot, Resource::Pool(pool), semaphore.acquire_owned()).await;
-        permit.and_then(Result::ok).ok_or_else(|| self.refuse(BUSY))
+        let permit = self.shared.slots.queue(&self.slot, Resource::Pool(pool), semaphore.acquire_owned()).await;
+        permit.and_then(Result::ok).ok_or_else(|| self.reject(BUSY))
     }
 
     /// The size of a response is known only once it is built. If the budget cannot cover it, a read-only request discards it
     /// and runs again when there is room, so that it holds no memory while it waits.
-    async fn answer_within_budget(&self, request: Request) -> Result<Response, Response> {
-        let response = self.answer(request.clone()).await;
+    async fn call_within_budget(&self, request: Request) -> Result<HttpResponse, HttpResponse> {
+        let response = self.call_route(request.clone()).await;
         let bytes = response.buffered_bytes();
         if bytes <= UNCOUNTED_BYTES {
             return Ok(response);
         }
-        let mut permit = BytePermit::empty(Arc::clone(&self.site.response_budget));
+        let mut permit = BytePermit::empty(Arc::clone(&self.shared.response_budget));
         let is_covered = now_or_never(permit.grow_to(bytes)).await.is_some();
         let response = if is_covered || !request.head.is_read_only() {
             response
         } else {
             drop(response);
-            let granted = self.site.slots.queue(&self.slot, Resource::ResponseBytes, permit.grow_to(bytes)).await;
-            granted.ok_or_else(|| self.refuse(BUSY))?;
-            self.answer(request).await
+            let granted = self.shared.slots.queue(&self.slot, Resource::ResponseBytes, permit.grow_to(bytes)).await;
+            granted.ok_or_else(|| self.reject(BUSY))?;
+            self.call_route(request).await
         };
-        self.slot.join(Resource::ResponseBytes);
-        self.slot.keep(permit);
+        self.slot.mark_held(Resource::ResponseBytes);
+        self.slot.hold_until_written(permit);
         Ok(response)
     }
 
-    async fn answer(&self, request: Request) -> Response {
-        let answered = panics::contained(async { self.site.routes.answer(request).await }).await;
-        answered.unwrap_or_else(|Panicked| self.refuse(Refusal { status: 500, why: Panicked::MESSAGE }))
+    async fn call_route(&self, request: Request) -> HttpResponse {
+        let result = panics::contained(async { self.shared.routes.handle(request).await }).await;
+        result.unwrap_or_else(|Panicked| self.reject(HttpRejection { status: 500, reason: Panicked::MESSAGE }))
     }
 
-    pub(super) fn refuse(&self, refusal: Refusal) -> Response {
-        let response = self.site.routes.refusal(refusal.status, refusal.why);
+    pub(super) fn reject(&self, rejection: HttpRejection) -> HttpResponse {
+        let response = self.shared.routes.rejection(rejection.status, rejection.reason);
         // An overloaded listener needs the connection's slot back.
-        if refusal.status == 503 { response.with("Retry-After", "1").ending() } else { response }
+        if rejection.status == 503 { response.with_header("Retry-After", "1").close_connection() } else { response }
     }
 }

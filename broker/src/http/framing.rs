@@ -11,9 +11,9 @@ const CONTENT_LENGTH: &[u8] = b"content-length:";
 
 /// The status and reason with which a request is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
+pub(super) struct HttpRejection {
     pub(super) status: u16,
-    pub(super) why: &'static str,
+    pub(super) reason: &'static str,
 }
 
 /// The state of one connection's input.
@@ -25,7 +25,7 @@ pub(super) struct FramingCheck {
     /// `Content-Length` lines since the last empty line; `None` before the first line with text.
     lengths: Option<usize>,
     /// The same, for the block of lines that ended last.
-    lengths_of_head: usize,
+    head_lengths: usize,
 }
 
 #[derive(Default)]
@@ -53,7 +53,7 @@ impl FramingCheck {
                     if line.length > 0 {
                         *self.lengths.get_or_insert(0) += usize::from(line.matched == CONTENT_LENGTH.len());
                     } else if let Some(lengths) = self.lengths.take() {
-                        self.lengths_of_head = lengths;
+                        self.head_lengths = lengths;
                         return index + 1;
                     }
                 }
@@ -68,21 +68,21 @@ impl FramingCheck {
     }
 
     /// Checks the request that hyper has just parsed. After a refusal the connection must be closed.
-    pub(super) fn accept(&mut self, request: &Request<impl Body>) -> Result<(), Refusal> {
+    pub(super) fn accept(&mut self, request: &Request<impl Body>) -> Result<(), HttpRejection> {
         self.body_left_bytes = request.body().size_hint().exact().unwrap_or(0);
         let headers = request.headers();
         let [hosts, codings] = [HOST, TRANSFER_ENCODING].map(|name| headers.get_all(name).iter().count());
         let is_other = |name, expected: &[u8]| {
             headers.get_all(name).iter().any(|value| !value.as_bytes().eq_ignore_ascii_case(expected))
         };
-        if hosts > 1 || self.lengths_of_head + codings > 1 {
-            let why = "a request may have only one Host header, and either one Content-Length or one Transfer-Encoding \
+        if hosts > 1 || self.head_lengths + codings > 1 {
+            let reason = "a request may have only one Host header, and either one Content-Length or one Transfer-Encoding \
                  header";
-            Err(Refusal { status: 400, why })
+            Err(HttpRejection { status: 400, reason })
         } else if is_other(TRANSFER_ENCODING, b"chunked") {
-            Err(Refusal { status: 501, why: "the only supported Transfer-Encoding is chunked" })
+            Err(HttpRejection { status: 501, reason: "the only supported Transfer-Encoding is chunked" })
         } else if is_other(EXPECT, b"100-continue") {
-            Err(Refusal { status: 417, why: "the only supported expectation is 100-continue" })
+            Err(HttpRejection { status: 417, reason: "the only supported expectation is 100-continue" })
         } else {
             Ok(())
         }

@@ -5,20 +5,20 @@
 
 use std::net::IpAddr;
 
-use super::framing::Refusal;
-use super::head::Head;
+use super::framing::HttpRejection;
+use super::head::RequestHead;
 use super::routes::{Guard, HostCheck};
 
 /// Suffixes that cannot be registered in the public DNS. `.svc` ends the short names of Kubernetes services.
 const PRIVATE_SUFFIXES: [&str; 5] = [".local", ".internal", ".svc", ".localdomain", ".home.arpa"];
 
-const fn foreign(why: &'static str) -> Refusal {
-    Refusal { status: 403, why }
+const fn forbidden(reason: &'static str) -> HttpRejection {
+    HttpRejection { status: 403, reason }
 }
 
 /// What the listener knows about a request beyond its head.
 #[derive(Clone, Copy)]
-pub(super) struct Circumstances<'a> {
+pub(super) struct GuardContext<'a> {
     /// Whether a name is configured as one of the broker's.
     pub(super) is_known_host: &'a dyn Fn(&str) -> bool,
     /// The request comes directly from this machine and needs no credentials: the usual target of DNS rebinding.
@@ -29,19 +29,19 @@ pub(super) struct Circumstances<'a> {
 
 impl Guard {
     /// Applies the enabled host, origin and content type checks.
-    pub(super) fn check(self, head: &Head, circumstances: Circumstances<'_>) -> Result<(), Refusal> {
-        if circumstances.is_cors_allowed {
+    pub(super) fn check(self, head: &RequestHead, context: GuardContext<'_>) -> Result<(), HttpRejection> {
+        if context.is_cors_allowed {
             return Ok(());
         }
         let host = head.host().unwrap_or_default();
-        let name = name_of(host).trim_end_matches('.');
+        let name = host_name(host).trim_end_matches('.');
         let is_exempt = match self.hosts {
             HostCheck::Any => true,
             HostCheck::Configured => false,
-            HostCheck::Api => is_private(name) || !(circumstances.is_local_and_open || is_from_browser(head)),
+            HostCheck::Api => is_private(name) || !(context.is_local_and_open || is_from_browser(head)),
         };
-        if !(is_exempt || is_address(name) || is_localhost(name) || (circumstances.is_known_host)(name)) {
-            return Err(foreign(
+        if !(is_exempt || is_address(name) || is_localhost(name) || (context.is_known_host)(name)) {
+            return Err(forbidden(
                 "the Host header is not a known name of this broker; to allow it, add it to ottla.http.hosts",
             ));
         }
@@ -49,12 +49,12 @@ impl Guard {
             return Ok(());
         }
         if self.origins && !is_same_site(head, host) {
-            return Err(foreign("cross-origin request rejected"));
+            return Err(forbidden("cross-origin request rejected"));
         }
-        if self.json && head.has_body() && !head.field("content-type").is_some_and(is_json) {
-            return Err(Refusal {
+        if self.json && head.has_body() && !head.header("content-type").is_some_and(is_json) {
+            return Err(HttpRejection {
                 status: 415,
-                why: "the request body must be JSON, with Content-Type: application/json",
+                reason: "the request body must be JSON, with Content-Type: application/json",
             });
         }
         Ok(())
@@ -62,7 +62,7 @@ impl Guard {
 }
 
 /// Strips the port and any IPv6 brackets.
-fn name_of(host: &str) -> &str {
+fn host_name(host: &str) -> &str {
     if let Some((address, _)) = host.strip_prefix('[').and_then(|host| host.split_once(']')) {
         return address;
     }
@@ -86,11 +86,11 @@ fn is_private(name: &str) -> bool {
 }
 
 /// A script can suppress `Referer` and replace `User-Agent` or `Accept-Language`, but cannot remove the latter.
-fn is_from_browser(head: &Head) -> bool {
-    let has = |name: &str| head.field(name).is_some();
+fn is_from_browser(head: &RequestHead) -> bool {
+    let has = |name: &str| head.header(name).is_some();
     // Node.js's fetch sends Accept-Language and Sec-Fetch-Mode. A browser sends the latter only together with Sec-Fetch-Site.
     let has_language = has("accept-language") && !has("sec-fetch-mode");
-    let has_agent = head.field("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
+    let has_agent = head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
     has("origin") || has("referer") || has("sec-fetch-site") || has_language || has_agent
 }
 
@@ -104,8 +104,8 @@ pub(super) fn matches_pattern(pattern: &str, text: &str) -> bool {
 }
 
 /// Checks `Sec-Fetch-Site`, or else `Origin`. Requests with neither do not come from a browser and are allowed.
-fn is_same_site(head: &Head, host: &str) -> bool {
-    match (head.field("sec-fetch-site"), head.field("origin")) {
+fn is_same_site(head: &RequestHead, host: &str) -> bool {
+    match (head.header("sec-fetch-site"), head.header("origin")) {
         (Some(site), _) => ["same-origin", "none"].contains(&site),
         (None, Some(origin)) => origin.split_once("://").is_some_and(|(_, from)| from.eq_ignore_ascii_case(host)),
         (None, None) => true,
@@ -124,8 +124,8 @@ mod tests {
 
     fn status_with(guard: Guard, request: &str, is_local_and_open: bool) -> u16 {
         let is_known_host = |name: &str| matches_pattern("*.example.org", name);
-        let circumstances = Circumstances { is_known_host: &is_known_host, is_local_and_open, is_cors_allowed: false };
-        guard.check(&Head::of(request), circumstances).map_or_else(|refusal| refusal.status, |()| 200)
+        let context = GuardContext { is_known_host: &is_known_host, is_local_and_open, is_cors_allowed: false };
+        guard.check(&RequestHead::parse(request), context).map_or_else(|rejection| rejection.status, |()| 200)
     }
 
     fn status(request: &str) -> u16 {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_api_refuses_public_names_from_browsers_and_from_this_machine() {
+    fn api_rejects_public_host_names_from_browsers_and_loopback() {
         let status =
             |request: &str, is_local| status_with(Guard { hosts: HostCheck::Api, ..Guard::NONE }, request, is_local);
         for host in
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_of_ours_lead_here() {
+    fn unknown_host_header_is_rejected() {
         for host in ["127.0.0.1", "10.0.0.1:8080", "[::1]:8080", "localhost:8080", "a.LocalHost", "kafka.example.org:1"]
         {
             assert_eq!(status(&format!("GET; Host: {host}")), 200, "{host}");
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_sites_change_nothing() {
+    fn cross_origin_and_non_json_writes_are_rejected() {
         for (fields, expected) in [
             ("", 200),
             ("; Sec-Fetch-Site: same-origin; Origin: https://proxy.example", 200),

@@ -7,14 +7,14 @@ use hyper::http::request::Parts;
 
 /// A request without its body.
 #[derive(Debug)]
-pub(super) struct Head {
+pub(super) struct RequestHead {
     parts: Parts,
     has_body: bool,
 }
 
-impl Head {
+impl RequestHead {
     /// Separates the head from the body. Header values that are not UTF-8 are decoded as Latin-1, HTTP's historical charset.
-    pub(super) fn split<B: Body>(request: Request<B>) -> (Head, B) {
+    pub(super) fn split<B: Body>(request: Request<B>) -> (RequestHead, B) {
         let (mut parts, body) = request.into_parts();
         for value in parts.headers.values_mut().filter(|value| std::str::from_utf8(value.as_bytes()).is_err()) {
             let text: String = value.as_bytes().iter().copied().map(char::from).collect();
@@ -22,7 +22,7 @@ impl Head {
                 *value = decoded;
             }
         }
-        (Head { parts, has_body: !body.is_end_stream() }, body)
+        (RequestHead { parts, has_body: !body.is_end_stream() }, body)
     }
 
     pub(super) fn method(&self) -> &str {
@@ -46,11 +46,11 @@ impl Head {
 
     /// The host and optional port that the client addressed. An absolute target overrides the `Host` header.
     pub(super) fn host(&self) -> Option<&str> {
-        self.parts.uri.authority().map(|authority| authority.as_str()).or_else(|| self.field("host"))
+        self.parts.uri.authority().map(|authority| authority.as_str()).or_else(|| self.header("host"))
     }
 
     /// Returns the first header with this name, ignoring case.
-    pub(super) fn field(&self, name: &str) -> Option<&str> {
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
         std::str::from_utf8(self.parts.headers.get(name)?.as_bytes()).ok()
     }
 
@@ -60,18 +60,18 @@ impl Head {
 
     /// Whether a proxy has declared that it forwards the request for another client.
     pub(super) fn is_forwarded(&self) -> bool {
-        ["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| self.field(name).is_some())
+        ["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| self.header(name).is_some())
     }
 }
 
 #[cfg(test)]
-impl Head {
+impl RequestHead {
     /// Builds a head from `METHOD; Name: value; Name: value`. A `Content-Length` header gives it a body.
-    pub(super) fn of(text: &str) -> Head {
+    pub(super) fn parse(text: &str) -> RequestHead {
         let mut lines = text.split("; ");
         let request = Request::builder().method(lines.next().unwrap());
         let headers = lines.map(|line| line.split_once(": ").unwrap());
         let request = headers.fold(request, |request, (name, value)| request.header(name, value));
-        Head::split(request.body("x".repeat(usize::from(text.contains("Content-Length")))).unwrap()).0
+        RequestHead::split(request.body("x".repeat(usize::from(text.contains("Content-Length")))).unwrap()).0
     }
 }

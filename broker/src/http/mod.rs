@@ -5,10 +5,10 @@
 //! timeouts. An idle listener holds no buffers. Listeners run from before recovery until the end of shutdown, because
 //! probes need responses during both.
 
+mod auth;
 mod connection;
 mod console;
 mod cors;
-mod entry;
 mod exchange;
 mod framing;
 #[cfg(test)]
@@ -16,10 +16,10 @@ mod framing;
 mod fuzzed;
 mod guard;
 mod head;
-mod pages;
+mod main_routes;
+mod registry_routes;
 mod response;
 mod routes;
-mod schemas;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -36,18 +36,18 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
+use crate::authn::ListenerCertificates;
 use crate::config::{HttpListener, HttpService};
 use crate::health::Health;
-use crate::login::Certificates;
 use crate::memory::ByteBudget;
 use crate::server;
 
 use routes::Pool;
 use slots::Slots;
 
-pub(crate) use pages::Pages;
+pub(crate) use main_routes::MainRoutes;
+pub(crate) use registry_routes::RegistryRoutes;
 pub(crate) use routes::Routes;
-pub(crate) use schemas::Schemas;
 
 /// A listener accepts one connection per this much of the memory limit, within [`CONNECTIONS_RANGE`]. A connection takes
 /// about 20 KB, and up to 100 KB with TLS and full buffers.
@@ -56,37 +56,37 @@ const CONNECTIONS_RANGE: RangeInclusive<usize> = 64..=1024;
 /// A listener's request bodies may take the memory limit divided by this, and so may its buffered responses.
 const BODY_MEMORY_DIVISOR: u64 = 32;
 /// The same as the limit in `metrics`, where waiting requests could not be evicted.
-const SCRAPES_MAX: usize = 2;
-const LOGINS_MAX: usize = 16;
+const MAX_SCRAPES: usize = 2;
+const MAX_AUTHENTICATIONS: usize = 16;
 /// The backoff after an accept error such as "too many open files".
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A running HTTP listener. Dropping it stops accepting connections.
 pub(crate) struct HttpServer {
     address: SocketAddr,
     url: String,
-    accepting: Vec<JoinHandle<()>>,
+    accept_tasks: Vec<JoinHandle<()>>,
     #[cfg(test)]
-    site: Arc<Site>,
+    shared: Arc<ListenerState>,
 }
 
 /// The state shared by all connections of a listener.
-struct Site {
+struct ListenerState {
     config: HttpListener,
     routes: Box<dyn Routes>,
     health: Arc<Health>,
     /// Present if the listener uses TLS.
-    certificates: Option<Arc<Certificates>>,
+    certificates: Option<Arc<ListenerCertificates>>,
     slots: Slots,
-    permits: Permits,
+    permits: PoolPermits,
     /// Separate from the budgets of the Kafka listeners, so that neither protocol's clients can stall the other's.
     request_budget: Arc<ByteBudget>,
     response_budget: Arc<ByteBudget>,
 }
 
 /// The semaphores that limit concurrent requests, one per `Pool`.
-struct Permits {
-    logins: Arc<Semaphore>,
+struct PoolPermits {
+    authentications: Arc<Semaphore>,
     console: Arc<Semaphore>,
     tails: Arc<Semaphore>,
     searches: Arc<Semaphore>,
@@ -95,23 +95,23 @@ struct Permits {
     large_schema_reads: Arc<Semaphore>,
 }
 
-impl Permits {
-    fn new(connections_max: usize) -> Permits {
+impl PoolPermits {
+    fn new(max_connections: usize) -> PoolPermits {
         let permits = |count| Arc::new(Semaphore::new(count));
-        Permits {
-            logins: permits(LOGINS_MAX.min(connections_max / 8)),
-            console: permits(connections_max / 4),
-            tails: permits(connections_max / 4),
-            searches: permits(connections_max / 4),
-            scrapes: permits(SCRAPES_MAX),
-            schema_writes: permits(connections_max / 4),
-            large_schema_reads: permits(connections_max / 4),
+        PoolPermits {
+            authentications: permits(MAX_AUTHENTICATIONS.min(max_connections / 8)),
+            console: permits(max_connections / 4),
+            tails: permits(max_connections / 4),
+            searches: permits(max_connections / 4),
+            scrapes: permits(MAX_SCRAPES),
+            schema_writes: permits(max_connections / 4),
+            large_schema_reads: permits(max_connections / 4),
         }
     }
 
-    fn of(&self, pool: Pool) -> &Arc<Semaphore> {
+    fn semaphore(&self, pool: Pool) -> &Arc<Semaphore> {
         match pool {
-            Pool::Logins => &self.logins,
+            Pool::Authentications => &self.authentications,
             Pool::Console => &self.console,
             Pool::Tails => &self.tails,
             Pool::Searches => &self.searches,
@@ -130,47 +130,47 @@ pub(crate) fn serve(
     config: &HttpListener,
     routes: impl Routes,
     health: &Arc<Health>,
-    certificates: &[Arc<Certificates>],
+    certificates: &[Arc<ListenerCertificates>],
     memory_bytes: u64,
 ) -> io::Result<Option<HttpServer>> {
     let listener = &config.listener;
     let (address, sockets) = match server::bind_tcp(listener) {
         Ok(bound) => bound,
         Err(error) if !config.is_explicit => {
-            let HttpService { key, lacks, .. } = config.service;
+            let HttpService { key, disabled_text: lacks, .. } = config.service;
             warn!(address = %config, %error, "{lacks}: cannot bind the port; set {key} to a free port, or to none");
             return Ok(None);
         }
         Err(error) => return Err(error),
     };
     let share = |divisor| usize::try_from(memory_bytes / divisor).unwrap_or(usize::MAX);
-    let connections_max =
+    let max_connections =
         share(MEMORY_PER_CONNECTION_BYTES).clamp(*CONNECTIONS_RANGE.start(), *CONNECTIONS_RANGE.end());
-    let site = Arc::new(Site {
+    let shared = Arc::new(ListenerState {
         config: config.clone(),
         routes: Box::new(routes),
         health: Arc::clone(health),
         certificates: certificates.iter().find(|known| known.listener() == listener.name).cloned(),
-        slots: Slots::new(connections_max),
-        permits: Permits::new(connections_max),
+        slots: Slots::new(max_connections),
+        permits: PoolPermits::new(max_connections),
         request_budget: ByteBudget::new(share(BODY_MEMORY_DIVISOR)),
         response_budget: ByteBudget::new(share(BODY_MEMORY_DIVISOR)),
     });
-    let scheme = if site.certificates.is_some() { "HTTPS" } else { "HTTP" };
-    info!(%address, "serving {} over {scheme}", config.service.offers);
-    let url = url_of(scheme, address);
-    let accepting = sockets.into_iter().map(|socket| tokio::spawn(accept(socket, Arc::clone(&site))));
+    let scheme = if shared.certificates.is_some() { "HTTPS" } else { "HTTP" };
+    info!(%address, "serving {} over {scheme}", config.service.enabled_text);
+    let url = root_url(scheme, address);
+    let accept_tasks = sockets.into_iter().map(|socket| tokio::spawn(accept(socket, Arc::clone(&shared))));
     Ok(Some(HttpServer {
         address,
         url,
-        accepting: accepting.collect(),
+        accept_tasks: accept_tasks.collect(),
         #[cfg(test)]
-        site,
+        shared,
     }))
 }
 
 /// The URL that a browser on this machine opens. A wildcard address cannot be browsed to.
-fn url_of(scheme: &str, address: SocketAddr) -> String {
+fn root_url(scheme: &str, address: SocketAddr) -> String {
     let scheme = scheme.to_ascii_lowercase();
     match address.ip().is_unspecified() {
         true => format!("{scheme}://localhost:{}/", address.port()),
@@ -192,11 +192,11 @@ impl HttpServer {
 
 impl Drop for HttpServer {
     fn drop(&mut self) {
-        self.accepting.iter().for_each(JoinHandle::abort);
+        self.accept_tasks.iter().for_each(JoinHandle::abort);
     }
 }
 
-async fn accept(socket: TcpListener, site: Arc<Site>) {
+async fn accept(socket: TcpListener, shared: Arc<ListenerState>) {
     loop {
         let (stream, peer) = match socket.accept().await {
             Ok(accepted) => accepted,
@@ -206,11 +206,11 @@ async fn accept(socket: TcpListener, site: Arc<Site>) {
                     "failed to accept an HTTP connection; if the cause is too many open files, raise the limit \
                      (ulimit -n)"
                 );
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let (slot, site) = (site.slots.admit().await, Arc::clone(&site));
-        tokio::spawn(async move { slot.supervise(connection::serve(site, Arc::clone(&slot), stream, peer)).await });
+        let (slot, shared) = (shared.slots.admit().await, Arc::clone(&shared));
+        tokio::spawn(async move { slot.supervise(connection::serve(shared, Arc::clone(&slot), stream, peer)).await });
     }
 }

@@ -17,60 +17,72 @@ const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 
 /// An HTTP response.
-pub(crate) struct Response {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) content_type: &'static str,
     /// Headers other than `Connection`, `Content-Type` and `Content-Length`. `Cache-Control` defaults to `no-store`.
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Body,
     /// Whether to close the connection after this response, regardless of the client's preference.
-    is_last: bool,
+    closes_connection: bool,
 }
 
 /// A response body.
 pub(crate) enum Body {
-    Whole(Bytes),
+    Full(Bytes),
     /// Chunks are sent as they arrive, until all senders are dropped. The receiver is dropped if the client
     /// disconnects.
     Stream(mpsc::Receiver<Bytes>, Option<oneshot::Receiver<()>>),
 }
 
-impl Response {
-    pub(crate) fn new(status: u16, content_type: &'static str, body: impl Into<Bytes>) -> Response {
-        Response { status, content_type, headers: Vec::new(), body: Body::Whole(body.into()), is_last: false }
+impl HttpResponse {
+    pub(crate) fn new(status: u16, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+        HttpResponse {
+            status,
+            content_type,
+            headers: Vec::new(),
+            body: Body::Full(body.into()),
+            closes_connection: false,
+        }
     }
 
-    pub(crate) fn text(status: u16, body: impl Into<Bytes>) -> Response {
-        Response::new(status, TEXT, body)
+    pub(crate) fn text(status: u16, body: impl Into<Bytes>) -> HttpResponse {
+        HttpResponse::new(status, TEXT, body)
     }
 
-    pub(crate) fn json(status: u16, body: impl Into<Bytes>) -> Response {
-        Response::new(status, JSON, body)
+    pub(crate) fn json(status: u16, body: impl Into<Bytes>) -> HttpResponse {
+        HttpResponse::new(status, JSON, body)
     }
 
     /// Creates a streaming response of unknown length.
-    pub(crate) fn stream(content_type: &'static str, chunks: mpsc::Receiver<Bytes>) -> Response {
-        Response { status: 200, content_type, headers: Vec::new(), body: Body::Stream(chunks, None), is_last: false }
+    pub(crate) fn stream(content_type: &'static str, chunks: mpsc::Receiver<Bytes>) -> HttpResponse {
+        HttpResponse {
+            status: 200,
+            content_type,
+            headers: Vec::new(),
+            body: Body::Stream(chunks, None),
+            closes_connection: false,
+        }
     }
 
-    /// Requires a signal on `is_said` to complete the stream. Without it the connection is aborted, so that the client
+    /// Requires a signal on `completed` to complete the stream. Without it the connection is aborted, so that the client
     /// does not mistake a partial body for a complete one.
-    pub(crate) fn whole_if(mut self, is_said: oneshot::Receiver<()>) -> Response {
-        if let Body::Stream(_, is_whole) = &mut self.body {
-            *is_whole = Some(is_said);
+    pub(crate) fn require_completion(mut self, completed: oneshot::Receiver<()>) -> HttpResponse {
+        if let Body::Stream(_, completion) = &mut self.body {
+            *completion = Some(completed);
         }
         self
     }
 
     /// Adds a header. Control characters in the value are removed.
-    pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Response {
+    pub(crate) fn with_header(mut self, name: &'static str, value: impl Into<String>) -> HttpResponse {
         self.headers.push((name, value.into()));
         self
     }
 
     /// Closes the connection after this response.
-    pub(super) fn ending(self) -> Response {
-        Response { is_last: true, ..self }
+    pub(super) fn close_connection(self) -> HttpResponse {
+        HttpResponse { closes_connection: true, ..self }
     }
 
     pub(super) fn is_stream(&self) -> bool {
@@ -79,7 +91,7 @@ impl Response {
 
     /// The memory that the body holds until the client has read it.
     pub(super) fn buffered_bytes(&self) -> usize {
-        if let Body::Whole(bytes) = &self.body { bytes.len() } else { 0 }
+        if let Body::Full(bytes) = &self.body { bytes.len() } else { 0 }
     }
 
     pub(super) fn into_hyper(self, slot: Arc<Slot>) -> hyper::Response<ResponseBody> {
@@ -96,7 +108,7 @@ impl Response {
                 headers.insert(name, value);
             }
         }
-        if self.is_last {
+        if self.closes_connection {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         response
@@ -119,11 +131,11 @@ impl hyper::body::Body for ResponseBody {
         let this = self.get_mut();
         let chunk = match &mut this.body {
             _ if this.is_broken => return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into()))),
-            Body::Whole(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
-            Body::Stream(chunks, is_whole) => {
+            Body::Full(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
+            Body::Stream(chunks, completion) => {
                 let chunk = ready!(chunks.poll_recv(context));
-                if let (None, Some(is_whole)) = (&chunk, is_whole)
-                    && ready!(Pin::new(is_whole).poll(context)).is_err()
+                if let (None, Some(completion)) = (&chunk, completion)
+                    && ready!(Pin::new(completion).poll(context)).is_err()
                 {
                     // hyper discards its buffer on an error, so let it flush first.
                     this.is_broken = true;
@@ -138,13 +150,13 @@ impl hyper::body::Body for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         match &self.body {
-            Body::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Body::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Body::Stream(..) => SizeHint::default(),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(&self.body, Body::Whole(bytes) if bytes.is_empty())
+        matches!(&self.body, Body::Full(bytes) if bytes.is_empty())
     }
 }
 

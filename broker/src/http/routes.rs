@@ -1,7 +1,7 @@
 //! The interface between the HTTP server and the services that it hosts.
 //!
-//! For each request, the server calls [`Routes::terms`] with the head only, enforces those terms, reads the body, and
-//! calls [`Routes::answer`]. Routes never see a socket.
+//! For each request, the server calls [`Routes::policy`] with the head only, enforces those terms, reads the body, and
+//! calls [`Routes::handle`]. Routes never see a socket.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -11,37 +11,37 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::acl::{Operation, Resource};
 
-use super::head::Head;
-use super::response::Response;
-use crate::access::{Access, BY_HTTP, Caller};
+use super::head::RequestHead;
+use super::response::HttpResponse;
+use crate::authz::{AccessControl, Caller, HTTP_API_KEY};
 use crate::principal::Principal;
 
 /// A future that produces a response.
-pub(crate) type Answering<'a> = Pin<Box<dyn Future<Output = Response> + Send + 'a>>;
+pub(crate) type ResponseFuture<'a> = Pin<Box<dyn Future<Output = HttpResponse> + Send + 'a>>;
 
 /// The request handlers of a listener.
 pub(crate) trait Routes: Send + Sync + 'static {
     /// Returns the requirements for a request. The path and query are still percent-encoded.
-    fn terms(&self, method: &str, path: &str, query: &str) -> Terms;
+    fn policy(&self, method: &str, path: &str, query: &str) -> RoutePolicy;
 
     /// Handles a request that has met its terms. The server applies no timeout, so a route that could wait
     /// indefinitely needs its own. Box `async` blocks: `Box::pin(async move { … })`.
     ///
     /// Runs as a contained section (`panics.rs`). It may be called twice for one GET or HEAD request.
-    fn answer(&self, request: Request) -> Answering<'_>;
+    fn handle(&self, request: Request) -> ResponseFuture<'_>;
 
     /// Formats the response to a request that the server rejects itself, such as for an invalid body or failed
-    /// authentication or authorization. Services override it to use their own error format. `why` has no final
+    /// authentication or authorization. Services override it to use their own error format. `reason` has no final
     /// punctuation.
-    fn refusal(&self, status: u16, why: &str) -> Response {
-        Response::text(status, format!("{why}\n"))
+    fn rejection(&self, status: u16, reason: &str) -> HttpResponse {
+        HttpResponse::text(status, format!("{reason}\n"))
     }
 }
 
 /// The requirements that a request must meet, determined before its body is read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Terms {
-    pub(crate) right: Right,
+pub(crate) struct RoutePolicy {
+    pub(crate) requirement: AuthRequirement,
     /// Larger bodies are rejected. 0 allows no body.
     pub(crate) body_max_bytes: usize,
     pub(crate) guard: Guard,
@@ -53,7 +53,7 @@ pub(crate) struct Terms {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pool {
     /// Password checks, including the delay after a failed one.
-    Logins,
+    Authentications,
     /// Console requests, which may wait for other brokers.
     Console,
     /// Streams of new records, which have no end.
@@ -67,19 +67,20 @@ pub(crate) enum Pool {
     LargeSchemaReads,
 }
 
-impl Terms {
+impl RoutePolicy {
     /// The terms of public pages that take no body.
-    pub(crate) const OPEN: Terms = Terms { right: Right::Open, body_max_bytes: 0, guard: Guard::NONE, pool: None };
+    pub(crate) const PUBLIC: RoutePolicy =
+        RoutePolicy { requirement: AuthRequirement::Public, body_max_bytes: 0, guard: Guard::NONE, pool: None };
 }
 
 /// The authentication and authorization that a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Right {
+pub(crate) enum AuthRequirement {
     /// No authentication.
-    Open,
-    /// Authentication, if the listener requires it. The route does its own authorization with [`Client::may`].
-    Login,
-    /// Like `Login`, plus this operation on the cluster resource.
+    Public,
+    /// Authentication, if the listener requires it. The route does its own authorization with [`HttpClient::authorize`].
+    Authenticated,
+    /// Like `Authenticated`, plus this operation on the cluster resource.
     Cluster(Operation),
 }
 
@@ -113,10 +114,10 @@ impl Guard {
 /// A request as passed to a route.
 #[derive(Clone)]
 pub(crate) struct Request {
-    pub(super) head: Arc<Head>,
+    pub(super) head: Arc<RequestHead>,
     /// The complete body. It is charged to the listener's request budget until its last reference is dropped.
     pub(crate) body: Bytes,
-    pub(crate) client: Client,
+    pub(crate) client: HttpClient,
 }
 
 impl Request {
@@ -136,31 +137,36 @@ impl Request {
 
     /// Returns the first header with this name, ignoring case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.head.field(name)
+        self.head.header(name)
     }
 }
 
 /// The principal and address of an HTTP client.
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub(crate) struct HttpClient {
     /// `User:ANONYMOUS` if the client has not authenticated.
     pub(crate) principal: Principal,
     pub(crate) peer: SocketAddr,
 }
 
-impl Client {
+impl HttpClient {
     /// Returns the client as a `Caller`, for code that does its own authorization.
     pub(crate) fn caller(&self) -> Caller<'_> {
-        Caller { principal: &self.principal, host: self.peer.ip().to_canonical(), api_key: BY_HTTP }
+        Caller { principal: &self.principal, host: self.peer.ip().to_canonical(), api_key: HTTP_API_KEY }
     }
 
     /// Returns whether the client may perform the operation. A denial is logged with the command that would allow it.
-    pub(crate) fn may(&self, access: &Access, operation: Operation, resource: Resource<'_>) -> bool {
-        access.is_open() || access.may(self.caller(), operation, resource)
+    pub(crate) fn authorize(&self, access: &AccessControl, operation: Operation, resource: Resource<'_>) -> bool {
+        access.is_disabled() || access.authorize(self.caller(), operation, resource)
     }
 
-    /// Like `may`, but does not log. Used to filter listings.
-    pub(crate) fn may_see(&self, access: &Access, operation: Operation, resource: Resource<'_>) -> bool {
-        access.is_open() || access.may_see(self.caller(), operation, resource)
+    /// Like `authorize`, but does not log. Used to filter listings.
+    pub(crate) fn authorize_quietly(
+        &self,
+        access: &AccessControl,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        access.is_disabled() || access.authorize_quietly(self.caller(), operation, resource)
     }
 }

@@ -73,11 +73,11 @@ pub(super) struct Slots {
 
 /// One connection. Its transport, its current request and its timeouts share this state.
 pub(super) struct Slot {
-    state: Mutex<State>,
+    state: Mutex<SlotState>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-struct State {
+struct SlotState {
     phase: Phase,
     /// When the phase began, or a body last made progress.
     since: Instant,
@@ -108,7 +108,7 @@ impl Slots {
             permit = timeout(CONNECTION_RETRY, Arc::clone(&self.free).acquire_owned()).await.ok().and_then(Result::ok);
         }
         self.is_contended.store(false, Ordering::Relaxed);
-        let slot = Arc::new(Slot { state: Mutex::new(State::new()), _permit: permit });
+        let slot = Arc::new(Slot { state: Mutex::new(SlotState::new()), _permit: permit });
         let mut open = lock(&self.open);
         open.retain(|slot| slot.strong_count() > 0);
         open.push(Arc::downgrade(&slot));
@@ -117,7 +117,7 @@ impl Slots {
 
     /// Whether the caller should close its connection after the current response. Without this, clients that are never idle
     /// would keep new ones out.
-    pub(super) fn wants_slot_back(&self) -> bool {
+    pub(super) fn should_release_slot(&self) -> bool {
         self.is_contended.swap(false, Ordering::Relaxed)
     }
 
@@ -150,12 +150,12 @@ impl Slots {
                 granted?
             }
         };
-        slot.join(resource);
+        slot.mark_held(resource);
         Some(granted)
     }
 
     /// Evicts the candidate that has stalled the longest, if that is at least `grace`.
-    fn evict(&self, grace: Duration, is_candidate: impl Fn(&State) -> bool) -> bool {
+    fn evict(&self, grace: Duration, is_candidate: impl Fn(&SlotState) -> bool) -> bool {
         let stalled = |slot: Arc<Slot>| {
             let state = lock(&slot.state);
             let since = state.stalled_since().filter(|_| !state.is_evicted && is_candidate(&state))?;
@@ -209,7 +209,7 @@ impl Slot {
     }
 
     /// Notes that the current request holds a share of `resource`.
-    pub(super) fn join(&self, resource: Resource) {
+    pub(super) fn mark_held(&self, resource: Resource) {
         let held = &mut lock(&self.state).held;
         if !held.contains(&resource) {
             held.push(resource);
@@ -217,7 +217,7 @@ impl Slot {
     }
 
     /// Keeps `permit` until the current response has been written.
-    pub(super) fn keep(&self, permit: impl Send + 'static) {
+    pub(super) fn hold_until_written(&self, permit: impl Send + 'static) {
         lock(&self.state).permits.push(Box::new(permit));
     }
 
@@ -266,9 +266,9 @@ impl Slot {
     }
 }
 
-impl State {
-    fn new() -> State {
-        State {
+impl SlotState {
+    fn new() -> SlotState {
+        SlotState {
             phase: Phase::New,
             since: Instant::now(),
             received_bytes: 0,
@@ -361,12 +361,12 @@ mod tests {
         let slots = Slots::new(1);
         let busy = slots.admit().await;
         busy.enter(Phase::Working);
-        assert!(!slots.wants_slot_back());
+        assert!(!slots.should_release_slot());
         let mut next = pin!(slots.admit());
-        assert!(now_or_never(next.as_mut()).await.is_none() && slots.wants_slot_back());
+        assert!(now_or_never(next.as_mut()).await.is_none() && slots.should_release_slot());
         drop(busy);
         next.await;
-        assert!(!slots.wants_slot_back());
+        assert!(!slots.should_release_slot());
     }
 
     #[tokio::test]
@@ -374,8 +374,8 @@ mod tests {
         let (slots, pool) = (Slots::new(3), Arc::new(Semaphore::new(1)));
         let (idle, holder) = (open(&slots, Phase::Idle).await, open(&slots, Phase::Responding).await);
         if let Some(holder) = holder.upgrade() {
-            holder.join(Resource::ResponseBytes);
-            holder.keep(Arc::clone(&pool).try_acquire_owned().unwrap());
+            holder.mark_held(Resource::ResponseBytes);
+            holder.hold_until_written(Arc::clone(&pool).try_acquire_owned().unwrap());
             holder.on_write(true);
         }
         let waiting = slots.admit().await;

@@ -14,8 +14,8 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::response::Response;
-use super::routes::{Answering, Guard, Pool, Request, Right, Routes, Terms};
+use super::response::HttpResponse;
+use super::routes::{AuthRequirement, Guard, Pool, Request, ResponseFuture, RoutePolicy, Routes};
 use super::{HttpServer, fuzzed, serve};
 use crate::config::{ConfigInput, ConfigSource};
 use crate::health::{Health, Phase};
@@ -26,35 +26,35 @@ const BODY_MAX_BYTES: usize = 100_000;
 const LARGE_BYTES: usize = 16 << 20;
 const MEMORY_BYTES: u64 = 32 << 20;
 /// A timeout that no passing test reaches.
-const LONG: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Routes that echo the request.
 struct Echo;
 
 impl Routes for Echo {
-    fn terms(&self, _method: &str, path: &str, _query: &str) -> Terms {
-        let right = match path {
-            "/login" => Right::Login,
-            "/cluster" => Right::Cluster(Operation::Describe),
-            _ => Right::Open,
+    fn policy(&self, _method: &str, path: &str, _query: &str) -> RoutePolicy {
+        let requirement = match path {
+            "/login" => AuthRequirement::Authenticated,
+            "/cluster" => AuthRequirement::Cluster(Operation::Describe),
+            _ => AuthRequirement::Public,
         };
         let guard = if path == "/guarded" { Guard::ALL } else { Guard::NONE };
         let body_max_bytes = if path == "/bodiless" { 0 } else { BODY_MAX_BYTES };
-        Terms { right, guard, body_max_bytes, pool: (path == "/endless").then_some(Pool::Console) }
+        RoutePolicy { requirement, guard, body_max_bytes, pool: (path == "/endless").then_some(Pool::Console) }
     }
 
-    fn answer(&self, request: Request) -> Answering<'_> {
+    fn handle(&self, request: Request) -> ResponseFuture<'_> {
         Box::pin(async move {
             if request.path() == "/endless" {
                 std::future::pending::<()>().await;
             }
             assert!(request.path() != "/panic", "planned");
             if request.path() == "/large" {
-                return Response::text(200, vec![b'x'; LARGE_BYTES]);
+                return HttpResponse::text(200, vec![b'x'; LARGE_BYTES]);
             }
             if ["/stream", "/torn"].contains(&request.path()) {
                 let (sender, chunks) = mpsc::channel(1);
-                let (done, is_whole) = oneshot::channel();
+                let (done, completed) = oneshot::channel();
                 tokio::spawn(async move {
                     for part in ["one,", "", "two"] {
                         let _ = sender.send(Bytes::from(part)).await;
@@ -63,9 +63,9 @@ impl Routes for Echo {
                         let _ = done.send(());
                     }
                 });
-                return Response::stream("text/plain", chunks).whole_if(is_whole);
+                return HttpResponse::stream("text/plain", chunks).require_completion(completed);
             }
-            let said = format!(
+            let echo = format!(
                 "{} {}?{} {} {} [{}]",
                 request.method(),
                 request.path(),
@@ -74,31 +74,31 @@ impl Routes for Echo {
                 request.client.principal,
                 String::from_utf8_lossy(&request.body)
             );
-            Response::text(200, said).with("X-Two", "a\r\nb")
+            HttpResponse::text(200, echo).with_header("X-Two", "a\r\nb")
         })
     }
 }
 
-struct Rig {
+struct Fixture {
     running: RunningBroker,
     server: HttpServer,
     _dir: TempDir,
 }
 
-impl Rig {
-    async fn start(settings: &[&str]) -> Rig {
+impl Fixture {
+    async fn start(settings: &[&str]) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
-        let usual = ["ottla.http.listener=127.0.0.1:0", &format!("log.dirs={}", dir.path().display())];
-        let set = usual.iter().chain(settings).map(|text| (*text).to_owned()).collect();
+        let defaults = ["ottla.http.listener=127.0.0.1:0", &format!("log.dirs={}", dir.path().display())];
+        let set = defaults.iter().chain(settings).map(|text| (*text).to_owned()).collect();
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
         let running = crate::start::start(source).await.unwrap();
         let health = Health::new();
-        health.watch(running.inside());
+        health.attach(running.broker());
         health.enter(Phase::Running);
-        let config = Arc::clone(&running.inside().config());
-        let certificates = running.inside().logins().certificates();
+        let config = Arc::clone(&running.broker().config());
+        let certificates = running.broker().authn().certificates();
         let server = serve(config.http.as_ref().unwrap(), Echo, &health, certificates, MEMORY_BYTES).unwrap().unwrap();
-        Rig { running, server, _dir: dir }
+        Fixture { running, server, _dir: dir }
     }
 
     async fn connect(&self) -> TcpStream {
@@ -108,7 +108,7 @@ impl Rig {
 
     /// Sends `request` in chunks of `step` bytes, and returns everything received until the server closes the
     /// connection.
-    async fn ask(&self, request: &str, step: usize) -> String {
+    async fn send(&self, request: &str, step: usize) -> String {
         let (mut reader, mut writer) = self.connect().await.into_split();
         let request = request.as_bytes().to_vec();
         let sending = tokio::spawn(async move {
@@ -121,23 +121,23 @@ impl Rig {
             }
             writer
         });
-        let mut answer = Vec::new();
-        timeout(LONG, reader.read_to_end(&mut answer)).await.expect("an end").unwrap();
+        let mut response = Vec::new();
+        timeout(TIMEOUT, reader.read_to_end(&mut response)).await.expect("an end").unwrap();
         drop(sending.await.unwrap());
-        String::from_utf8(answer).unwrap()
+        String::from_utf8(response).unwrap()
     }
 
     async fn status(&self, request: &str) -> u16 {
-        let answer = self.ask(&format!("{request}Connection: close\r\n\r\n"), usize::MAX).await;
-        answer.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_else(|| panic!("{answer:?}"))
+        let response = self.send(&format!("{request}Connection: close\r\n\r\n"), usize::MAX).await;
+        response.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_else(|| panic!("{response:?}"))
     }
 }
 
 const PLAINTEXT: &str = "listeners=PLAINTEXT://127.0.0.1:0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_are_answered_in_order_however_they_arrive() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
+async fn pipelined_requests_get_ordered_responses_for_any_fragmentation() {
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
     let requests = "POST /a%2Fb?c=%20 HTTP/1.1\r\nX-One: 1\r\nContent-Length: 5\r\n\r\nhello\r\n\
                     PUT /b HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\nTrailer: 1\r\n\r\n\
                     HEAD /c HTTP/1.1\r\n\r\n\
@@ -159,22 +159,22 @@ async fn requests_are_answered_in_order_however_they_arrive() {
         head(30).replace("Content-Length", "Connection: close\r\nContent-Length") + "DELETE /d? - User:ANONYMOUS []",
     ];
     for step in [1, 7, usize::MAX] {
-        assert_eq!(rig.ask(requests, step).await, expected.concat(), "{step} bytes at a time");
+        assert_eq!(fixture.send(requests, step).await, expected.concat(), "{step} bytes at a time");
     }
-    let old = rig.ask("GET /stream HTTP/1.0\r\n\r\n", usize::MAX).await;
+    let old = fixture.send("GET /stream HTTP/1.0\r\n\r\n", usize::MAX).await;
     assert!(old.ends_with("\r\n\r\none,two") && !old.contains("chunked"), "{old}");
-    let torn = rig.ask("GET /torn HTTP/1.1\r\n\r\n", usize::MAX).await;
+    let torn = fixture.send("GET /torn HTTP/1.1\r\n\r\n", usize::MAX).await;
     assert!(torn.ends_with("4\r\none,\r\n3\r\ntwo\r\n"), "who gets a part of it sees that: {torn}");
     let body = "x".repeat(BODY_MAX_BYTES);
     let large = format!("PUT / HTTP/1.1\r\nConnection: close\r\nContent-Length: {BODY_MAX_BYTES}\r\n\r\n{body}");
-    assert!(rig.ask(&large, usize::MAX).await.ends_with(&format!("[{body}]")));
-    let site = &rig.server.site;
-    assert_eq!([&site.request_budget, &site.response_budget].map(|budget| budget.used_bytes()), [0, 0]);
+    assert!(fixture.send(&large, usize::MAX).await.ends_with(&format!("[{body}]")));
+    let shared = &fixture.server.shared;
+    assert_eq!([&shared.request_budget, &shared.response_budget].map(|budget| budget.used_bytes()), [0, 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_refused_ends_the_connection_with_a_reason() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
+async fn rejected_request_gets_an_error_status_and_closes_the_connection() {
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
     let long = "x".repeat(BODY_MAX_BYTES + 1);
     for (request, status) in [
         (format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{long}", long.len()), 413),
@@ -186,17 +186,17 @@ async fn what_is_refused_ends_the_connection_with_a_reason() {
         ("POST /guarded HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".to_owned(), 415),
         ("GET /guarded HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n".to_owned(), 403),
     ] {
-        let answer = rig.ask(&request, usize::MAX).await;
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{status}: {answer}");
-        assert_eq!(answer.matches("HTTP/1.1 ").count(), 1, "nothing behind it is a request: {answer}");
-        assert!(answer.contains("Connection: close"), "{answer}");
+        let response = fixture.send(&request, usize::MAX).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{status}: {response}");
+        assert_eq!(response.matches("HTTP/1.1 ").count(), 1, "nothing behind it is a request: {response}");
+        assert!(response.contains("Connection: close"), "{response}");
     }
 }
 
 /// Each of these inputs has been used for request smuggling.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ambiguous_framing_is_refused_anywhere_on_a_connection() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
+async fn ambiguous_framing_is_rejected_anywhere_on_a_connection() {
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
     // Valid requests whose bodies look like headers, and end in the middle of a line.
     let sized = "PUT / HTTP/1.1\r\nContent-Length: 20\r\n\r\n\nContent-Length: 1\nx";
     let chunked = "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n12\r\nContent-Length: 1\n\r\n0\r\n\r\n";
@@ -223,64 +223,66 @@ async fn ambiguous_framing_is_refused_anywhere_on_a_connection() {
         let requests =
             format!("{sized}{chunked}{sized}POST / HTTP/1.1\r\n{fields}\r\n\r\n0\r\n\r\nGET / HTTP/1.1\r\n\r\n");
         for step in [3, usize::MAX] {
-            let answer = rig.ask(&requests, step).await;
-            let statuses: Vec<u16> = answer.split("HTTP/1.1 ").skip(1).map(|rest| rest[..3].parse().unwrap()).collect();
+            let response = fixture.send(&requests, step).await;
+            let statuses: Vec<u16> =
+                response.split("HTTP/1.1 ").skip(1).map(|rest| rest[..3].parse().unwrap()).collect();
             assert_eq!(statuses, [200, 200, 200, expected], "{fields:?}");
         }
     }
-    assert_eq!(rig.status("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n").await, 400);
-    assert_eq!(rig.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(15 << 10))).await, 200);
-    assert_eq!(rig.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(16 << 10))).await, 431);
+    assert_eq!(fixture.status("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n").await, 400);
+    assert_eq!(fixture.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(15 << 10))).await, 200);
+    assert_eq!(fixture.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(16 << 10))).await, 431);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn latin_1_headers_and_a_half_closed_connection_are_served() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
-    let mut stream = rig.connect().await;
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
+    let mut stream = fixture.connect().await;
     let requests = b"GET /stream HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nCookie: a=\xe9\r\nX-One: caf\xe9\r\n\r\n";
     stream.write_all(requests).await.unwrap();
     stream.shutdown().await.unwrap();
-    let mut answer = String::new();
-    timeout(LONG, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
-    assert!(answer.contains("two\r\n0\r\n") && answer.ends_with("GET /? café User:ANONYMOUS []"), "{answer}");
+    let mut response = String::new();
+    timeout(TIMEOUT, stream.read_to_string(&mut response)).await.unwrap().unwrap();
+    assert!(response.contains("two\r\n0\r\n") && response.ends_with("GET /? café User:ANONYMOUS []"), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_panic_in_a_route_fails_only_its_request() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
-    let answer = rig.ask("GET /panic HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
-    assert!(answer.starts_with("HTTP/1.1 500 ") && answer.contains("HTTP/1.1 200 "), "{answer}");
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
+    let response =
+        fixture.send("GET /panic HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
+    assert!(response.starts_with("HTTP/1.1 500 ") && response.contains("HTTP/1.1 200 "), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_reader_gives_up_its_response_memory_to_the_next_request() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
     let request = "GET /large HTTP/1.1\r\nConnection: close\r\n\r\n";
-    let mut stalled = rig.connect().await;
+    let mut stalled = fixture.connect().await;
     stalled.write_all(request.as_bytes()).await.unwrap();
-    timeout(LONG, stalled.read_u8()).await.unwrap().unwrap();
-    assert_eq!(rig.status("GET / HTTP/1.1\r\n").await, 200);
-    assert!(rig.ask(request, usize::MAX).await.len() > LARGE_BYTES);
+    timeout(TIMEOUT, stalled.read_u8()).await.unwrap().unwrap();
+    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200);
+    assert!(fixture.send(request, usize::MAX).await.len() > LARGE_BYTES);
     let mut received = Vec::new();
-    let _ = timeout(LONG, stalled.read_to_end(&mut received)).await.unwrap();
+    let _ = timeout(TIMEOUT, stalled.read_to_end(&mut received)).await.unwrap();
     assert!(received.len() < LARGE_BYTES, "both responses were in memory at once");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_asks_first_is_told_to_go_on() {
-    let rig = Rig::start(&[PLAINTEXT]).await;
-    let mut stream = rig.connect().await;
+async fn expect_100_continue_is_honored() {
+    let fixture = Fixture::start(&[PLAINTEXT]).await;
+    let mut stream = fixture.connect().await;
     stream.write_all(b"POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n").await.unwrap();
-    let mut told = [0; 25];
-    timeout(LONG, stream.read_exact(&mut told)).await.unwrap().unwrap();
-    assert_eq!(&told, b"HTTP/1.1 100 Continue\r\n\r\n");
+    let mut interim = [0; 25];
+    timeout(TIMEOUT, stream.read_exact(&mut interim)).await.unwrap().unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
     stream.write_all(b"hello").await.unwrap();
-    let mut answer = vec![0; 15];
-    timeout(LONG, stream.read_exact(&mut answer)).await.unwrap().unwrap();
-    assert_eq!(answer, b"HTTP/1.1 200 OK");
+    let mut response = vec![0; 15];
+    timeout(TIMEOUT, stream.read_exact(&mut response)).await.unwrap().unwrap();
+    assert_eq!(response, b"HTTP/1.1 200 OK");
     // The server sends no 100 Continue for a body that it rejects.
-    let refused = rig.ask("POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100001\r\n\r\n", 100).await;
-    assert!(refused.starts_with("HTTP/1.1 413 "), "{refused}");
+    let rejected = fixture.send("POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100001\r\n\r\n", 100).await;
+    assert!(rejected.starts_with("HTTP/1.1 413 "), "{rejected}");
 }
 
 /// Returns a Basic `Authorization` header line.
@@ -289,15 +291,18 @@ fn basic(user: &str, password: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
-    let rig = Rig::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
-    let asked = rig.ask("GET /login HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
-    assert!(asked.starts_with("HTTP/1.1 401 ") && asked.contains("\r\nWww-Authenticate: Basic realm="), "{asked}");
-    assert_eq!(rig.status("GET / HTTP/1.1\r\n").await, 200, "nobody is asked for it");
-    assert_eq!(rig.status(&format!("GET /login HTTP/1.1\r\n{}", basic("alice", "guess"))).await, 401);
-    assert_eq!(rig.status(&format!("GET /cluster HTTP/1.1\r\n{}", basic("alice", "a-secret"))).await, 200);
+async fn basic_auth_uses_the_same_accounts_as_sasl() {
+    let fixture = Fixture::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
+    let challenge = fixture.send("GET /login HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
+    assert!(
+        challenge.starts_with("HTTP/1.1 401 ") && challenge.contains("\r\nWww-Authenticate: Basic realm="),
+        "{challenge}"
+    );
+    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200, "nobody is asked for it");
+    assert_eq!(fixture.status(&format!("GET /login HTTP/1.1\r\n{}", basic("alice", "guess"))).await, 401);
+    assert_eq!(fixture.status(&format!("GET /cluster HTTP/1.1\r\n{}", basic("alice", "a-secret"))).await, 200);
 
-    let cluster = rig.running.inside().cluster();
+    let cluster = fixture.running.broker().cluster();
     let store = async |password: &str| {
         let credential = security::ScramCredential::from_password(
             security::Mechanism::ScramSha512,
@@ -312,53 +317,55 @@ async fn who_has_to_log_in_does_so_as_kafkas_clients_do() {
         cluster.propose(Command::AlterScramCredentials(vec![alteration])).await.unwrap();
     };
     store("first").await;
-    let ask = async |path: &str, password: &str| {
-        rig.ask(&format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{}\r\n", basic("bob", password)), usize::MAX)
+    let get_as_bob = async |path: &str, password: &str| {
+        fixture
+            .send(&format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{}\r\n", basic("bob", password)), usize::MAX)
             .await
     };
     for _ in 0..2 {
-        assert!(ask("/login", "first").await.ends_with("GET /login? - User:bob []"));
+        assert!(get_as_bob("/login", "first").await.ends_with("GET /login? - User:bob []"));
     }
-    let refused = ask("/cluster", "first").await;
+    let rejected = get_as_bob("/cluster", "first").await;
     assert!(
-        refused.starts_with("HTTP/1.1 403 ") && refused.contains("User:bob lacks the DESCRIBE permission"),
-        "{refused}"
+        rejected.starts_with("HTTP/1.1 403 ") && rejected.contains("User:bob lacks the DESCRIBE permission"),
+        "{rejected}"
     );
     store("second").await;
-    assert!(ask("/login", "first").await.starts_with("HTTP/1.1 401 "), "what was right once is forgotten");
-    assert!(ask("/login", "second").await.starts_with("HTTP/1.1 200 "));
+    assert!(get_as_bob("/login", "first").await.starts_with("HTTP/1.1 401 "), "what was right once is forgotten");
+    assert!(get_as_bob("/login", "second").await.starts_with("HTTP/1.1 200 "));
 }
 
 /// Twice the connection limit.
-const CROWD: usize = 2 * *super::CONNECTIONS_RANGE.start();
+const FLOOD_CONNECTIONS: usize = 2 * *super::CONNECTIONS_RANGE.start();
 
 /// Without eviction, clients could hold their slots indefinitely with a partial head, a partial body, a wrong password
 /// or an endless response.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_slow_or_guesses_keeps_nobody_out() {
-    let rig = Rig::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
+async fn slow_or_password_guessing_clients_do_not_block_others() {
+    let fixture = Fixture::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
     let guess = format!("GET /login HTTP/1.1\r\n{}\r\n", basic("alice", "guess"));
-    for begun in ["", "GET /", "POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", &guess, "GET /endless HTTP/1.1\r\n\r\n"]
+    for partial in
+        ["", "GET /", "POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", &guess, "GET /endless HTTP/1.1\r\n\r\n"]
     {
-        let mut crowd = Vec::new();
-        for _ in 0..CROWD {
-            let mut stream = timeout(LONG, rig.connect()).await.unwrap();
+        let mut connections = Vec::new();
+        for _ in 0..FLOOD_CONNECTIONS {
+            let mut stream = timeout(TIMEOUT, fixture.connect()).await.unwrap();
             // The connection may already have been evicted.
-            let _ = stream.write_all(begun.as_bytes()).await;
-            crowd.push(stream);
+            let _ = stream.write_all(partial.as_bytes()).await;
+            connections.push(stream);
         }
-        let answer = timeout(LONG, rig.ask("GET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX)).await;
-        assert!(answer.unwrap().starts_with("HTTP/1.1 200 "), "{begun}");
-        assert!(crowd.len() == CROWD);
+        let response = timeout(TIMEOUT, fixture.send("GET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX)).await;
+        assert!(response.unwrap().starts_with("HTTP/1.1 200 "), "{partial}");
+        assert!(connections.len() == FLOOD_CONNECTIONS);
     }
 }
 
 /// A bounded run of the fuzz target.
 #[test]
-fn requests_that_were_changed_are_read_in_one_way() {
+fn mutated_requests_are_framed_unambiguously() {
     let (mut random, seeds) = (fastrand::Rng::with_seed(11), fuzzed::seeds());
     assert_eq!(seeds.iter().map(|seed| fuzzed::check(seed)).collect::<Vec<_>>(), [1, 1, 2, 2, 1]);
-    let mut understood = 0;
+    let mut parsed = 0;
     for round in 0..10_000 {
         let mut bytes = seeds[round % seeds.len()].clone();
         for _ in 0..random.usize(1..4) {
@@ -369,7 +376,7 @@ fn requests_that_were_changed_are_read_in_one_way() {
                 _ => drop(bytes.remove(at)),
             }
         }
-        understood += usize::from(fuzzed::check(&bytes) > 0);
+        parsed += usize::from(fuzzed::check(&bytes) > 0);
     }
-    assert!((250..9_750).contains(&understood), "{understood}");
+    assert!((250..9_750).contains(&parsed), "{parsed}");
 }

@@ -21,7 +21,7 @@ pub(crate) struct ApiStats {
     pub(crate) local: Histogram,
     /// Time spent waiting after the local phase.
     pub(crate) remote: Histogram,
-    waiting: Gauge,
+    delayed: Gauge,
 }
 
 impl ApiStats {
@@ -33,37 +33,37 @@ impl ApiStats {
             total: Histogram::new(),
             local: Histogram::new(),
             remote: Histogram::new(),
-            waiting: Gauge::new(),
+            delayed: Gauge::new(),
         })
     }
 
     /// Counts a received request.
-    pub(crate) fn came(&self, version: i16) {
-        let place = usize::try_from(version - self.first_version).ok();
-        if let Some(counter) = place.and_then(|place| self.by_version.get(place)) {
+    pub(crate) fn record_request(&self, version: i16) {
+        let index = usize::try_from(version - self.first_version).ok();
+        if let Some(counter) = index.and_then(|index| self.by_version.get(index)) {
             counter.add(1);
         }
     }
 
     /// Counts every error code in a response, including `NONE`, as Kafka does.
-    pub(crate) fn answers(&self, answer: &impl Message) {
-        answer.visit_errors(&mut |code| {
-            let place = ErrorCode::ALL.binary_search(&code).unwrap_or(0);
-            self.by_error[place].add(1);
+    pub(crate) fn record_errors(&self, response: &impl Message) {
+        response.visit_errors(&mut |code| {
+            let index = ErrorCode::ALL.binary_search(&code).unwrap_or(0);
+            self.by_error[index].add(1);
         });
     }
 
     /// Records a request that completed without waiting, with or without a response.
-    pub(crate) fn answered(&self, local: Duration) {
+    pub(crate) fn record_immediate(&self, local: Duration) {
         self.local.record_time(local);
         self.total.record_time(local);
     }
 
     /// Counts a request as delayed until the returned guard is completed, or dropped with its connection.
-    pub(crate) fn waits(self: &Arc<Self>, local: Duration) -> Waiting {
+    pub(crate) fn start_delayed(self: &Arc<Self>, local: Duration) -> DelayedRequestGuard {
         self.local.record_time(local);
-        self.waiting.add(1);
-        Waiting(Arc::clone(self))
+        self.delayed.add(1);
+        DelayedRequestGuard(Arc::clone(self))
     }
 
     /// Total requests by version.
@@ -77,29 +77,29 @@ impl ApiStats {
     }
 
     /// The number of currently delayed requests.
-    pub(crate) fn waiting(&self) -> i64 {
-        self.waiting.get()
+    pub(crate) fn delayed(&self) -> i64 {
+        self.delayed.get()
     }
 
-    pub(crate) fn turn(&self) {
-        [&self.total, &self.local, &self.remote].into_iter().for_each(Histogram::turn);
+    pub(crate) fn rotate_window(&self) {
+        [&self.total, &self.local, &self.remote].into_iter().for_each(Histogram::rotate_window);
     }
 }
 
 /// Guard that counts one delayed request.
-pub(crate) struct Waiting(Arc<ApiStats>);
+pub(crate) struct DelayedRequestGuard(Arc<ApiStats>);
 
-impl Waiting {
+impl DelayedRequestGuard {
     /// Records the latencies of the completed request.
-    pub(crate) fn answered(self, total: Duration, remote: Duration) {
+    pub(crate) fn complete(self, total: Duration, remote: Duration) {
         self.0.remote.record_time(remote);
         self.0.total.record_time(total);
     }
 }
 
-impl Drop for Waiting {
+impl Drop for DelayedRequestGuard {
     fn drop(&mut self) {
-        self.0.waiting.add(-1);
+        self.0.delayed.add(-1);
     }
 }
 
@@ -110,14 +110,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_of_an_answer_counts_wherever_it_stands() {
+    fn nested_error_codes_are_counted() {
         let partition = |error_code| MetadataResponsePartition { error_code, ..Default::default() };
         let topic = |error_code, partitions| MetadataResponseTopic { error_code, partitions, ..Default::default() };
-        let well = vec![partition(ErrorCode::NONE), partition(ErrorCode::LEADER_NOT_AVAILABLE)];
+        let partitions = vec![partition(ErrorCode::NONE), partition(ErrorCode::LEADER_NOT_AVAILABLE)];
         // An unknown code is counted as UNKNOWN_SERVER_ERROR to bound label cardinality.
-        let topics = vec![topic(ErrorCode::NONE, well), topic(ErrorCode(30_000), Vec::new())];
+        let topics = vec![topic(ErrorCode::NONE, partitions), topic(ErrorCode(30_000), Vec::new())];
         let stats = ApiStats::new(&(0..=1));
-        stats.answers(&MetadataResponse { topics, ..Default::default() });
+        stats.record_errors(&MetadataResponse { topics, ..Default::default() });
         let counted: Vec<_> = stats.errors().filter(|(_, count)| *count > 0).collect();
         let names = [ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE];
         assert_eq!(counted, names.into_iter().zip([1, 3, 1]).collect::<Vec<_>>());

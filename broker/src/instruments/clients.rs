@@ -26,11 +26,11 @@ pub(crate) struct ClientLatency {
 
 impl ClientLatency {
     /// Returns the entry for `client_id`. Each connection looks it up once and caches it.
-    pub(crate) fn of(client_id: &str) -> Arc<ClientLatency> {
-        let cut = client_id.floor_char_boundary(ID_MAX_BYTES);
-        let id = &client_id[..cut];
-        if let Some(known) = CLIENTS.get(id) {
-            return Arc::clone(&known);
+    pub(crate) fn for_client(client_id: &str) -> Arc<ClientLatency> {
+        let end = client_id.floor_char_boundary(ID_MAX_BYTES);
+        let id = &client_id[..end];
+        if let Some(existing) = CLIENTS.get(id) {
+            return Arc::clone(&existing);
         }
         let id = if CLIENTS.len() < CLIENTS_MAX { id } else { OTHERS };
         Arc::clone(&CLIENTS.entry(id.to_owned()).or_default())
@@ -49,7 +49,7 @@ impl ClientLatency {
         if count == 0.0 { f64::NAN } else { sum_us / count / 1e3 }
     }
 
-    fn turn(&self) {
+    fn rotate_window(&self) {
         for (now, before) in [(&self.count, &self.count_before), (&self.sum_us, &self.sum_us_before)] {
             before[0].store(load(&before[1]), Ordering::Relaxed);
             before[1].store(load(now), Ordering::Relaxed);
@@ -66,14 +66,14 @@ fn load(atomic: &AtomicU64) -> u64 {
 }
 
 /// Rotates every client's window and removes idle clients that have no connection.
-pub(crate) fn turn_clients() {
-    CLIENTS.iter().for_each(|client| client.turn());
+pub(crate) fn rotate_client_windows() {
+    CLIENTS.iter().for_each(|client| client.rotate_window());
     // One reference is the map's; connections hold the others.
     CLIENTS.retain(|_, client| Arc::strong_count(client) > 1 || !client.is_idle());
 }
 
 /// Returns the mean produce latency in milliseconds of each client ID, sorted by ID.
-pub(crate) fn client_means_ms() -> Vec<(String, f64)> {
+pub(crate) fn client_mean_latencies_ms() -> Vec<(String, f64)> {
     let mut means: Vec<_> = CLIENTS.iter().map(|client| (client.key().clone(), client.mean_ms())).collect();
     means.sort_by(|a, b| a.0.cmp(&b.0));
     means
@@ -84,16 +84,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mean_is_of_the_window() {
+    fn mean_covers_only_the_window() {
         let client = ClientLatency::default();
         assert!(client.mean_ms().is_nan());
         client.record(Duration::from_millis(10));
-        client.turn();
+        client.rotate_window();
         client.record(Duration::from_millis(30));
         assert_eq!(client.mean_ms(), 20.0);
-        client.turn();
+        client.rotate_window();
         assert_eq!(client.mean_ms(), 30.0);
-        client.turn();
+        client.rotate_window();
         assert!(client.mean_ms().is_nan() && client.is_idle());
     }
 }

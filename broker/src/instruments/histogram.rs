@@ -24,7 +24,7 @@ impl Histogram {
     }
 
     pub(crate) fn record(&self, value: u64) {
-        self.buckets[bucket_of(value)].fetch_add(1, Ordering::Relaxed);
+        self.buckets[bucket_index(value)].fetch_add(1, Ordering::Relaxed);
         self.sum.fetch_add(value, Ordering::Relaxed);
     }
 
@@ -33,18 +33,18 @@ impl Histogram {
     }
 
     /// Returns the counts since startup.
-    pub(crate) fn counts(&self) -> Counts {
-        Counts { counts: std::array::from_fn(|i| load(&self.buckets[i])), sum: load(&self.sum) }
+    pub(crate) fn snapshot(&self) -> HistogramSnapshot {
+        HistogramSnapshot { counts: std::array::from_fn(|i| load(&self.buckets[i])), sum: load(&self.sum) }
     }
 
     /// Returns the counts since the second-to-last window rotation. The sum is not tracked and is 0.
-    pub(crate) fn recent(&self) -> Counts {
+    pub(crate) fn recent(&self) -> HistogramSnapshot {
         let recent = |i: usize| load(&self.buckets[i]).saturating_sub(load(&self.before[0][i]));
-        Counts { counts: std::array::from_fn(recent), sum: 0 }
+        HistogramSnapshot { counts: std::array::from_fn(recent), sum: 0 }
     }
 
     /// Rotates the window.
-    pub(crate) fn turn(&self) {
+    pub(crate) fn rotate_window(&self) {
         for (i, bucket) in self.buckets.iter().enumerate() {
             self.before[0][i].store(load(&self.before[1][i]), Ordering::Relaxed);
             self.before[1][i].store(load(bucket), Ordering::Relaxed);
@@ -56,28 +56,31 @@ fn load(atomic: &AtomicU64) -> u64 {
     atomic.load(Ordering::Relaxed)
 }
 
-fn bucket_of(value: u64) -> usize {
+fn bucket_index(value: u64) -> usize {
     let power = value.max(1).ilog2() as usize;
     let upper_half = if power == 0 { 0 } else { (value >> (power - 1)) & 1 };
     (2 * power + upper_half as usize).min(BUCKETS - 1)
 }
 
 /// The upper bound of bucket `index`.
-fn end_of(index: usize) -> f64 {
+fn bucket_upper_bound(index: usize) -> f64 {
     let power = 2f64.powi((index / 2) as i32);
     if index.is_multiple_of(2) { power * 1.5 } else { power * 2.0 }
 }
 
 /// A snapshot of a histogram.
-pub(crate) struct Counts {
+pub(crate) struct HistogramSnapshot {
     counts: [u64; BUCKETS],
     pub(crate) sum: u64,
 }
 
-impl Counts {
+impl HistogramSnapshot {
     /// Merges two snapshots.
-    pub(crate) fn plus(self, other: Counts) -> Counts {
-        Counts { counts: std::array::from_fn(|i| self.counts[i] + other.counts[i]), sum: self.sum + other.sum }
+    pub(crate) fn merge(self, other: HistogramSnapshot) -> HistogramSnapshot {
+        HistogramSnapshot {
+            counts: std::array::from_fn(|i| self.counts[i] + other.counts[i]),
+            sum: self.sum + other.sum,
+        }
     }
 
     pub(crate) fn total(&self) -> u64 {
@@ -89,23 +92,23 @@ impl Counts {
         self.counts[..(2 * power).min(BUCKETS)].iter().sum()
     }
 
-    /// Returns the `share` quantile, interpolated within its bucket, or NaN if the histogram is empty.
-    pub(crate) fn quantile(&self, share: f64) -> f64 {
+    /// Returns the `quantile` quantile, interpolated within its bucket, or NaN if the histogram is empty.
+    pub(crate) fn quantile(&self, quantile: f64) -> f64 {
         let total = self.total();
         if total == 0 {
             return f64::NAN;
         }
-        let rank = share * total as f64;
+        let rank = quantile * total as f64;
         let mut below = 0;
         for (index, count) in self.counts.iter().enumerate().filter(|(_, count)| **count > 0) {
             if (below + count) as f64 >= rank {
-                let start = if index == 0 { 0.0 } else { end_of(index - 1) };
+                let start = if index == 0 { 0.0 } else { bucket_upper_bound(index - 1) };
                 let within = ((rank - below as f64) / *count as f64).clamp(0.0, 1.0);
-                return start + (end_of(index) - start) * within;
+                return start + (bucket_upper_bound(index) - start) * within;
             }
             below += count;
         }
-        end_of(BUCKETS - 1)
+        bucket_upper_bound(BUCKETS - 1)
     }
 }
 
@@ -114,38 +117,41 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_has_the_bucket_that_holds_it() {
+    fn every_value_falls_within_its_bucket() {
         for value in (0..10_000).chain([1 << 20, 3 << 19, (1 << 27) + 1]) {
-            let bucket = bucket_of(value);
-            let start = if bucket == 0 { 0.0 } else { end_of(bucket - 1) };
-            assert!(value == 0 || (start <= value as f64 && (value as f64) < end_of(bucket)), "{value} in {bucket}");
+            let bucket = bucket_index(value);
+            let start = if bucket == 0 { 0.0 } else { bucket_upper_bound(bucket - 1) };
+            assert!(
+                value == 0 || (start <= value as f64 && (value as f64) < bucket_upper_bound(bucket)),
+                "{value} in {bucket}"
+            );
         }
-        assert_eq!(bucket_of(u64::MAX), BUCKETS - 1);
+        assert_eq!(bucket_index(u64::MAX), BUCKETS - 1);
     }
 
     #[test]
-    fn quantiles_are_near_what_was_recorded() {
+    fn quantiles_approximate_recorded_values() {
         let histogram = Histogram::new();
         (1..=1000).for_each(|value| histogram.record(value));
-        let counts = histogram.counts();
+        let counts = histogram.snapshot();
         assert_eq!((counts.total(), counts.sum, counts.below_power(9)), (1000, 500_500, 511));
-        for (share, value) in [(0.5, 500.0), (0.99, 990.0), (0.1, 100.0)] {
-            let found: f64 = counts.quantile(share);
-            assert!((found - value).abs() < value / 3.0, "{share}: {found}");
+        for (quantile, value) in [(0.5, 500.0), (0.99, 990.0), (0.1, 100.0)] {
+            let found: f64 = counts.quantile(quantile);
+            assert!((found - value).abs() < value / 3.0, "{quantile}: {found}");
         }
-        assert!(Histogram::new().counts().quantile(0.5).is_nan());
+        assert!(Histogram::new().snapshot().quantile(0.5).is_nan());
     }
 
     #[test]
-    fn a_window_forgets_after_two_turns() {
+    fn window_drops_values_after_two_rotations() {
         let histogram = Histogram::new();
         histogram.record(5);
-        histogram.turn();
+        histogram.rotate_window();
         assert_eq!(histogram.recent().total(), 1);
         histogram.record(7);
-        histogram.turn();
+        histogram.rotate_window();
         assert_eq!(histogram.recent().total(), 1, "the first is forgotten");
-        histogram.turn();
-        assert_eq!((histogram.recent().total(), histogram.counts().total()), (0, 2));
+        histogram.rotate_window();
+        assert_eq!((histogram.recent().total(), histogram.snapshot().total()), (0, 2));
     }
 }

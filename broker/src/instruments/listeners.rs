@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use dashmap::DashMap;
 
-use super::{Counter, Growth};
+use super::{Counter, RateWindow};
 
 /// Maximum number of distinct client software entries per listener, as in Kafka; the rest are counted as [`OTHERS`].
 const SOFTWARE_MAX: usize = 100;
@@ -20,14 +20,14 @@ pub(crate) type Software = (String, String);
 
 /// Authentication outcomes since startup. As in Kafka, TLS handshakes count as authentications.
 #[derive(Debug, Default)]
-pub(crate) struct LoginCounts {
+pub(crate) struct AuthnCounts {
     pub(crate) succeeded: Counter,
     pub(crate) failed: Counter,
     /// Successful authentications by clients too old to support re-authentication.
-    pub(crate) without_renewal: Counter,
+    pub(crate) succeeded_without_reauth: Counter,
     /// Successful re-authentications.
-    pub(crate) renewed: Counter,
-    pub(crate) not_renewed: Counter,
+    pub(crate) reauth_succeeded: Counter,
+    pub(crate) reauth_failed: Counter,
     /// Connections closed because their session expired.
     pub(crate) expired: Counter,
 }
@@ -41,18 +41,18 @@ pub(crate) struct ListenerTraffic {
     pub(crate) requests: Counter,
     pub(crate) incoming_bytes: Counter,
     pub(crate) outgoing_bytes: Counter,
-    pub(crate) logins: LoginCounts,
+    pub(crate) authn: AuthnCounts,
     /// Rate state for the metrics exporter.
-    pub(crate) growth: Growth<9>,
+    pub(crate) rate_window: RateWindow<9>,
     /// Open connections by client software.
     software: Mutex<BTreeMap<Software, u64>>,
 }
 
 impl ListenerTraffic {
     /// Returns the counters of the listener `name`. Each connection looks them up once and caches them.
-    pub(crate) fn of(name: &str) -> Arc<ListenerTraffic> {
-        if let Some(known) = LISTENERS.get(name) {
-            return Arc::clone(&known);
+    pub(crate) fn for_listener(name: &str) -> Arc<ListenerTraffic> {
+        if let Some(existing) = LISTENERS.get(name) {
+            return Arc::clone(&existing);
         }
         Arc::clone(&LISTENERS.entry(name.to_owned()).or_default())
     }
@@ -69,18 +69,18 @@ impl ListenerTraffic {
 
 /// Guard that counts a connection as open until dropped.
 #[derive(Debug)]
-pub(crate) struct Connected {
+pub(crate) struct OpenConnectionGuard {
     listener: Arc<ListenerTraffic>,
     /// The software entry under which this connection is counted.
     software: OnceLock<Software>,
 }
 
-impl Connected {
+impl OpenConnectionGuard {
     /// Counts a new connection on `listener`.
-    pub(crate) fn to(listener: &str) -> Connected {
-        let listener = ListenerTraffic::of(listener);
+    pub(crate) fn new(listener: &str) -> OpenConnectionGuard {
+        let listener = ListenerTraffic::for_listener(listener);
         listener.opened.add(1);
-        Connected { listener, software: OnceLock::new() }
+        OpenConnectionGuard { listener, software: OnceLock::new() }
     }
 
     pub(crate) fn listener(&self) -> &Arc<ListenerTraffic> {
@@ -88,11 +88,11 @@ impl Connected {
     }
 
     /// Records the client's software name and version. Only the first call has an effect.
-    pub(crate) fn comes_from(&self, name: &str, version: &str) {
-        let cut = |text: &str| text[..text.floor_char_boundary(NAME_MAX_BYTES)].to_owned();
+    pub(crate) fn set_software(&self, name: &str, version: &str) {
+        let truncate = |text: &str| text[..text.floor_char_boundary(NAME_MAX_BYTES)].to_owned();
         self.software.get_or_init(|| {
             let mut counts = self.listener.lock();
-            let mut software = (cut(name), cut(version));
+            let mut software = (truncate(name), truncate(version));
             if counts.len() >= SOFTWARE_MAX && !counts.contains_key(&software) {
                 software = (OTHERS.to_owned(), OTHERS.to_owned());
             }
@@ -102,7 +102,7 @@ impl Connected {
     }
 }
 
-impl Drop for Connected {
+impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.listener.closed.add(1);
         let Some(software) = self.software.get() else { return };
@@ -121,22 +121,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn software_is_counted_while_it_is_connected_and_within_bounds() {
+    fn client_software_counts_track_open_connections_and_are_bounded() {
         let connect = |version: usize| {
-            let connection = Connected::to("BOUNDED");
-            connection.comes_from("client", &version.to_string());
-            connection.comes_from("another", "says nothing new");
+            let connection = OpenConnectionGuard::new("BOUNDED");
+            connection.set_software("client", &version.to_string());
+            connection.set_software("another", "says nothing new");
             connection
         };
-        let counts = || ListenerTraffic::of("BOUNDED").software();
-        let of = |name: &str, version: &str| counts().get(&(name.to_owned(), version.to_owned())).copied();
+        let counts = || ListenerTraffic::for_listener("BOUNDED").software();
+        let count = |name: &str, version: &str| counts().get(&(name.to_owned(), version.to_owned())).copied();
         let twice = (connect(0), connect(0));
-        assert_eq!((of("client", "0"), counts().len()), (Some(2), 1));
+        assert_eq!((count("client", "0"), counts().len()), (Some(2), 1));
         let many: Vec<_> = (0..1000).map(connect).collect();
         assert_eq!(counts().len(), SOFTWARE_MAX + 1);
-        assert_eq!((of("client", "0"), of(OTHERS, OTHERS)), (Some(3), Some(900)));
+        assert_eq!((count("client", "0"), count(OTHERS, OTHERS)), (Some(3), Some(900)));
         drop((twice, many));
-        let traffic = ListenerTraffic::of("BOUNDED");
+        let traffic = ListenerTraffic::for_listener("BOUNDED");
         assert!(traffic.software().is_empty());
         assert_eq!((traffic.opened.get(), traffic.closed.get()), (1002, 1002));
     }

@@ -2,20 +2,20 @@
 
 mod api;
 mod clients;
-mod fading;
-mod growth;
+mod ewma;
 mod histogram;
 mod listeners;
+mod rate_window;
 mod replication;
 
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 pub(crate) use api::ApiStats;
-pub(crate) use clients::{ClientLatency, client_means_ms, turn_clients};
-pub(crate) use fading::FadingRate;
-pub(crate) use growth::{Grown, Growth};
-pub(crate) use histogram::{Counts, Histogram};
-pub(crate) use listeners::{Connected, ListenerTraffic, LoginCounts};
+pub(crate) use clients::{ClientLatency, client_mean_latencies_ms, rotate_client_windows};
+pub(crate) use ewma::EwmaRate;
+pub(crate) use histogram::{Histogram, HistogramSnapshot};
+pub(crate) use listeners::{AuthnCounts, ListenerTraffic, OpenConnectionGuard};
+pub(crate) use rate_window::{CounterDeltas, RateWindow};
 pub(crate) use replication::{FAILED_ISR_UPDATES, FetcherTraffic, REPAIRED_REPLICAS, REPLICATED_OUT_BYTES};
 
 /// A monotonically increasing counter.

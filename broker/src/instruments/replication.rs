@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::{Counter, Growth};
+use super::{Counter, RateWindow};
 
 /// Keyed by source broker ID.
 static FETCHERS: Mutex<BTreeMap<i32, Arc<FetcherTraffic>>> = Mutex::new(BTreeMap::new());
@@ -24,12 +24,12 @@ pub(crate) struct FetcherTraffic {
     /// Record batch bytes received.
     pub(crate) bytes: Counter,
     /// Request rate state for the metrics exporter.
-    pub(crate) growth: Growth<1>,
+    pub(crate) rate_window: RateWindow<1>,
 }
 
 impl FetcherTraffic {
     /// Returns the counters for broker `source`. Each fetcher looks them up once.
-    pub(crate) fn of(source: i32) -> Arc<FetcherTraffic> {
+    pub(crate) fn for_source(source: i32) -> Arc<FetcherTraffic> {
         Arc::clone(FETCHERS.lock().unwrap_or_else(PoisonError::into_inner).entry(source).or_default())
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Levels belong to named loggers and can be changed at runtime (KIP-412). Changes are not persisted.
 
-mod lines;
-mod rate;
+mod format;
+mod rate_limit;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -16,12 +16,12 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use lines::Lines;
+use format::LineFormatter;
 
 use crate::mutex::lock;
 
-pub(crate) use lines::MULTILINE;
-pub(crate) use rate::LEFT_OUT;
+pub(crate) use format::MULTILINE;
+pub(crate) use rate_limit::SUPPRESSED_LINES;
 
 /// The logger from which all others inherit their level.
 pub(crate) const ROOT: &str = "root";
@@ -54,7 +54,7 @@ const LEVELS: &[(&str, LevelFilter)] = &[
     ("TRACE", LevelFilter::TRACE),
 ];
 
-static IN_FORCE: OnceLock<Loggers> = OnceLock::new();
+static ACTIVE_LOGGERS: OnceLock<Loggers> = OnceLock::new();
 
 struct Loggers {
     handle: reload::Handle<Targets, Registry>,
@@ -65,7 +65,7 @@ struct Loggers {
 #[derive(Clone, Debug)]
 struct Levels {
     root: LevelFilter,
-    own: BTreeMap<&'static str, LevelFilter>,
+    explicit: BTreeMap<&'static str, LevelFilter>,
 }
 
 /// Initializes logging. `level` is error, warn, info, debug or trace, and `format` is text or json. Later calls have
@@ -75,18 +75,18 @@ pub(crate) fn init(level: &str, format: &str) {
     let levels = Levels::new(LevelFilter::from_str(level).unwrap_or(LevelFilter::INFO));
     let (filter, handle) = reload::Layer::new(levels.targets());
     let lines = tracing_subscriber::fmt::layer()
-        .event_format(Lines::new(format == "json"))
+        .event_format(LineFormatter::new(format == "json"))
         .with_writer(std::io::stderr)
         .with_ansi(false);
     // Fails only if a test has already installed a subscriber.
     if tracing_subscriber::registry().with(filter).with(lines).try_init().is_ok() {
-        let _ = IN_FORCE.set(Loggers { handle, levels: Mutex::new(levels) });
+        let _ = ACTIVE_LOGGERS.set(Loggers { handle, levels: Mutex::new(levels) });
     }
 }
 
 /// Returns every logger with its effective level.
 pub(crate) fn loggers() -> Vec<(&'static str, &'static str)> {
-    let Some(loggers) = IN_FORCE.get() else { return Vec::new() };
+    let Some(loggers) = ACTIVE_LOGGERS.get() else { return Vec::new() };
     let levels = lock(&loggers.levels);
     let names = std::iter::once(ROOT).chain(LOGGERS.iter().map(|(name, _)| *name));
     names.map(|name| (name, level_name(levels.effective(name)))).collect()
@@ -108,8 +108,8 @@ pub(crate) fn level_names() -> String {
 }
 
 /// Sets logger levels; `None` makes a logger inherit again. All changes take effect immediately and together.
-pub(crate) fn change(changes: &[(&'static str, Option<String>)]) {
-    let Some(loggers) = IN_FORCE.get() else { return };
+pub(crate) fn set_levels(changes: &[(&'static str, Option<String>)]) {
+    let Some(loggers) = ACTIVE_LOGGERS.get() else { return };
     let mut levels = lock(&loggers.levels);
     for (name, level) in changes {
         let level =
@@ -124,15 +124,15 @@ impl Levels {
     fn new(root: LevelFilter) -> Levels {
         // openraft logs every failed message to a member, ten times a second for as long as the member is down. The
         // quorum logs the important events itself.
-        Levels { root, own: BTreeMap::from([(OPENRAFT, LevelFilter::OFF)]) }
+        Levels { root, explicit: BTreeMap::from([(OPENRAFT, LevelFilter::OFF)]) }
     }
 
     fn set(&mut self, name: &'static str, level: Option<LevelFilter>) {
         match (name, level) {
             (ROOT, Some(level)) => self.root = level,
             (ROOT, None) => {}
-            (_, Some(level)) => drop(self.own.insert(name, level)),
-            (_, None) => drop(self.own.remove(name)),
+            (_, Some(level)) => drop(self.explicit.insert(name, level)),
+            (_, None) => drop(self.explicit.remove(name)),
         }
     }
 
@@ -140,19 +140,19 @@ impl Levels {
     fn effective(&self, name: &str) -> LevelFilter {
         let mut name = name;
         loop {
-            if let Some(level) = self.own.get(name) {
+            if let Some(level) = self.explicit.get(name) {
                 return *level;
             }
             match name.rsplit_once('.') {
-                Some((above, _)) => name = above,
+                Some((parent, _)) => name = parent,
                 None => return self.root,
             }
         }
     }
 
     fn targets(&self) -> Targets {
-        let own = LOGGERS.iter().filter_map(|(name, target)| Some((*target, *self.own.get(name)?)));
-        Targets::new().with_default(self.root).with_targets(own)
+        let explicit = LOGGERS.iter().filter_map(|(name, target)| Some((*target, *self.explicit.get(name)?)));
+        Targets::new().with_default(self.root).with_targets(explicit)
     }
 }
 

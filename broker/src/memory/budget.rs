@@ -55,8 +55,8 @@ impl BytePermit {
 
     /// Tries to grow the permit to `bytes` in total without waiting.
     pub(crate) fn try_grow_to(&mut self, bytes: usize) -> bool {
-        let have = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let Ok(more) = u32::try_from(bytes.div_ceil(UNIT_BYTES).saturating_sub(have)) else { return false };
+        let held_units = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let Ok(more) = u32::try_from(bytes.div_ceil(UNIT_BYTES).saturating_sub(held_units)) else { return false };
         match Arc::clone(&self.budget.free).try_acquire_many_owned(more) {
             Ok(permit) => {
                 match &mut self.held {
@@ -85,8 +85,8 @@ impl BytePermit {
     }
 
     /// Attaches the permit to `bytes`, so that it is released with their last reference.
-    pub(crate) fn keep_with(self, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Kept { bytes, _permit: self })
+    pub(crate) fn attach_to(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(ChargedBytes { bytes, _permit: self })
     }
 
     /// Waits until the permit covers `bytes` in total or holds the overdraft. Cancel-safe: the permit keeps what it
@@ -95,8 +95,8 @@ impl BytePermit {
         if self.overdraft.is_some() {
             return;
         }
-        let have = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let wanted = bytes.div_ceil(UNIT_BYTES).saturating_sub(have);
+        let held_units = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let wanted = bytes.div_ceil(UNIT_BYTES).saturating_sub(held_units);
         let more = u32::try_from(wanted).unwrap_or(u32::MAX);
         if more == 0 {
             return;
@@ -119,12 +119,12 @@ impl BytePermit {
     }
 }
 
-struct Kept {
+struct ChargedBytes {
     bytes: Bytes,
     _permit: BytePermit,
 }
 
-impl AsRef<[u8]> for Kept {
+impl AsRef<[u8]> for ChargedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -135,7 +135,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_permit_is_given_back() {
+    async fn permit_is_released_on_drop() {
         let budget = ByteBudget::new(1 << 20);
         let mut permit = BytePermit::empty(Arc::clone(&budget));
         permit.grow_to(100_000).await;
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_request_may_finish_when_the_budget_is_used_up() {
+    async fn overdraft_lets_one_request_finish_when_the_budget_is_exhausted() {
         let budget = ByteBudget::new(64 * 1024);
         let mut first = BytePermit::empty(Arc::clone(&budget));
         first.grow_to(64 * 1024).await;

@@ -3,8 +3,8 @@
 //! What happens when a budget is used up depends on what it holds:
 //! * Bytes in transit (requests, responses, decompressed batches) move to a spill file, so a client that is slow or asks for
 //!   much never makes another one wait.
-//! * Work (decoded requests and the responses being built) waits for its turn; `dispatch/admission.rs` cuts it into pages.
-//! * State (metadata, groups, transactions, producers, schemas) is refused; see `state.rs`.
+//! * Work (decoded requests and the responses being built) waits for a permit; `dispatch/admission.rs` splits it into pages.
+//! * State (metadata, groups, transactions, producers, schemas) is rejected; see `state.rs`.
 
 mod budget;
 mod resident;
@@ -26,7 +26,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
 pub(crate) use budget::{ByteBudget, BytePermit};
-use resident::Resident;
+use resident::ResidentMemory;
 pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
 pub(crate) use state::{StateAccount, StateBudget, StateKind};
@@ -72,7 +72,7 @@ pub(crate) struct Memory {
     response_spills: Semaphore,
     /// The last wait for the request budget timed out, so stalled connections hold it and waiting is pointless.
     is_request_budget_stuck: AtomicBool,
-    resident: Option<Resident>,
+    resident: Option<ResidentMemory>,
     sizes: BudgetSizes,
     spill_dir: PathBuf,
 }
@@ -89,7 +89,7 @@ impl Memory {
             request_spills: Semaphore::new(REQUEST_SPILL_THREADS),
             response_spills: Semaphore::new(RESPONSE_SPILL_THREADS),
             is_request_budget_stuck: AtomicBool::new(false),
-            resident: sizes.limit_bytes.map(Resident::new),
+            resident: sizes.limit_bytes.map(ResidentMemory::new),
             sizes,
             spill_dir: spill_dir.to_owned(),
         })
@@ -103,8 +103,8 @@ impl Memory {
     }
 
     /// Whether the process has room for work that can be neither paged nor spilled. Always true without a memory limit.
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_room(bytes))
+    pub(crate) fn has_capacity(&self, bytes: usize) -> bool {
+        self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_capacity(bytes))
     }
 
     /// Whether there is a configured or cgroup limit.
@@ -121,14 +121,14 @@ impl Memory {
 
     /// Whether `bytes` more would bring the process too near its limit, even if their own budget has room. The budgets add up
     /// to more than the limit, because they are seldom all in use.
-    pub(crate) fn is_tight(&self, bytes: usize) -> bool {
+    pub(crate) fn is_near_limit(&self, bytes: usize) -> bool {
         let Some((limit_bytes, resident)) = self.sizes.limit_bytes.zip(self.resident.as_ref()) else { return false };
         resident.will_allocate(bytes);
         let budgets = [&self.requests, &self.fetches, &self.responses, &self.pending, &self.work];
         let transient_bytes: usize = budgets.iter().map(|budget| budget.used_bytes()).sum();
         // State that was loaded from disk may exceed its budget. That must not force everything else through spill files.
         let state_bytes = self.state.total_bytes().min(self.sizes.state_bytes);
-        transient_bytes + state_bytes + bytes > limit_bytes / 8 * 5 || resident.is_tight(bytes)
+        transient_bytes + state_bytes + bytes > limit_bytes / 8 * 5 || resident.is_near_limit(bytes)
     }
 
     /// Makes a permit cover `bytes` in total, if that is possible without waiting.
@@ -137,7 +137,7 @@ impl Memory {
         let leaves_reserve = || budget.used_bytes() + more_bytes <= budget.capacity_bytes() / 4 * 3;
         if bytes <= SMALL_BYTES || more_bytes == 0 {
             self.will_allocate(more_bytes);
-        } else if self.is_tight(more_bytes) || !leaves_reserve() {
+        } else if self.is_near_limit(more_bytes) || !leaves_reserve() {
             return false;
         }
         permit.try_grow_to(bytes)
@@ -176,10 +176,10 @@ impl Memory {
     ///
     /// # Errors
     /// When there is room in neither.
-    pub(crate) fn hold(&self, mut chunks: Vec<Bytes>, heap_bytes: usize) -> io::Result<Vec<Bytes>> {
+    pub(crate) fn charge_or_spill(&self, mut chunks: Vec<Bytes>, heap_bytes: usize) -> io::Result<Vec<Bytes>> {
         if let Some(permit) = self.try_acquire(&self.responses, heap_bytes) {
             if let Some(last) = chunks.pop() {
-                chunks.push(permit.keep_with(last));
+                chunks.push(permit.attach_to(last));
             }
             return Ok(chunks);
         }
@@ -194,14 +194,14 @@ impl Memory {
         })
     }
 
-    /// [`Memory::hold`] for one buffer.
+    /// [`Memory::charge_or_spill`] for one buffer.
     ///
     /// # Errors
-    /// As [`Memory::hold`].
-    pub(crate) fn hold_buffer(&self, mut buffer: Vec<u8>) -> io::Result<Bytes> {
+    /// As [`Memory::charge_or_spill`].
+    pub(crate) fn charge_or_spill_buffer(&self, mut buffer: Vec<u8>) -> io::Result<Bytes> {
         buffer.shrink_to_fit();
         let heap_bytes = buffer.len();
-        Ok(self.hold(vec![buffer.into()], heap_bytes)?.pop().unwrap_or_default())
+        Ok(self.charge_or_spill(vec![buffer.into()], heap_bytes)?.pop().unwrap_or_default())
     }
 
     pub(crate) fn spill_dir(&self) -> &Path {
@@ -239,7 +239,7 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Polls a future outside the async workers if it `is_heavy`, that is if one poll may take milliseconds.
-pub(crate) async fn run_on<F: Future>(is_heavy: bool, future: F) -> F::Output {
+pub(crate) async fn run_blocking_if<F: Future>(is_heavy: bool, future: F) -> F::Output {
     let mut future = pin!(future);
     poll_fn(|context| match is_heavy {
         true => blocking(|| future.as_mut().poll(context)),
@@ -280,14 +280,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_responses_are_spilled_and_leave_room_for_small_ones() {
+    fn large_responses_are_spilled_and_leave_budget_for_small_ones() {
         let dir = tempfile::tempdir().unwrap();
         let memory = Memory::for_tests(1 << 20, dir.path());
-        let held: Vec<Bytes> = (0..4).map(|byte| memory.hold_buffer(vec![byte; 300 << 10]).unwrap()).collect();
+        let held: Vec<Bytes> =
+            (0..4).map(|byte| memory.charge_or_spill_buffer(vec![byte; 300 << 10]).unwrap()).collect();
         assert_eq!(memory.responses.used_bytes(), 600 << 10);
         assert!((0..).zip(&held).all(|(byte, bytes)| *bytes == vec![byte; 300 << 10]));
 
-        let small = memory.hold_buffer(vec![9; SMALL_BYTES]).unwrap();
+        let small = memory.charge_or_spill_buffer(vec![9; SMALL_BYTES]).unwrap();
         assert_eq!(memory.responses.used_bytes(), (600 << 10) + SMALL_BYTES);
         drop((held, small));
         assert_eq!(memory.responses.used_bytes(), 0);
@@ -297,6 +298,6 @@ mod tests {
     fn a_response_that_fits_neither_in_memory_nor_on_disk_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let memory = Memory::for_tests(1 << 20, &dir.path().join("missing"));
-        assert!(memory.hold_buffer(vec![0; 2 << 20]).is_err());
+        assert!(memory.charge_or_spill_buffer(vec![0; 2 << 20]).is_err());
     }
 }

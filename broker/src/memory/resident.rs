@@ -14,7 +14,7 @@ pub fn set_allocator_purge(purge: fn()) {
 }
 
 /// The resident anonymous memory of the process.
-pub(super) struct Resident {
+pub(super) struct ResidentMemory {
     limit_bytes: usize,
     /// Allocated since the last sample.
     churn_bytes: AtomicUsize,
@@ -23,10 +23,10 @@ pub(super) struct Resident {
     live_bytes: AtomicUsize,
 }
 
-impl Resident {
-    pub(super) fn new(limit_bytes: usize) -> Resident {
+impl ResidentMemory {
+    pub(super) fn new(limit_bytes: usize) -> ResidentMemory {
         let zero = || AtomicUsize::new(0);
-        Resident { limit_bytes, churn_bytes: zero(), sampled_bytes: zero(), live_bytes: zero() }
+        ResidentMemory { limit_bytes, churn_bytes: zero(), sampled_bytes: zero(), live_bytes: zero() }
     }
 
     /// Notes that `bytes` are about to be allocated. Takes a sample once per 32nd of the limit.
@@ -50,7 +50,7 @@ impl Resident {
     }
 
     /// Whether `bytes` more fit into the limit now, after a purge if necessary.
-    pub(super) fn has_room(&self, bytes: usize) -> bool {
+    pub(super) fn has_capacity(&self, bytes: usize) -> bool {
         let Some(purge) = PURGE.get() else { return true };
         let fits = || anonymous_bytes().unwrap_or(0) + bytes <= self.limit_bytes;
         fits() || {
@@ -60,7 +60,7 @@ impl Resident {
     }
 
     /// Whether `bytes` more would leave less than a quarter of the limit for work and for what is not accounted.
-    pub(super) fn is_tight(&self, bytes: usize) -> bool {
+    pub(super) fn is_near_limit(&self, bytes: usize) -> bool {
         self.sampled_bytes.load(Ordering::Relaxed) + bytes > self.limit_bytes / 4 * 3
     }
 }

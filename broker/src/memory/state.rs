@@ -85,11 +85,11 @@ impl StateBudget {
         }
     }
 
-    pub(crate) fn has_room_for_producer(&self) -> bool {
+    pub(crate) fn has_capacity_for_producer(&self) -> bool {
         self.headroom(StateKind::Producers).new_bytes >= PRODUCER_BYTES
     }
 
-    pub(crate) fn log_refusal(&self, kind: StateKind) {
+    pub(crate) fn log_rejection(&self, kind: StateKind) {
         let (kind_bytes, state_bytes, budget_bytes) = (self.used_bytes(kind), self.total_bytes(), self.limit_bytes);
         warn!(
             kind_bytes,
@@ -131,8 +131,8 @@ impl StateAccount {
         self.budget.headroom(self.kind)
     }
 
-    pub(crate) fn log_refusal(&self) {
-        self.budget.log_refusal(self.kind);
+    pub(crate) fn log_rejection(&self) {
+        self.budget.log_rejection(self.kind);
     }
 }
 
@@ -150,7 +150,7 @@ mod tests {
     const LIMIT_BYTES: usize = 1 << 40;
 
     #[test]
-    fn a_full_budget_leaves_room_for_existing_state_and_for_other_kinds() {
+    fn full_budget_keeps_headroom_for_existing_state_and_other_kinds() {
         let budget = StateBudget::new(LIMIT_BYTES);
         let groups = budget.account(StateKind::Groups);
         groups.set_bytes(LIMIT_BYTES / 8 * 7);

@@ -1,11 +1,11 @@
 //! Exports metrics pushed by clients (KIP-714) and the usage of the telemetry store.
 
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge};
 use super::text::Label::Text;
-use super::view::View;
+use super::text::MetricType::{Counter, Gauge};
+use super::view::ScrapeView;
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let telemetry = view.broker.telemetry();
     telemetry.expire(view.broker.clock().now().monotonic_ms);
     write_usage(view, out);
@@ -21,7 +21,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_usage(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_usage(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let telemetry = view.broker.telemetry();
     let usage = telemetry.usage();
     let name = "kafka_server_client_metrics_instance_count";

@@ -25,7 +25,7 @@ pub(super) static UNCLEAN_ELECTIONS: Counter = Counter::new();
 
 /// The events between two consecutive images.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Events {
+struct ElectionEvents {
     shrinks: u64,
     expands: u64,
     /// How long the partition was leaderless, for each election.
@@ -35,8 +35,8 @@ struct Events {
 
 /// Counts events until `stop` changes. Not needed on a single node.
 pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.followed();
-    let mut observer = Observer::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));
+    let mut images = cluster.applied_images();
+    let mut observer = ElectionObserver::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));
     loop {
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
@@ -53,32 +53,41 @@ pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Rece
     }
 }
 
-struct Observer {
+struct ElectionObserver {
     node_id: i32,
     image: Arc<Image>,
     /// Leaderless partitions and when each lost its leader.
-    headless: BTreeMap<(Uuid, i32), Instant>,
+    leaderless: BTreeMap<(Uuid, i32), Instant>,
 }
 
-impl Observer {
-    fn new(node_id: i32, image: Arc<Image>) -> Observer {
-        Observer { node_id, image, headless: BTreeMap::new() }
+impl ElectionObserver {
+    fn new(node_id: i32, image: Arc<Image>) -> ElectionObserver {
+        ElectionObserver { node_id, image, leaderless: BTreeMap::new() }
     }
 
-    /// `silences` is the time since each broker was last heard from. A partition counts as leaderless from the moment
+    /// `since_last_contact` is the time since each broker was last heard from. A partition counts as leaderless from the moment
     /// its leader became unresponsive, even though the image still named that leader.
-    fn compare(&mut self, image: Arc<Image>, now: Instant, silences: &BTreeMap<i32, Duration>) -> Events {
+    fn compare(
+        &mut self,
+        image: Arc<Image>,
+        now: Instant,
+        since_last_contact: &BTreeMap<i32, Duration>,
+    ) -> ElectionEvents {
         let before = std::mem::replace(&mut self.image, Arc::clone(&image));
-        let silent_since = |broker_id: i32| {
-            let is_gone = image.broker(broker_id).is_none_or(|broker| broker.fenced);
-            silences.get(&broker_id).filter(|_| is_gone).and_then(|silence| now.checked_sub(*silence)).unwrap_or(now)
+        let unresponsive_since = |broker_id: i32| {
+            let is_fenced = image.broker(broker_id).is_none_or(|broker| broker.fenced);
+            since_last_contact
+                .get(&broker_id)
+                .filter(|_| is_fenced)
+                .and_then(|elapsed| now.checked_sub(*elapsed))
+                .unwrap_or(now)
         };
-        let mut events = Events::default();
+        let mut events = ElectionEvents::default();
         for change in changes(&before, &image) {
             let (old, new) = match change {
                 Change::TopicChanged { old, new } => (old, new),
                 Change::TopicDeleted(topic) => {
-                    self.headless.retain(|(id, _), _| *id != topic.id);
+                    self.leaderless.retain(|(id, _), _| *id != topic.id);
                     continue;
                 }
                 _ => continue,
@@ -90,9 +99,9 @@ impl Observer {
                     continue;
                 }
                 let key = (topic_id, index);
-                let since = self.headless.remove(&key).unwrap_or_else(|| silent_since(old.leader));
+                let since = self.leaderless.remove(&key).unwrap_or_else(|| unresponsive_since(old.leader));
                 if new.leader == NO_LEADER {
-                    self.headless.insert(key, since);
+                    self.leaderless.insert(key, since);
                 } else {
                     events.elections.push(now.saturating_duration_since(since));
                     events.unclean += u64::from(new.is_recovering);
@@ -102,7 +111,7 @@ impl Observer {
         events
     }
 
-    fn compare_isrs(&self, old: &PartitionState, new: &PartitionState, events: &mut Events) {
+    fn compare_isrs(&self, old: &PartitionState, new: &PartitionState, events: &mut ElectionEvents) {
         let lacks = |isr: &[i32], other: &[i32]| other.iter().any(|id| !isr.contains(id));
         if new.leader == self.node_id {
             events.shrinks += u64::from(lacks(&new.isr, &old.isr));
@@ -117,7 +126,7 @@ mod tests {
 
     use super::*;
 
-    fn applied(image: &Arc<Image>, commands: &[Command]) -> Arc<Image> {
+    fn apply_commands(image: &Arc<Image>, commands: &[Command]) -> Arc<Image> {
         let mut next = Image::clone(image);
         for command in commands {
             next.apply(command);
@@ -139,41 +148,41 @@ mod tests {
     }
 
     /// An image with one partition, led by broker 1 and followed by broker 2.
-    fn begun() -> Arc<Image> {
+    fn initial_image() -> Arc<Image> {
         let topic =
             NewTopic { id: Uuid([7; 16]), name: "t".into(), assignments: vec![vec![1, 2]], configs: BTreeMap::new() };
-        applied(&Arc::default(), &[register(1), register(2), Command::CreateTopics(vec![topic])])
+        apply_commands(&Arc::default(), &[register(1), register(2), Command::CreateTopics(vec![topic])])
     }
 
-    fn run(image: &Image, broker_id: i32) -> BrokerIncarnation {
+    fn incarnation(image: &Image, broker_id: i32) -> BrokerIncarnation {
         BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch }
     }
 
     #[test]
-    fn a_leader_is_missed_from_when_the_old_one_fell_silent() {
-        let begun = begun();
-        let mut observer = Observer::new(2, Arc::clone(&begun));
+    fn election_time_starts_when_old_leader_became_unresponsive() {
+        let initial_image = initial_image();
+        let mut observer = ElectionObserver::new(2, Arc::clone(&initial_image));
         let (now, second) = (Instant::now() + Duration::from_secs(60), Duration::from_secs(1));
-        let fenced = applied(&begun, &[Command::FenceBroker(run(&begun, 1))]);
+        let fenced = apply_commands(&initial_image, &[Command::FenceBroker(incarnation(&initial_image, 1))]);
         let events = observer.compare(Arc::clone(&fenced), now, &BTreeMap::from([(1, second), (2, 5 * second)]));
-        assert_eq!(events, Events { shrinks: 1, expands: 0, elections: vec![second], unclean: 0 });
+        assert_eq!(events, ElectionEvents { shrinks: 1, expands: 0, elections: vec![second], unclean: 0 });
         // The last replica is fenced and returns four seconds later.
-        let none = applied(&fenced, &[Command::FenceBroker(run(&fenced, 2))]);
+        let none = apply_commands(&fenced, &[Command::FenceBroker(incarnation(&fenced, 2))]);
         let events = observer.compare(Arc::clone(&none), now, &BTreeMap::from([(2, second)]));
-        assert_eq!(events, Events::default());
-        let back = applied(&none, &[Command::UnfenceBroker(run(&none, 2))]);
+        assert_eq!(events, ElectionEvents::default());
+        let back = apply_commands(&none, &[Command::UnfenceBroker(incarnation(&none, 2))]);
         let events = observer.compare(back, now + 4 * second, &BTreeMap::new());
         assert_eq!((events.elections, events.unclean), (vec![5 * second], 0));
     }
 
     #[test]
-    fn only_the_leader_tells_of_the_isr() {
-        let begun = begun();
-        let fenced = applied(&begun, &[Command::FenceBroker(run(&begun, 2))]);
+    fn only_the_leader_counts_isr_changes() {
+        let initial_image = initial_image();
+        let fenced = apply_commands(&initial_image, &[Command::FenceBroker(incarnation(&initial_image, 2))]);
         for (node_id, shrinks) in [(1, 1), (2, 0)] {
-            let mut observer = Observer::new(node_id, Arc::clone(&begun));
+            let mut observer = ElectionObserver::new(node_id, Arc::clone(&initial_image));
             let events = observer.compare(Arc::clone(&fenced), Instant::now(), &BTreeMap::new());
-            assert_eq!(events, Events { shrinks, ..Events::default() });
+            assert_eq!(events, ElectionEvents { shrinks, ..ElectionEvents::default() });
         }
     }
 }

@@ -8,14 +8,14 @@ use state::group::{GroupRequest, GroupResponse, ListRequest, OffsetFetchGroup, O
 use tokio::time::timeout;
 
 use crate::broker::Broker;
-use crate::coordinator::Awaited;
+use crate::coordinator::CoordinatorResponseFuture;
 use crate::instruments::Counter;
 
 /// Timeout for collecting from all coordinators together.
-const PATIENCE: Duration = Duration::from_secs(2);
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Scrapes that omitted groups because a coordinator did not respond.
-pub(super) static UNANSWERED: Counter = Counter::new();
+pub(super) static INCOMPLETE_SCRAPES: Counter = Counter::new();
 
 /// The exported state of one group.
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub(super) struct GroupViews {
     /// The exported groups by ID, excluding those whose coordinator did not respond.
     pub(super) groups: BTreeMap<String, GroupView>,
     /// Groups omitted because of `ottla.metrics.groups.max`.
-    pub(super) left_out: usize,
+    pub(super) omitted: usize,
 }
 
 /// Aggregates over all groups.
@@ -59,38 +59,38 @@ impl GroupCounts {
 /// Queries every group coordinator.
 pub(super) async fn collect(broker: &Arc<Broker>) -> GroupViews {
     let mut views = GroupViews::default();
-    in_time(PATIENCE, collect_into(broker, &mut views)).await;
+    with_timeout(COLLECT_TIMEOUT, collect_into(broker, &mut views)).await;
     views
 }
 
 /// Runs `collecting` with a timeout. Data collected before the timeout is still exported.
-async fn in_time(patience: Duration, collecting: impl Future<Output = AllAnswered>) {
-    if !timeout(patience, collecting).await.unwrap_or(false) {
-        UNANSWERED.add(1);
+async fn with_timeout(limit: Duration, collecting: impl Future<Output = AllResponded>) {
+    if !timeout(limit, collecting).await.unwrap_or(false) {
+        INCOMPLETE_SCRAPES.add(1);
     }
 }
 
 /// Whether every coordinator responded.
-type AllAnswered = bool;
+type AllResponded = bool;
 
-async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllAnswered {
+async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllResponded {
     let Some((counts, mut ids)) = count(broker).await else { return false };
     views.counts = Some(counts);
     let limit = broker.config().metrics_groups_max;
     ids.sort_unstable();
-    views.left_out = ids.len().saturating_sub(limit);
+    views.omitted = ids.len().saturating_sub(limit);
     ids.truncate(limit);
     describe_into(broker, ids, views).await
 }
 
 /// Group IDs with their types.
-type Listed = Vec<(String, &'static str)>;
+type GroupListing = Vec<(String, &'static str)>;
 
 /// Returns the aggregates and the list of groups, or `None` if a coordinator is reloading.
-async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, Listed)> {
+async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
     let (mut counts, mut ids) = (GroupCounts::default(), Vec::new());
     for receiver in broker.groups().submit_to_all(|| GroupRequest::List(ListRequest::default())).await {
-        let Some(GroupResponse::List(groups)) = answer(Some(receiver)).await else { return None };
+        let Some(GroupResponse::List(groups)) = await_response(Some(receiver)).await else { return None };
         for group in groups {
             let is_consumer = group.group_type == CONSUMER;
             let states = if is_consumer { &mut counts.consumer_states } else { &mut counts.states };
@@ -99,8 +99,8 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, Listed)> {
         }
     }
     for receiver in broker.groups().submit_to_all(|| GroupRequest::Totals).await {
-        let Some(GroupResponse::Totals(held, totals)) = answer(Some(receiver)).await else { return None };
-        counts.offsets += held.offsets;
+        let Some(GroupResponse::Totals(stored, totals)) = await_response(Some(receiver)).await else { return None };
+        counts.offsets += stored.offsets;
         let totals = [
             totals.offset_commits,
             totals.offset_expirations,
@@ -114,28 +114,31 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, Listed)> {
 }
 
 /// Requests the members and committed offsets of each group.
-async fn describe_into(broker: &Arc<Broker>, ids: Listed, views: &mut GroupViews) -> AllAnswered {
+async fn describe_into(broker: &Arc<Broker>, ids: GroupListing, views: &mut GroupViews) -> AllResponded {
     let topics = Topics::new(broker.image());
-    let mut asked = Vec::with_capacity(ids.len());
+    let mut pending = Vec::with_capacity(ids.len());
     for (group_id, group_type) in ids {
-        let named = vec![group_id.clone()];
-        let describe =
-            if group_type == CONSUMER { GroupRequest::ConsumerDescribe(named) } else { GroupRequest::Describe(named) };
+        let group_ids = vec![group_id.clone()];
+        let describe = if group_type == CONSUMER {
+            GroupRequest::ConsumerDescribe(group_ids)
+        } else {
+            GroupRequest::Describe(group_ids)
+        };
         let describe = submit(broker, &group_id, describe).await;
         let groups =
             vec![OffsetFetchGroup { group_id: group_id.clone(), member_id: None, member_epoch: -1, topics: None }];
         let fetch =
             GroupRequest::OffsetFetch(OffsetFetchRequest { groups, require_stable: false, topics: topics.clone() });
-        asked.push((describe, submit(broker, &group_id, fetch).await, group_id));
+        pending.push((describe, submit(broker, &group_id, fetch).await, group_id));
     }
-    let mut all_answered = true;
-    for (describe, fetch, group_id) in asked {
-        match view(answer(describe).await, answer(fetch).await) {
+    let mut all_responded = true;
+    for (describe, fetch, group_id) in pending {
+        match view(await_response(describe).await, await_response(fetch).await) {
             Some(view) => drop(views.groups.insert(group_id, view)),
-            None => all_answered = false,
+            None => all_responded = false,
         }
     }
-    all_answered
+    all_responded
 }
 
 /// Returns `None` if a response is missing, so that an unknown group is not reported as empty.
@@ -148,8 +151,8 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
     let GroupResponse::OffsetFetch(groups) = fetched? else { return None };
     let mut view = GroupView { members, ..GroupView::default() };
     for topic in groups.into_iter().flat_map(|group| group.topics) {
-        let known = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
-        let offsets = known.map(|partition| (partition.partition_index, partition.committed_offset));
+        let committed = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
+        let offsets = committed.map(|partition| (partition.partition_index, partition.committed_offset));
         view.committed.entry(topic.name).or_default().extend(offsets);
     }
     Some(view)
@@ -158,15 +161,15 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
 /// The group type of consumer protocol groups.
 const CONSUMER: &str = "consumer";
 
-type Asked = Option<Awaited<GroupResponse>>;
+type SubmittedRequest = Option<CoordinatorResponseFuture<GroupResponse>>;
 
-async fn submit(broker: &Arc<Broker>, group_id: &str, request: GroupRequest) -> Asked {
+async fn submit(broker: &Arc<Broker>, group_id: &str, request: GroupRequest) -> SubmittedRequest {
     broker.groups().submit(group_id, request).await.ok()
 }
 
 /// Returns `None` if the coordinator is reloading.
-async fn answer(asked: Asked) -> Option<GroupResponse> {
-    asked?.await.ok()
+async fn await_response(pending: SubmittedRequest) -> Option<GroupResponse> {
+    pending?.await.ok()
 }
 
 #[cfg(test)]
@@ -174,16 +177,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_coordinator_that_does_not_answer_is_counted() {
-        in_time(PATIENCE, std::future::ready(true)).await;
-        assert_eq!(UNANSWERED.get(), 0);
-        in_time(PATIENCE, std::future::ready(false)).await;
-        in_time(Duration::from_millis(1), std::future::pending()).await;
-        assert_eq!(UNANSWERED.get(), 2);
+    async fn unresponsive_coordinator_counts_as_incomplete_scrape() {
+        with_timeout(COLLECT_TIMEOUT, std::future::ready(true)).await;
+        assert_eq!(INCOMPLETE_SCRAPES.get(), 0);
+        with_timeout(COLLECT_TIMEOUT, std::future::ready(false)).await;
+        with_timeout(Duration::from_millis(1), std::future::pending()).await;
+        assert_eq!(INCOMPLETE_SCRAPES.get(), 2);
     }
 
     #[test]
-    fn a_group_of_which_too_little_is_known_is_left_out() {
+    fn group_with_missing_response_is_omitted() {
         let (described, fetched) = (GroupResponse::Describe(Vec::new()), GroupResponse::OffsetFetch(Vec::new()));
         assert!(view(None, Some(fetched.clone())).is_none());
         assert!(view(Some(described.clone()), None).is_none());

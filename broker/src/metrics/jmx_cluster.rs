@@ -4,11 +4,11 @@ use state::cluster::NO_LEADER;
 
 use super::elections::{ELECTIONS, UNCLEAN_ELECTIONS};
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge, Summary, Untyped};
-use super::view::View;
+use super::text::MetricType::{Counter, Gauge, Summary, Untyped};
+use super::view::ScrapeView;
 use super::windows;
 use crate::health::Phase;
-use crate::partition::FLUSHES;
+use crate::partition::FLUSH_STATS;
 
 /// Writes the broker state, which is available before startup completes.
 pub(super) fn write_state(phase: Phase, out: &mut Exposition<'_>) {
@@ -16,20 +16,20 @@ pub(super) fn write_state(phase: Phase, out: &mut Exposition<'_>) {
     out.single("kafka_server_kafkaserver_brokerstate", Gauge, help, phase as u8);
 }
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     write_controller(view, out);
     write_idle(out);
     let name = "kafka_log_logflushstats_logflushrateandtimems";
     out.family(name, Summary, "Log flush time, in milliseconds.");
-    out.summary_ms(name, &[], &FLUSHES.latency);
+    out.summary_ms(name, &[], &FLUSH_STATS.latency);
     let failed = view.broker.partitions().log_dir().state().offline().is_some();
     let help = "1 if the disk has failed and logs reject writes.";
     out.single("kafka_log_logmanager_offlinelogdirectorycount", Gauge, help, u8::from(failed));
     write_sessions(view, out);
 }
 
-fn write_sessions(view: &View<'_>, out: &mut Exposition<'_>) {
-    let sessions = view.broker.sessions();
+fn write_sessions(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    let sessions = view.broker.fetch_sessions();
     let prefix = "kafka_server_fetchsessioncache";
     out.single(
         &format!("{prefix}_numincrementalfetchsessions"),
@@ -44,26 +44,30 @@ fn write_sessions(view: &View<'_>, out: &mut Exposition<'_>) {
     out.single(&format!("{prefix}_incrementalfetchsessionevictionspersec"), Untyped, help, evictions);
 }
 
-fn write_controller(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_controller(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let image = &view.image;
-    let of_cluster = |count: usize| if view.is_controller { count } else { 0 };
+    let if_controller = |count: usize| if view.is_controller { count } else { 0 };
     let partitions = || image.topics().flat_map(|topic| &topic.partitions);
     let unpreferred = || partitions().filter(|p| p.replicas.first() != Some(&p.leader)).count();
-    for (what, help, value) in [
-        ("activecontrollercount", "1 if this broker is the active controller.", of_cluster(1)),
+    for (suffix, help, value) in [
+        ("activecontrollercount", "1 if this broker is the active controller.", if_controller(1)),
         (
             "offlinepartitionscount",
             "Offline partitions: the controller reports those without a leader, and each leader those whose log \
              it cannot open.",
-            of_cluster(partitions().filter(|p| p.leader == NO_LEADER).count()) + view.damaged,
+            if_controller(partitions().filter(|p| p.leader == NO_LEADER).count()) + view.damaged,
         ),
-        ("preferredreplicaimbalancecount", "Partitions not led by their preferred leader.", of_cluster(unpreferred())),
-        ("globaltopiccount", "Topics in the cluster.", of_cluster(image.topic_count())),
-        ("globalpartitioncount", "Partitions in the cluster.", of_cluster(image.partition_count())),
-        ("activebrokercount", "Active brokers.", of_cluster(image.brokers().filter(|b| !b.fenced).count())),
-        ("fencedbrokercount", "Fenced brokers.", of_cluster(image.brokers().filter(|b| b.fenced).count())),
+        (
+            "preferredreplicaimbalancecount",
+            "Partitions not led by their preferred leader.",
+            if_controller(unpreferred()),
+        ),
+        ("globaltopiccount", "Topics in the cluster.", if_controller(image.topic_count())),
+        ("globalpartitioncount", "Partitions in the cluster.", if_controller(image.partition_count())),
+        ("activebrokercount", "Active brokers.", if_controller(image.brokers().filter(|b| !b.fenced).count())),
+        ("fencedbrokercount", "Fenced brokers.", if_controller(image.brokers().filter(|b| b.fenced).count())),
     ] {
-        out.single(&format!("kafka_controller_kafkacontroller_{what}"), Gauge, help, value);
+        out.single(&format!("kafka_controller_kafkacontroller_{suffix}"), Gauge, help, value);
     }
     let name = "kafka_controller_controllerstats_leaderelectionrateandtimems";
     out.family(name, Summary, "Leader elections by this controller, and the time without a leader, in milliseconds.");
@@ -75,7 +79,7 @@ fn write_controller(view: &View<'_>, out: &mut Exposition<'_>) {
 
 /// One worker pool handles both sockets and requests, so both of Kafka's idle ratios have the same value.
 fn write_idle(out: &mut Exposition<'_>) {
-    let [idle, minute] = windows::idle_shares();
+    let [idle, minute] = windows::idle_ratios();
     let name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate";
     out.single(
         name,
@@ -98,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_states_have_kafkas_numbers() {
+    fn broker_states_use_kafka_numbers() {
         for (phase, number) in [(Phase::Starting, 1), (Phase::Recovering, 2), (Phase::Running, 3), (Phase::Stopping, 6)]
         {
             let mut text = String::new();

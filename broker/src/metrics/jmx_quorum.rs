@@ -1,16 +1,16 @@
 //! Metadata quorum and metadata log metrics, named after Kafka's MBeans.
 
 use super::text::Exposition;
-use super::text::Kind::Gauge;
 use super::text::Label::Text;
-use super::view::View;
+use super::text::MetricType::Gauge;
+use super::view::ScrapeView;
 use crate::cluster::METADATA_ERRORS;
-use crate::instruments::Growth;
+use crate::instruments::RateWindow;
 
 /// Appended entries, committed entries and total commit latency in microseconds.
-static GROWTH: Growth<3> = Growth::new();
+static RATE_WINDOW: RateWindow<3> = RateWindow::new();
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.metrics());
     let is_leader = quorum.is_controller();
@@ -20,10 +20,10 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     // A Raft index refers to the last entry; Kafka's offsets refer to the next one.
     let next = |index: Option<u64>| index.map_or(0, |index| index + 1) as f64;
     let now_ms = view.broker.clock().now().monotonic_ms;
-    let grown = GROWTH.until(now_ms, [totals.appended_entries, totals.commits, totals.commit_us]);
-    let [_, commits, commit_us] = grown.by;
-    let (appended, fetched) = if is_leader { (grown.per_second(0), 0.0) } else { (0.0, grown.per_second(0)) };
-    let mut numbers = vec![
+    let deltas = RATE_WINDOW.sample(now_ms, [totals.appended_entries, totals.commits, totals.commit_us]);
+    let [_, commits, commit_us] = deltas.deltas;
+    let (appended, fetched) = if is_leader { (deltas.per_second(0), 0.0) } else { (0.0, deltas.per_second(0)) };
+    let mut gauges = vec![
         ("current_leader", "Node ID of the metadata quorum leader; -1 if unknown.", leader),
         (
             "current_vote",
@@ -50,8 +50,8 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     ];
     if let Some(election) = totals.election {
         let ms = election.as_secs_f64() * 1e3;
-        numbers.push(("election_latency_avg", "Quorum leader election latency, in milliseconds.", ms));
-        numbers.push(("election_latency_max", "Quorum leader election latency, in milliseconds.", ms));
+        gauges.push(("election_latency_avg", "Quorum leader election latency, in milliseconds.", ms));
+        gauges.push(("election_latency_max", "Quorum leader election latency, in milliseconds.", ms));
     }
     let state = match leader_id {
         Some(_) if is_leader => "leader",
@@ -63,26 +63,26 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
         ("kafka_server_raftmetrics", &["current_state"][..]),
         ("kafka_server_raft_metrics", &["current_state", "current_state_info"][..]),
     ] {
-        for what in states {
-            let name = format!("{prefix}_{what}");
+        for suffix in states {
+            let name = format!("{prefix}_{suffix}");
             out.family(&name, Gauge, "1 for this node's current state in the metadata quorum.");
             out.sample(&name, &[("current_state", Text(state))], 1);
         }
-        for (what, help, value) in &numbers {
-            out.single(&format!("{prefix}_{what}"), Gauge, help, value);
+        for (suffix, help, value) in &gauges {
+            out.single(&format!("{prefix}_{suffix}"), Gauge, help, value);
         }
     }
     write_applied(view, is_leader, out);
 }
 
 /// Writes this node's progress in applying the metadata log.
-fn write_applied(view: &View<'_>, is_leader: bool, out: &mut Exposition<'_>) {
+fn write_applied(view: &ScrapeView<'_>, is_leader: bool, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.metrics());
     // Committed entries are applied almost immediately, except on a node partitioned from the controller.
-    let lag_ms = if is_leader { 0 } else { view.broker.partitions().out_of_service_ms() };
-    let errors = METADATA_ERRORS.get() + view.broker.telemetry().not_in_force.get();
-    for (what, help, value) in [
+    let lag_ms = if is_leader { 0 } else { view.broker.partitions().lease_expired_ms() };
+    let errors = METADATA_ERRORS.get() + view.broker.telemetry().invalid_subscriptions.get();
+    for (suffix, help, value) in [
         (
             "lastappliedrecordoffset",
             "Offset of the last applied metadata log entry.",
@@ -100,6 +100,6 @@ fn write_applied(view: &View<'_>, is_leader: bool, out: &mut Exposition<'_>) {
         ),
         ("metadataerrorcount", "Errors while applying metadata.", errors as i64),
     ] {
-        out.single(&format!("kafka_controller_kafkacontroller_{what}"), Gauge, help, value);
+        out.single(&format!("kafka_controller_kafkacontroller_{suffix}"), Gauge, help, value);
     }
 }

@@ -1,21 +1,22 @@
 //! Replica, ISR and replication metrics, named after Kafka's MBeans.
 
 use super::elections::{ISR_EXPANDS, ISR_SHRINKS};
-use super::text::Kind::{Counter, Gauge, Untyped};
 use super::text::Label::{Number, Text};
+use super::text::MetricType::{Counter, Gauge, Untyped};
 use super::text::{Exposition, Label};
-use super::view::View;
+use super::view::ScrapeView;
 use crate::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
 /// Both spellings of the label; dashboards for Confluent's exporter use the second.
 const ALL_FETCHERS: [(&str, Label<'static>); 2] = [("clientId", Text("Replica")), ("clientid", Text("Replica"))];
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let node_id = view.broker.node_id();
-    let ours = view.image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node_id));
-    for (what, help, value) in [
-        ("leadercount", "Partitions that this broker leads.", view.led),
-        ("partitioncount", "Partitions with a replica on this broker.", ours.count()),
+    let local_replicas =
+        view.image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node_id));
+    for (metric, help, value) in [
+        ("leadercount", "Partitions that this broker leads.", view.leader_count),
+        ("partitioncount", "Partitions with a replica on this broker.", local_replicas.count()),
         ("underreplicatedpartitions", "Under-replicated partitions that this broker leads.", view.under_replicated),
         (
             "underminisrpartitioncount",
@@ -34,14 +35,14 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
         ),
         ("reassigningpartitions", "Partitions led by this broker that are being reassigned.", view.reassigning),
     ] {
-        out.single(&format!("kafka_server_replicamanager_{what}"), Gauge, help, value);
+        out.single(&format!("kafka_server_replicamanager_{metric}"), Gauge, help, value);
     }
-    for (what, help, count) in [
+    for (metric, help, count) in [
         ("isrshrinks", "ISR shrinks of partitions that this broker leads.", ISR_SHRINKS.get()),
         ("isrexpands", "ISR expansions of partitions that this broker leads.", ISR_EXPANDS.get()),
         ("failedisrupdates", "ISR updates that the controller rejected.", FAILED_ISR_UPDATES.get()),
     ] {
-        write_count(&format!("kafka_server_replicamanager_{what}"), help, count, out);
+        write_count(&format!("kafka_server_replicamanager_{metric}"), help, count, out);
     }
     write_fetchers(view, out);
 }
@@ -52,7 +53,7 @@ fn write_count(name: &str, help: &str, count: u64, out: &mut Exposition<'_>) {
 }
 
 /// There is one fetcher per source broker, so the fetcher number in Kafka's thread names is always 0.
-fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_fetchers(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
     let fetchers = FetcherTraffic::all();
     let fetched_bytes = fetchers.values().map(|fetcher| fetcher.bytes.get()).sum();
@@ -61,7 +62,7 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
     write_count(&format!("{name}out"), "Bytes replicated to other brokers.", REPLICATED_OUT_BYTES.get(), out);
 
     let fetchers: Vec<_> = fetchers.into_iter().filter(|(source, _)| view.sources.contains(source)).collect();
-    let rate = |fetcher: &FetcherTraffic| fetcher.growth.until(now_ms, [fetcher.requests.get()]).per_second(0);
+    let rate = |fetcher: &FetcherTraffic| fetcher.rate_window.sample(now_ms, [fetcher.requests.get()]).per_second(0);
     let rates = fetchers.iter().map(|(_, fetcher)| rate(fetcher));
     let name = "kafka_server_replicafetchermanager_maxlag";
     out.family(name, Gauge, "Maximum lag of the follower replicas on this broker, in records.");
@@ -76,7 +77,7 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
 
     let fetchers: Vec<_> =
         fetchers.iter().map(|(source, fetcher)| (client_id(*source), address(view, *source), fetcher)).collect();
-    for (what, help, count) in [
+    for (metric, help, count) in [
         (
             "requests",
             "Replica fetch requests completed by the source broker.",
@@ -85,7 +86,7 @@ fn write_fetchers(view: &View<'_>, out: &mut Exposition<'_>) {
         ("bytes", "Bytes of record batches fetched from the source broker.", |fetcher| fetcher.bytes.get()),
     ] {
         for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
-            let name = format!("kafka_server_fetcherstats_{what}{suffix}");
+            let name = format!("kafka_server_fetcherstats_{metric}{suffix}");
             out.family(&name, kind, help);
             for (client_id, broker, fetcher) in &fetchers {
                 out.sample(&name, &[("clientId", Text(client_id)), ("broker", Text(broker))], count(fetcher));
@@ -110,7 +111,7 @@ fn client_id(source: i32) -> String {
 }
 
 /// Returns the broker's first advertised listener address.
-fn address(view: &View<'_>, broker_id: i32) -> String {
+fn address(view: &ScrapeView<'_>, broker_id: i32) -> String {
     let listener = view.image.broker(broker_id).and_then(|broker| broker.listeners.first());
     listener.map(|listener| format!("{}:{}", listener.host, listener.port)).unwrap_or_default()
 }

@@ -1,15 +1,15 @@
 //! Per-API request metrics, named after Kafka's `RequestMetrics`.
 
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge, Summary, Untyped};
 use super::text::Label::{Number, Text};
-use super::view::View;
+use super::text::MetricType::{Counter, Gauge, Summary, Untyped};
+use super::view::ScrapeView;
 use crate::dispatch::ROUTES;
 use crate::instruments::{ApiStats, Histogram};
 
-type Times = fn(&ApiStats) -> &Histogram;
+type HistogramAccessor = fn(&ApiStats) -> &Histogram;
 
-const TIMES: &[(&str, &str, Times)] = &[
+const LATENCY_FAMILIES: &[(&str, &str, HistogramAccessor)] = &[
     ("totaltimems", "Total time from receiving a request to completing its response, in milliseconds.", |stats| {
         &stats.total
     }),
@@ -23,12 +23,12 @@ const TIMES: &[(&str, &str, Times)] = &[
 /// followers.
 fn apis() -> impl Iterator<Item = (&'static str, &'static ApiStats)> {
     ROUTES.iter().flat_map(|route| {
-        let again = (route.name == "Fetch").then_some("FetchConsumer");
-        std::iter::once(route.name).chain(again).map(|name| (name, &*route.stats))
+        let alias = (route.name == "Fetch").then_some("FetchConsumer");
+        std::iter::once(route.name).chain(alias).map(|name| (name, &*route.stats))
     })
 }
 
-pub(super) fn write(_: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(_: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
         let name = format!("kafka_network_requestmetrics_requests{suffix}");
         out.family(&name, kind, "Requests by API and version.");
@@ -52,20 +52,20 @@ pub(super) fn write(_: &View<'_>, out: &mut Exposition<'_>) {
             }
         }
     }
-    for (what, help, times) in TIMES {
-        let name = format!("kafka_network_requestmetrics_{what}");
+    for (metric, help, histogram) in LATENCY_FAMILIES {
+        let name = format!("kafka_network_requestmetrics_{metric}");
         out.family(&name, Summary, help);
         // Unused APIs have no latencies to report.
         for (api, stats) in apis().filter(|(_, stats)| stats.requests().any(|(_, count)| count > 0)) {
-            out.summary_ms(&name, &[("request", Text(api))], times(stats));
+            out.summary_ms(&name, &[("request", Text(api))], histogram(stats));
         }
     }
     let name = "kafka_server_delayedoperationpurgatory_purgatorysize";
     out.family(name, Gauge, "Delayed requests waiting in the purgatory.");
     for (api, stats) in apis().filter(|(api, _)| ["Produce", "Fetch"].contains(api)) {
-        out.sample(name, &[("delayedOperation", Text(api))], stats.waiting());
+        out.sample(name, &[("delayedOperation", Text(api))], stats.delayed());
     }
-    let waiting: i64 = ROUTES.iter().map(|route| route.stats.waiting()).sum();
+    let waiting: i64 = ROUTES.iter().map(|route| route.stats.delayed()).sum();
     out.single("kafka_network_requestchannel_responsequeuesize", Gauge, "Pending responses.", waiting);
     let help = "Requests read but not yet started; always 0, because requests wait in their sockets.";
     out.single("kafka_network_requestchannel_requestqueuesize", Gauge, help, 0);

@@ -6,42 +6,51 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use super::exporter::labels;
+use super::kafka_exporter::labels;
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge, Untyped};
 use super::text::Label::Text;
-use super::view::{PartitionView, View};
-use crate::instruments::FadingRate;
+use super::text::MetricType::{Counter, Gauge, Untyped};
+use super::view::{PartitionView, ScrapeView};
+use crate::instruments::EwmaRate;
 use crate::mutex::lock;
-use crate::partition::{ALL_TRAFFIC, Flow};
+use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 
-const FLOW_NAMES: &[(&str, Flow, &str)] = &[
-    ("messagesin", Flow::MessagesIn, "Records appended."),
-    ("bytesin", Flow::BytesIn, "Bytes of record batches appended."),
-    ("bytesout", Flow::BytesOut, "Bytes of record batches returned in fetch responses."),
-    ("bytesrejected", Flow::BytesRejected, "Bytes of record batches rejected."),
-    ("totalproducerequests", Flow::ProduceRequests, "Produce requests, counted once per partition."),
-    ("failedproducerequests", Flow::FailedProduceRequests, "Failed produce requests, counted once per partition."),
-    ("totalfetchrequests", Flow::FetchRequests, "Fetch requests, counted once per partition."),
-    ("failedfetchrequests", Flow::FailedFetchRequests, "Failed fetch requests, counted once per partition."),
+const FLOW_NAMES: &[(&str, TrafficMetric, &str)] = &[
+    ("messagesin", TrafficMetric::MessagesIn, "Records appended."),
+    ("bytesin", TrafficMetric::BytesIn, "Bytes of record batches appended."),
+    ("bytesout", TrafficMetric::BytesOut, "Bytes of record batches returned in fetch responses."),
+    ("bytesrejected", TrafficMetric::BytesRejected, "Bytes of record batches rejected."),
+    ("totalproducerequests", TrafficMetric::ProduceRequests, "Produce requests, counted once per partition."),
+    (
+        "failedproducerequests",
+        TrafficMetric::FailedProduceRequests,
+        "Failed produce requests, counted once per partition.",
+    ),
+    ("totalfetchrequests", TrafficMetric::FetchRequests, "Fetch requests, counted once per partition."),
+    ("failedfetchrequests", TrafficMetric::FailedFetchRequests, "Failed fetch requests, counted once per partition."),
     (
         "producemessageconversions",
-        Flow::ProduceConversions,
+        TrafficMetric::ProduceConversions,
         "Records up-converted from old message formats on produce.",
     ),
-    ("fetchmessageconversions", Flow::FetchConversions, "Records down-converted to old message formats on fetch."),
+    (
+        "fetchmessageconversions",
+        TrafficMetric::FetchConversions,
+        "Records down-converted to old message formats on fetch.",
+    ),
 ];
 
 /// The flows that also have a 15-minute rate, which kafbat UI displays.
-const FADING: [(&str, Flow); 2] = [("BytesInPerSec", Flow::BytesIn), ("BytesOutPerSec", Flow::BytesOut)];
-type Fading = [FadingRate; FADING.len()];
+const EWMA_FLOWS: [(&str, TrafficMetric); 2] =
+    [("BytesInPerSec", TrafficMetric::BytesIn), ("BytesOutPerSec", TrafficMetric::BytesOut)];
+type EwmaRates = [EwmaRate; EWMA_FLOWS.len()];
 /// EWMA state for the broker total and for each topic in the previous scrape.
-static RATES: Mutex<(Fading, BTreeMap<Arc<str>, Fading>)> =
-    Mutex::new(([FadingRate::new(); FADING.len()], BTreeMap::new()));
+static RATES: Mutex<(EwmaRates, BTreeMap<Arc<str>, EwmaRates>)> =
+    Mutex::new(([EwmaRate::new(); EWMA_FLOWS.len()], BTreeMap::new()));
 
 type Value = fn(&PartitionView) -> u64;
 
-const LOG: &[(&str, &str, Value)] = &[
+const LOG_FAMILIES: &[(&str, &str, Value)] = &[
     ("kafka_log_log_size", "Size of the partition's log segments, in bytes.", |p| p.size_bytes),
     ("kafka_log_log_logstartoffset", "Log start offset of the partition.", |p| p.start_offset.max(0) as u64),
     ("kafka_log_log_logendoffset", "Log end offset of the partition.", |p| p.end_offset.max(0) as u64),
@@ -59,10 +68,10 @@ const LOG: &[(&str, &str, Value)] = &[
     }),
 ];
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
-    for (what, flow, help) in FLOW_NAMES {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    for (metric, flow, help) in FLOW_NAMES {
         for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
-            let name = format!("kafka_server_brokertopicmetrics_{what}{suffix}");
+            let name = format!("kafka_server_brokertopicmetrics_{metric}{suffix}");
             out.family(&name, kind, help);
             out.sample(&name, &[], ALL_TRAFFIC.get(*flow));
             for topic in &view.topics {
@@ -71,7 +80,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
         }
     }
     write_rates(view, out);
-    for (name, help, value) in LOG {
+    for (name, help, value) in LOG_FAMILIES {
         out.family(name, Gauge, help);
         for partition in &view.partitions {
             out.sample(name, &labels(partition), value(partition));
@@ -79,33 +88,34 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_rates(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_rates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     const NAME: &str = "kafka_server_brokertopicmetrics_fifteenminuterate";
     let now_ms = view.broker.clock().now().monotonic_ms;
     // Release the lock before writing, so that a slow scraper does not block other scrapes.
     let (all, topics) = {
         let mut rates = lock(&RATES);
         let (all, before) = &mut *rates;
-        let all: [f64; FADING.len()] = std::array::from_fn(|i| all[i].until(now_ms, ALL_TRAFFIC.get(FADING[i].1)));
+        let all: [f64; EWMA_FLOWS.len()] =
+            std::array::from_fn(|i| all[i].update(now_ms, ALL_TRAFFIC.get(EWMA_FLOWS[i].1)));
         let mut now = BTreeMap::new();
-        let topics: Vec<[f64; FADING.len()]> = view
+        let topics: Vec<[f64; EWMA_FLOWS.len()]> = view
             .topics
             .iter()
             .map(|topic| {
-                let mut fading = before.get(&topic.name).copied().unwrap_or_default();
-                let told = std::array::from_fn(|i| fading[i].until(now_ms, topic.flow(FADING[i].1)));
-                now.insert(Arc::clone(&topic.name), fading);
-                told
+                let mut ewma = before.get(&topic.name).copied().unwrap_or_default();
+                let per_second = std::array::from_fn(|i| ewma[i].update(now_ms, topic.flow(EWMA_FLOWS[i].1)));
+                now.insert(Arc::clone(&topic.name), ewma);
+                per_second
             })
             .collect();
         *before = now;
         (all, topics)
     };
     out.family(NAME, Gauge, "Bytes per second, as a 15-minute exponentially weighted moving average.");
-    for (index, (what, _)) in FADING.iter().enumerate() {
-        out.sample(NAME, &[("name", Text(what))], all[index]);
+    for (index, (metric, _)) in EWMA_FLOWS.iter().enumerate() {
+        out.sample(NAME, &[("name", Text(metric))], all[index]);
         for (topic, rates) in view.topics.iter().zip(&topics) {
-            out.sample(NAME, &[("name", Text(what)), ("topic", Text(&topic.name))], rates[index]);
+            out.sample(NAME, &[("name", Text(metric)), ("topic", Text(&topic.name))], rates[index]);
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Counters are plain atomics kept next to the code they measure (`partition/traffic.rs`, `partition/flusher.rs`,
 //! `instruments/api.rs`, ...): one relaxed addition on the hot path, with no lock or allocation. A scrape reads them
-//! into a [`View`] and streams the text in chunks; each submodule writes one group of names. A scrape therefore needs
+//! into a [`ScrapeView`] and streams the text in chunks; each submodule writes one group of names. A scrape therefore needs
 //! memory for the view and a few chunks, regardless of the output size.
 //!
 //! Nothing is reported twice in a cluster: a partition is reported by its leader, a group by its coordinator, and
@@ -11,7 +11,6 @@
 
 mod client_telemetry;
 mod elections;
-mod exporter;
 mod groups;
 mod jmx_cluster;
 mod jmx_groups;
@@ -20,6 +19,7 @@ mod jmx_replicas;
 mod jmx_requests;
 mod jmx_sockets;
 mod jmx_topics;
+mod kafka_exporter;
 mod ottla;
 mod process;
 mod quotas;
@@ -38,22 +38,22 @@ use crate::health::Health;
 use groups::GroupViews;
 use text::Exposition;
 use transactions::TransactionView;
-use view::View;
+use view::ScrapeView;
 
 pub(crate) use elections::count_elections;
 pub(crate) use process::resident_bytes;
-pub(crate) use windows::keep_windows;
+pub(crate) use windows::rotate_windows;
 
 /// Selects the Prometheus text format explicitly, because OpenMetrics forbids names that one naming convention needs.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Chunks buffered between a scrape's writer and its reader.
-const CHUNKS: usize = 4;
+const BUFFERED_CHUNKS: usize = 4;
 /// Limits concurrent scrapes; further scrapes wait.
-static SCRAPES: Semaphore = Semaphore::const_new(2);
+static SCRAPE_PERMITS: Semaphore = Semaphore::const_new(2);
 
 /// The set of metric names to export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Set {
+pub(crate) enum MetricSet {
     /// The names of Kafka, kafka_exporter and Ottla.
     Kafka,
     /// Redpanda's names, where the semantics match.
@@ -61,16 +61,16 @@ pub(crate) enum Set {
 }
 
 /// Starts a scrape and returns its text in chunks. Dropping the receiver ends the scrape.
-pub(crate) async fn scrape(health: &Arc<Health>, set: Set) -> mpsc::Receiver<Bytes> {
-    let (sender, receiver) = mpsc::channel(CHUNKS);
-    let scraping = SCRAPES.acquire().await.expect("it is never closed");
+pub(crate) async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiver<Bytes> {
+    let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
+    let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
     let (groups, transactions) = match health.broker() {
         Some(broker) => tokio::join!(groups::collect(&broker), transactions::collect(&broker)),
         None => (GroupViews::default(), None),
     };
     let health = Arc::clone(health);
     tokio::task::spawn_blocking(move || {
-        let _scraping = scraping;
+        let _permit = permit;
         let mut out = Exposition::new(|chunk| sender.blocking_send(chunk).is_ok());
         write(&health, set, (&groups, transactions.as_ref()), &mut out);
         out.finish();
@@ -79,13 +79,13 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: Set) -> mpsc::Receiver<Byt
 }
 
 /// The data collected from the group and transaction coordinators.
-type Coordinated<'a> = (&'a GroupViews, Option<&'a TransactionView>);
+type CoordinatorViews<'a> = (&'a GroupViews, Option<&'a TransactionView>);
 
-fn write(health: &Health, set: Set, (groups, transactions): Coordinated<'_>, out: &mut Exposition<'_>) {
+fn write(health: &Health, set: MetricSet, (groups, transactions): CoordinatorViews<'_>, out: &mut Exposition<'_>) {
     let broker = health.broker();
-    let view = broker.as_deref().map(|broker| View::new(broker, groups));
+    let view = broker.as_deref().map(|broker| ScrapeView::new(broker, groups));
     match set {
-        Set::Kafka => {
+        MetricSet::Kafka => {
             process::write(out);
             jmx_cluster::write_state(health.phase(), out);
             let Some(view) = view else { return };
@@ -97,13 +97,13 @@ fn write(health: &Health, set: Set, (groups, transactions): Coordinated<'_>, out
             jmx_topics::write(&view, out);
             jmx_requests::write(&view, out);
             quotas::write(&view, out);
-            exporter::write(&view, out);
-            exporter::write_groups(&view, out);
+            kafka_exporter::write(&view, out);
+            kafka_exporter::write_groups(&view, out);
             transactions::write(transactions, out);
             ottla::write(&view, out);
             client_telemetry::write(&view, out);
         }
-        Set::Redpanda => {
+        MetricSet::Redpanda => {
             let Some(view) = view else { return };
             redpanda::write(&view, out);
         }

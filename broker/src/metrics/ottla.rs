@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge, Histogram};
 use super::text::Label::Text;
-use super::view::View;
-use super::{groups, text::Kind};
+use super::text::MetricType::{Counter, Gauge, Histogram};
+use super::view::ScrapeView;
+use super::{groups, text::MetricType};
 use crate::clock::wall_ms;
 use crate::dispatch::ROUTES;
-use crate::logging::LEFT_OUT;
-use crate::partition::{CLEANING, FLUSHES, SCRUBBING};
+use crate::logging::SUPPRESSED_LINES;
+use crate::partition::{CLEANER_STATS, FLUSH_STATS, SCRUB_STATS};
 use crate::server::TRAFFIC;
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family("ottla_build_info", Gauge, "Ottla version.");
     out.sample("ottla_build_info", &[("version", Text(env!("CARGO_PKG_VERSION")))], 1);
     let uptime = view.broker.clock().now().monotonic_ms as f64 / 1e3;
@@ -46,15 +46,15 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     let help = "1 if there are too many partitions or groups to export individually; raise ottla.metrics.partitions.max \
          or ottla.metrics.groups.max.";
     out.family("ottla_metrics_cut", Gauge, help);
-    out.sample("ottla_metrics_cut", &[("family", Text("partitions"))], u8::from(view.is_cut()));
-    out.sample("ottla_metrics_cut", &[("family", Text("groups"))], u8::from(view.groups.left_out > 0));
+    out.sample("ottla_metrics_cut", &[("family", Text("partitions"))], u8::from(view.is_truncated()));
+    out.sample("ottla_metrics_cut", &[("family", Text("groups"))], u8::from(view.groups.omitted > 0));
     let help = "Repeated log lines suppressed by rate limiting.";
-    out.single("ottla_log_lines_left_out_total", Counter, help, LEFT_OUT.get());
+    out.single("ottla_log_lines_left_out_total", Counter, help, SUPPRESSED_LINES.get());
     let help = "Scrapes that omitted some groups because a coordinator did not respond.";
-    out.single("ottla_metrics_groups_unanswered_total", Counter, help, groups::UNANSWERED.get());
+    out.single("ottla_metrics_groups_unanswered_total", Counter, help, groups::INCOMPLETE_SCRAPES.get());
 }
 
-fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_memory(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let config = view.broker.config();
     let limits = &config.limits;
     let help = "Memory limit from which the memory budgets are allocated, in bytes.";
@@ -62,7 +62,7 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
     out.family("ottla_memory_budget_bytes", Gauge, "Size of the memory budget, in bytes.");
     for (budget, bytes) in [
         ("requests", limits.request_bytes as u64),
-        ("answers", limits.answer_bytes as u64),
+        ("answers", limits.large_response_bytes as u64),
         ("responses", limits.shares.response_bytes as u64),
         ("pending", limits.shares.pending_bytes as u64),
         ("work", limits.shares.work_bytes as u64),
@@ -90,14 +90,14 @@ fn write_memory(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_connections(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_connections(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.single("ottla_connections", Gauge, "Open client connections.", view.broker.connections().count());
     let help = "Maximum number of client connections.";
     out.single("ottla_connections_max", Gauge, help, view.broker.config().max_connections);
     let accepted = TRAFFIC.accepted.get();
     out.single("ottla_connections_accepted_total", Counter, "Connections accepted.", accepted);
     let help = "Connections rejected by max.connections or max.connections.per.ip.";
-    out.single("ottla_connections_refused_total", Counter, help, TRAFFIC.refused.get());
+    out.single("ottla_connections_refused_total", Counter, help, TRAFFIC.rejected.get());
     let help = "Connections rejected by the connection rate quota of their IP address.";
     out.single("ottla_connections_throttled_total", Counter, help, TRAFFIC.throttled.get());
     let name = "ottla_connections_foreign_total";
@@ -105,39 +105,43 @@ fn write_connections(view: &View<'_>, out: &mut Exposition<'_>) {
     out.sample(name, &[("protocol", Text("tls"))], TRAFFIC.tls.get());
     out.sample(name, &[("protocol", Text("http"))], TRAFFIC.http.get());
     out.sample(name, &[("protocol", Text("plaintext"))], TRAFFIC.plaintext.get());
-    out.single("ottla_fetch_sessions", Gauge, "Incremental fetch sessions.", view.broker.sessions().count());
+    out.single("ottla_fetch_sessions", Gauge, "Incremental fetch sessions.", view.broker.fetch_sessions().count());
     let help = "Maximum number of incremental fetch sessions.";
     out.single("ottla_fetch_sessions_max", Gauge, help, view.broker.config().fetch_session_slots);
 }
 
-fn write_certificates(view: &View<'_>, out: &mut Exposition<'_>) {
-    let certificates = view.broker.logins().certificates();
+fn write_certificates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    let certificates = view.broker.authn().certificates();
     if certificates.is_empty() {
         return;
     }
     let (name, now) = ("ottla_certificate_expiry_seconds", wall_ms() / 1000);
     out.family(name, Gauge, "Time until the listener's certificate expires, in seconds; negative if it has expired.");
-    for of_listener in certificates {
-        let (tls, mut soonest) = (of_listener.tls(), BTreeMap::new());
+    for listener_certificate in certificates {
+        let (tls, mut soonest) = (listener_certificate.tls(), BTreeMap::new());
         // A listener may have both an RSA and an ECDSA certificate for the same subject.
         for certificate in tls.certificates() {
             let end = soonest.entry(&certificate.subject).or_insert(certificate.not_after);
             *end = certificate.not_after.min(*end);
         }
         for (subject, end) in soonest {
-            out.sample(name, &[("listener", Text(of_listener.listener())), ("subject", Text(subject))], end - now);
+            out.sample(
+                name,
+                &[("listener", Text(listener_certificate.listener())), ("subject", Text(subject))],
+                end - now,
+            );
         }
     }
 }
 
-fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_disk(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let partitions = view.broker.partitions();
     let dir = partitions.log_dir().path().display().to_string();
     let mut gauge = |name: &str, help: &str, value: u64| {
-        out.family(name, Kind::Gauge, help);
+        out.family(name, MetricType::Gauge, help);
         out.sample(name, &[("dir", Text(&dir))], value);
     };
-    if let Ok((free, total)) = partitions.volume() {
+    if let Ok((free, total)) = partitions.volume_space() {
         gauge("ottla_log_dir_total_bytes", "Size of the data volume, in bytes.", total);
         gauge("ottla_log_dir_free_bytes", "Space available to the broker on the data volume, in bytes.", free);
         gauge("ottla_log_dir_used_bytes", "Used space on the data volume, in bytes.", total.saturating_sub(free));
@@ -167,36 +171,41 @@ fn write_disk(view: &View<'_>, out: &mut Exposition<'_>) {
 fn write_flushes(out: &mut Exposition<'_>) {
     let name = "ottla_flush_seconds";
     out.family(name, Histogram, "Time to flush one partition's log, in seconds.");
-    out.histogram_seconds(name, &[], &FLUSHES.latency);
+    out.histogram_seconds(name, &[], &FLUSH_STATS.latency);
     let name = "ottla_flush_batch_partitions";
     out.family(name, Histogram, "Partitions flushed per flush round.");
-    out.histogram_numbers(name, &[], &FLUSHES.batch);
-    out.single("ottla_flush_failures_total", Counter, "Flushes that failed with a disk error.", FLUSHES.failures.get());
+    out.histogram_numbers(name, &[], &FLUSH_STATS.batch);
+    out.single(
+        "ottla_flush_failures_total",
+        Counter,
+        "Flushes that failed with a disk error.",
+        FLUSH_STATS.failures.get(),
+    );
 }
 
 fn write_cleaner(out: &mut Exposition<'_>) {
     for (name, help, value) in [
-        ("ottla_cleaner_passes_total", "Logs compacted.", CLEANING.passes.get()),
-        ("ottla_cleaner_failures_total", "Compactions that failed.", CLEANING.failures.get()),
-        ("ottla_cleaner_read_bytes_total", "Bytes before compaction.", CLEANING.before_bytes.get()),
-        ("ottla_cleaner_written_bytes_total", "Bytes after compaction.", CLEANING.after_bytes.get()),
+        ("ottla_cleaner_passes_total", "Logs compacted.", CLEANER_STATS.passes.get()),
+        ("ottla_cleaner_failures_total", "Compactions that failed.", CLEANER_STATS.failures.get()),
+        ("ottla_cleaner_read_bytes_total", "Bytes before compaction.", CLEANER_STATS.before_bytes.get()),
+        ("ottla_cleaner_written_bytes_total", "Bytes after compaction.", CLEANER_STATS.after_bytes.get()),
     ] {
         out.single(name, Counter, help, value);
     }
-    let seconds = CLEANING.busy_ms.get() as f64 / 1e3;
+    let seconds = CLEANER_STATS.busy_ms.get() as f64 / 1e3;
     out.single("ottla_cleaner_seconds_total", Counter, "Time spent on compaction, including pauses.", seconds);
 }
 
-fn write_scrubber(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_scrubber(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for (name, help, value) in [
-        ("ottla_scrub_bytes_total", "Bytes of segments that the scrubber has verified.", SCRUBBING.bytes.get()),
-        ("ottla_scrub_passes_total", "Completed scrubber passes over all logs.", SCRUBBING.passes.get()),
-        ("ottla_scrub_corruptions_total", "Corrupt ranges found in segments.", SCRUBBING.corruptions.get()),
+        ("ottla_scrub_bytes_total", "Bytes of segments that the scrubber has verified.", SCRUB_STATS.bytes.get()),
+        ("ottla_scrub_passes_total", "Completed scrubber passes over all logs.", SCRUB_STATS.passes.get()),
+        ("ottla_scrub_corruptions_total", "Corrupt ranges found in segments.", SCRUB_STATS.corruptions.get()),
     ] {
         out.single(name, Counter, help, value);
     }
     let help = "Time of the last completed scrubber pass, in seconds since the Unix epoch; 0 before the first pass.";
-    let completed = SCRUBBING.completed_ms.load(Ordering::Relaxed) / 1_000;
+    let completed = SCRUB_STATS.completed_ms.load(Ordering::Relaxed) / 1_000;
     out.single("ottla_scrub_last_pass_timestamp_seconds", Gauge, help, completed);
     let corrupt = view.broker.partitions().corrupt_count() as u64;
     out.single("ottla_partitions_corrupt", Gauge, "Partitions with unrepaired corrupt records.", corrupt);

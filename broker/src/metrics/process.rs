@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge};
+use super::text::MetricType::{Counter, Gauge};
 
 /// The unit in which Linux reports CPU time to every program (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -33,14 +33,14 @@ pub(super) fn write(out: &mut Exposition<'_>) {
         // Exclude the descriptor used to list the directory.
         out.single("process_open_fds", Gauge, "Open file descriptors.", entries.count().saturating_sub(1));
     }
-    if let Some(limit) = value_of("/proc/self/limits", "Max open files") {
+    if let Some(limit) = read_proc_value("/proc/self/limits", "Max open files") {
         out.single("process_max_fds", Gauge, "Maximum number of open file descriptors.", limit);
     }
     for (name, key) in [
         ("kafka_server_kafkaserver_linux_disk_read_bytes", "read_bytes:"),
         ("kafka_server_kafkaserver_linux_disk_write_bytes", "write_bytes:"),
     ] {
-        if let Some(bytes) = value_of("/proc/self/io", key) {
+        if let Some(bytes) = read_proc_value("/proc/self/io", key) {
             out.single(name, Gauge, "Bytes that this process read from or wrote to disk.", bytes);
         }
     }
@@ -48,18 +48,18 @@ pub(super) fn write(out: &mut Exposition<'_>) {
 
 /// Returns the resident set size.
 pub(crate) fn resident_bytes() -> Option<u64> {
-    Some(value_of("/proc/self/status", "VmRSS:")? * 1024)
+    Some(read_proc_value("/proc/self/status", "VmRSS:")? * 1024)
 }
 
 /// Returns the number that follows `key` at the start of a line.
-fn value_of(path: &str, key: &str) -> Option<u64> {
+fn read_proc_value(path: &str, key: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;
     line.split_whitespace().next()?.parse().ok()
 }
 
 fn boot_seconds() -> f64 {
-    value_of("/proc/stat", "btime").unwrap_or_default() as f64
+    read_proc_value("/proc/stat", "btime").unwrap_or_default() as f64
 }
 
 fn number(text: &str) -> f64 {

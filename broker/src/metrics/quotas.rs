@@ -1,10 +1,10 @@
 //! Client quota usage, named after Kafka's MBeans.
 
 use super::text::Exposition;
-use super::text::Kind::Gauge;
 use super::text::Label::{self, Text};
-use super::view::View;
-use crate::quota::{RESOURCES, Resource, Usage};
+use super::text::MetricType::Gauge;
+use super::view::ScrapeView;
+use crate::quota::{QUOTA_TYPES, QuotaType, Usage};
 
 /// A metric's name suffix, help text and value accessor.
 type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);
@@ -12,21 +12,21 @@ type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);
 const THROTTLE_TIME: Family =
     ("throttle_time", "Mean throttle time, in milliseconds.", |usage| Some(usage.mean_delay_ms));
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
-    for resource in RESOURCES {
+    for resource in QUOTA_TYPES {
         let mut usage = view.broker.quotas().usage(resource, now_ms);
-        usage.sort_by(|a, b| a.sharers.cmp(&b.sharers));
+        usage.sort_by(|a, b| a.quota_key.cmp(&b.quota_key));
         // Reuse the limit for groups: like a group, each entry is a client named by an operator.
         usage.truncate(view.broker.config().metrics_groups_max);
         let (kind, families) = families(resource);
-        for (what, help, value) in families.iter().chain([&THROTTLE_TIME]) {
-            let name = format!("kafka_server_{kind}_{what}");
+        for (suffix, help, value) in families.iter().chain([&THROTTLE_TIME]) {
+            let name = format!("kafka_server_{kind}_{suffix}");
             out.family(&name, Gauge, help);
             for usage in &usage {
                 let labels: [(&str, Label<'_>); 2] = [
-                    ("user", Text(usage.sharers.user.as_deref().unwrap_or_default())),
-                    ("client_id", Text(usage.sharers.client_id.as_deref().unwrap_or_default())),
+                    ("user", Text(usage.quota_key.user.as_deref().unwrap_or_default())),
+                    ("client_id", Text(usage.quota_key.client_id.as_deref().unwrap_or_default())),
                 ];
                 if let Some(value) = value(usage) {
                     out.sample(&name, &labels, value);
@@ -36,17 +36,17 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn families(resource: Resource) -> (&'static str, &'static [Family]) {
+fn families(resource: QuotaType) -> (&'static str, &'static [Family]) {
     const BYTE_RATE: &[Family] =
         &[("byte_rate", "Byte rate of clients that have a quota, per second.", |usage| Some(usage.rate))];
     match resource {
-        Resource::Produce => ("produce", BYTE_RATE),
-        Resource::Fetch => ("fetch", BYTE_RATE),
-        Resource::Request => (
+        QuotaType::Produce => ("produce", BYTE_RATE),
+        QuotaType::Fetch => ("fetch", BYTE_RATE),
+        QuotaType::Request => (
             "request",
             &[("request_time", "Percentage of one CPU used by clients that have a quota.", |usage| Some(usage.rate))],
         ),
-        Resource::ControllerMutation => (
+        QuotaType::ControllerMutation => (
             "controllermutation",
             &[
                 ("mutation_rate", "Partitions created and deleted per second.", |usage| Some(usage.rate)),

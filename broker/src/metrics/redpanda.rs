@@ -1,13 +1,13 @@
 //! Metrics under the names of Redpanda's public metrics, where the semantics match.
 
-use super::exporter::{Consumed, consumed};
+use super::kafka_exporter::{GroupPosition, positions};
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge, Histogram};
 use super::text::Label::{Number, Text};
-use super::view::{PartitionView, View};
+use super::text::MetricType::{Counter, Gauge, Histogram};
+use super::view::{PartitionView, ScrapeView};
 use super::{process, windows};
 use crate::dispatch::ROUTES;
-use crate::partition::{ALL_TRAFFIC, Flow};
+use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 
 const NAMESPACE: (&str, super::text::Label<'static>) = ("redpanda_namespace", Text("kafka"));
 
@@ -17,7 +17,7 @@ const SHARD: (&str, super::text::Label<'static>) = ("shard", Number(0));
 
 type Value = fn(&PartitionView) -> i64;
 
-pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let uptime = view.broker.clock().now().monotonic_ms as f64 / 1e3;
     out.single("redpanda_application_uptime_seconds_total", Gauge, "Broker uptime, in seconds.", uptime);
     if view.is_controller {
@@ -39,7 +39,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
     out.family("redpanda_rpc_active_connections", Gauge, "Open client connections.");
     out.sample("redpanda_rpc_active_connections", &[SERVER], connections);
     write_machine(view, out);
-    if let Ok((free, total)) = view.broker.partitions().volume() {
+    if let Ok((free, total)) = view.broker.partitions().volume_space() {
         out.single("redpanda_storage_disk_total_bytes", Gauge, "Size of the data volume, in bytes.", total);
         out.single("redpanda_storage_disk_free_bytes", Gauge, "Free space on the data volume, in bytes.", free);
         let (_, is_low) = view.broker.partitions().disk_reserve();
@@ -49,7 +49,7 @@ pub(super) fn write(view: &View<'_>, out: &mut Exposition<'_>) {
 }
 
 /// Writes memory and CPU usage, as reported by Linux and the runtime.
-fn write_machine(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_machine(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     if let Some(resident) = process::resident_bytes() {
         let free = view.broker.config().limits.memory_bytes.saturating_sub(resident);
         for (name, help, value) in [
@@ -72,7 +72,7 @@ fn write_machine(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_partitions(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_partitions(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let values: [(&str, &str, Value); 2] = [
         ("redpanda_kafka_max_offset", "Log end offset of the partition.", |p| p.end_offset),
         ("redpanda_kafka_under_replicated_replicas", "Replicas that are not in the ISR.", |p| {
@@ -89,7 +89,11 @@ fn write_partitions(view: &View<'_>, out: &mut Exposition<'_>) {
     }
     out.family("redpanda_kafka_partitions", Gauge, "The topic's partitions that this broker leads.");
     for topic in &view.topics {
-        out.sample("redpanda_kafka_partitions", &[NAMESPACE, ("redpanda_topic", Text(&topic.name))], topic.led);
+        out.sample(
+            "redpanda_kafka_partitions",
+            &[NAMESPACE, ("redpanda_topic", Text(&topic.name))],
+            topic.leader_count,
+        );
     }
     out.family("redpanda_kafka_replicas", Gauge, "Replication factor of the topic.");
     for topic in &view.topics {
@@ -97,10 +101,10 @@ fn write_partitions(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_requests(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_requests(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let name = "redpanda_kafka_request_bytes_total";
     out.family(name, Counter, "Bytes of record batches produced and consumed.");
-    for (request, flow) in [("produce", Flow::BytesIn), ("consume", Flow::BytesOut)] {
+    for (request, flow) in [("produce", TrafficMetric::BytesIn), ("consume", TrafficMetric::BytesOut)] {
         if view.topics.is_empty() {
             out.sample(name, &[NAMESPACE, ("redpanda_request", Text(request))], ALL_TRAFFIC.get(flow));
         }
@@ -113,7 +117,7 @@ fn write_requests(view: &View<'_>, out: &mut Exposition<'_>) {
     out.family(name, Counter, "Records produced.");
     for topic in &view.topics {
         let labels = [NAMESPACE, ("redpanda_topic", Text(&topic.name))];
-        out.sample(name, &labels, topic.flow(Flow::MessagesIn));
+        out.sample(name, &labels, topic.flow(TrafficMetric::MessagesIn));
     }
     let name = "redpanda_kafka_request_latency_seconds";
     out.family(name, Histogram, "Request latency, in seconds.");
@@ -124,7 +128,7 @@ fn write_requests(view: &View<'_>, out: &mut Exposition<'_>) {
     }
     let name = "redpanda_rpc_request_latency_seconds";
     out.family(name, Histogram, "Request latency across all APIs, in seconds.");
-    out.histogram_seconds_of_all(name, &[SERVER], ROUTES.iter().map(|route| &route.stats.total));
+    out.merged_histogram_seconds(name, &[SERVER], ROUTES.iter().map(|route| &route.stats.total));
     let name = "redpanda_kafka_handler_latency_seconds";
     out.family(name, Histogram, "Request latency by API, in seconds.");
     for route in ROUTES.iter().filter(|route| route.stats.requests().any(|(_, count)| count > 0)) {
@@ -133,24 +137,25 @@ fn write_requests(view: &View<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
+fn write_groups(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let groups = &view.groups.groups;
     let limit = view.broker.config().metrics_partitions_max;
     let name = "redpanda_kafka_consumer_group_committed_offset";
     out.family(name, Gauge, "Committed offset of the consumer group.");
-    let of_all = groups.iter().flat_map(|(id, group)| consumed(view, id, group));
-    for one in of_all.filter(|one| one.committed >= 0).take(limit) {
+    let all_positions = groups.iter().flat_map(|(id, group)| positions(view, id, group));
+    for position in all_positions.filter(|position| position.committed >= 0).take(limit) {
         let labels = [
-            ("redpanda_group", Text(one.group)),
-            ("redpanda_topic", Text(&one.topic.name)),
-            ("redpanda_partition", Number(one.index.into())),
+            ("redpanda_group", Text(position.group)),
+            ("redpanda_topic", Text(&position.topic.name)),
+            ("redpanda_partition", Number(position.index.into())),
         ];
-        out.sample(name, &labels, one.committed);
+        out.sample(name, &labels, position.committed);
     }
     // Keep two numbers per group instead of one per consumed partition.
-    let behind: Vec<(i64, i64)> = groups.iter().map(|(id, group)| most_and_sum(consumed(view, id, group))).collect();
-    let mut family = |what: &str, help: &str, values: &mut dyn Iterator<Item = i64>| {
-        let name = format!("redpanda_kafka_consumer_group_{what}");
+    let lags: Vec<(i64, i64)> =
+        groups.iter().map(|(id, group)| max_and_total_lag(positions(view, id, group))).collect();
+    let mut family = |suffix: &str, help: &str, values: &mut dyn Iterator<Item = i64>| {
+        let name = format!("redpanda_kafka_consumer_group_{suffix}");
         out.family(&name, Gauge, help);
         for (id, value) in groups.keys().zip(values) {
             out.sample(&name, &[("redpanda_group", Text(id))], value);
@@ -159,16 +164,12 @@ fn write_groups(view: &View<'_>, out: &mut Exposition<'_>) {
     let (members, topics) = (groups.values().map(|g| g.members), groups.values().map(|g| g.committed.len()));
     family("consumers", "Members of the consumer group.", &mut members.map(|count| count as i64));
     family("topics", "Topics for which the group has committed offsets.", &mut topics.map(|count| count as i64));
-    family(
-        "lag_max",
-        "Maximum lag of the group on any partition, in records.",
-        &mut behind.iter().map(|(most, _)| *most),
-    );
-    family("lag_sum", "Total lag of the group, in records.", &mut behind.iter().map(|(_, sum)| *sum));
+    family("lag_max", "Maximum lag of the group on any partition, in records.", &mut lags.iter().map(|(max, _)| *max));
+    family("lag_sum", "Total lag of the group, in records.", &mut lags.iter().map(|(_, sum)| *sum));
 }
 
 /// Returns a group's maximum and total lag. Partitions without a committed offset count as 0.
-fn most_and_sum<'a>(consumed: impl Iterator<Item = Consumed<'a>>) -> (i64, i64) {
-    let lags = consumed.filter_map(|one| one.lag).map(|lag| lag.max(0));
-    lags.fold((0, 0), |(most, sum), lag| (most.max(lag), sum + lag))
+fn max_and_total_lag<'a>(consumed: impl Iterator<Item = GroupPosition<'a>>) -> (i64, i64) {
+    let lags = consumed.filter_map(|position| position.lag).map(|lag| lag.max(0));
+    lags.fold((0, 0), |(max, sum), lag| (max.max(lag), sum + lag))
 }

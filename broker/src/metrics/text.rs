@@ -4,7 +4,7 @@ use std::fmt::{Display, Write};
 
 use bytes::Bytes;
 
-use crate::instruments::{Counts, Histogram};
+use crate::instruments::{Histogram, HistogramSnapshot};
 
 /// A chunk is sent once it reaches this size.
 const CHUNK_BYTES: usize = 16 * 1024;
@@ -20,7 +20,7 @@ const QUANTILES: [(&str, f64); 6] =
 
 /// The metric type in a family's `TYPE` line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MetricType {
     Counter,
     Gauge,
     Summary,
@@ -43,23 +43,23 @@ pub(super) struct Exposition<'a> {
     text: String,
     send: Box<dyn FnMut(Bytes) -> bool + 'a>,
     /// False once the reader has disconnected.
-    is_read: bool,
+    is_connected: bool,
 }
 
 impl<'a> Exposition<'a> {
     /// `send` receives each chunk and returns false to stop the output.
     pub(super) fn new(send: impl FnMut(Bytes) -> bool + 'a) -> Exposition<'a> {
-        Exposition { text: String::with_capacity(CHUNK_BYTES + LINE_BYTES), send: Box::new(send), is_read: true }
+        Exposition { text: String::with_capacity(CHUNK_BYTES + LINE_BYTES), send: Box::new(send), is_connected: true }
     }
 
     /// Starts a metric family. Its samples must follow.
-    pub(super) fn family(&mut self, name: &str, kind: Kind, help: &str) {
+    pub(super) fn family(&mut self, name: &str, kind: MetricType, help: &str) {
         let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Summary => "summary",
-            Kind::Histogram => "histogram",
-            Kind::Untyped => "untyped",
+            MetricType::Counter => "counter",
+            MetricType::Gauge => "gauge",
+            MetricType::Summary => "summary",
+            MetricType::Histogram => "histogram",
+            MetricType::Untyped => "untyped",
         };
         // Writing to a string cannot fail, here and below.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
@@ -72,16 +72,16 @@ impl<'a> Exposition<'a> {
 
     /// Writes a sample with preformatted labels. Either part of `labels` may be empty.
     pub(super) fn pushed_sample(&mut self, name: &str, labels: [&str; 2], value: f64) {
-        if !self.is_read {
+        if !self.is_connected {
             return;
         }
         let comma = if labels.iter().any(|part| part.is_empty()) { "" } else { "," };
         let _ = writeln!(self.text, "{name}{{{}{comma}{}}} {value}", labels[0], labels[1]);
-        self.send_full();
+        self.send_if_full();
     }
 
     /// Writes a family with one unlabeled sample.
-    pub(super) fn single(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
+    pub(super) fn single(&mut self, name: &str, kind: MetricType, help: &str, value: impl Display) {
         self.family(name, kind, help);
         self.sample(name, &[], value);
     }
@@ -94,33 +94,33 @@ impl<'a> Exposition<'a> {
             let quantile = ("quantile", Label::Text(text));
             self.line(name, "", labels, Some(quantile), recent.quantile(share) / 1e3);
         }
-        let counts = histogram.counts();
+        let counts = histogram.snapshot();
         self.line(name, "_sum", labels, None, counts.sum as f64 / 1e3);
         self.line(name, "_count", labels, None, counts.total());
     }
 
     /// Writes a microsecond histogram with buckets in seconds.
     pub(super) fn histogram_seconds(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
-        self.histogram(name, labels, &histogram.counts(), &TIME_POWERS, 1e6);
+        self.histogram(name, labels, &histogram.snapshot(), &TIME_POWERS, 1e6);
     }
 
     /// Writes several microsecond histograms merged into one.
-    pub(super) fn histogram_seconds_of_all<'h>(
+    pub(super) fn merged_histogram_seconds<'h>(
         &mut self,
         name: &str,
         labels: Labels<'_>,
         histograms: impl Iterator<Item = &'h Histogram>,
     ) {
-        let all = histograms.map(Histogram::counts).fold(Histogram::new().counts(), Counts::plus);
+        let all = histograms.map(Histogram::snapshot).fold(Histogram::new().snapshot(), HistogramSnapshot::merge);
         self.histogram(name, labels, &all, &TIME_POWERS, 1e6);
     }
 
     /// Writes a histogram of unitless values.
     pub(super) fn histogram_numbers(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
-        self.histogram(name, labels, &histogram.counts(), &NUMBER_POWERS, 1.0);
+        self.histogram(name, labels, &histogram.snapshot(), &NUMBER_POWERS, 1.0);
     }
 
-    fn histogram(&mut self, name: &str, labels: Labels<'_>, counts: &Counts, powers: &[usize], unit: f64) {
+    fn histogram(&mut self, name: &str, labels: Labels<'_>, counts: &HistogramSnapshot, powers: &[usize], unit: f64) {
         for power in powers {
             // `le` is inclusive but the bucket bound is exclusive. The difference matters only for unitless values.
             let end = if unit == 1.0 { (1u64 << power) - 1 } else { 1 << power };
@@ -140,7 +140,7 @@ impl<'a> Exposition<'a> {
         last: Option<(&'static str, Label<'_>)>,
         value: impl Display,
     ) {
-        if !self.is_read {
+        if !self.is_connected {
             return;
         }
         self.text.push_str(name);
@@ -163,13 +163,13 @@ impl<'a> Exposition<'a> {
             self.text.push('}');
         }
         let _ = writeln!(self.text, " {value}");
-        self.send_full();
+        self.send_if_full();
     }
 
-    fn send_full(&mut self) {
+    fn send_if_full(&mut self) {
         if self.text.len() >= CHUNK_BYTES {
             let full = std::mem::replace(&mut self.text, String::with_capacity(CHUNK_BYTES + LINE_BYTES));
-            self.is_read = (self.send)(full.into());
+            self.is_connected = (self.send)(full.into());
         }
     }
 
@@ -189,7 +189,7 @@ impl<'a> Exposition<'a> {
 
     /// Sends the last partial chunk.
     pub(super) fn finish(mut self) {
-        if self.is_read && !self.text.is_empty() {
+        if self.is_connected && !self.text.is_empty() {
             (self.send)(std::mem::take(&mut self.text).into());
         }
     }
@@ -199,7 +199,7 @@ impl<'a> Exposition<'a> {
 mod tests {
     use super::*;
 
-    fn written(write: impl FnOnce(&mut Exposition<'_>)) -> (String, usize) {
+    fn render(write: impl FnOnce(&mut Exposition<'_>)) -> (String, usize) {
         let (mut text, mut chunks) = (String::new(), 0);
         let mut out = Exposition::new(|chunk| {
             text.push_str(std::str::from_utf8(&chunk).unwrap());
@@ -212,9 +212,9 @@ mod tests {
     }
 
     #[test]
-    fn samples_as_prometheus_reads_them() {
-        let (text, _) = written(|out| {
-            out.single("up", Kind::Gauge, "Whether it is.", 1);
+    fn samples_use_prometheus_text_format() {
+        let (text, _) = render(|out| {
+            out.single("up", MetricType::Gauge, "Whether it is.", 1);
             out.sample("g", &[("group", Label::Text("a\"\\\nb")), ("partition", Label::Number(-1))], f64::NAN);
         });
         assert_eq!(
@@ -224,21 +224,21 @@ mod tests {
     }
 
     #[test]
-    fn buckets_are_cumulative_and_end_with_all() {
+    fn buckets_are_cumulative_and_end_with_inf() {
         let histogram = Histogram::new();
         [1, 1, 2, 3, 900, 5000].into_iter().for_each(|value| histogram.record(value));
-        let (text, _) = written(|out| out.histogram_numbers("h", &[], &histogram));
+        let (text, _) = render(|out| out.histogram_numbers("h", &[], &histogram));
         for line in ["h_bucket{le=\"1\"} 2\n", "h_bucket{le=\"3\"} 4\n", "h_bucket{le=\"+Inf\"} 6\n", "h_count 6\n"] {
             assert!(text.contains(line), "{line} in {text}");
         }
-        let (text, _) = written(|out| out.histogram_seconds("h", &[], &histogram));
+        let (text, _) = render(|out| out.histogram_seconds("h", &[], &histogram));
         assert!(text.contains("h_bucket{le=\"0.001024\"} 5\n") && text.contains("h_sum 0.005907\n"), "{text}");
     }
 
     #[test]
-    fn long_texts_leave_in_chunks_and_stop_when_nobody_reads() {
+    fn output_is_chunked_and_stops_when_reader_disconnects() {
         let many = |out: &mut Exposition<'_>| (0..10_000).for_each(|i| out.sample("a_name", &[], i));
-        let (text, chunks) = written(many);
+        let (text, chunks) = render(many);
         assert_eq!(text.lines().count(), 10_000);
         assert!(chunks > 5);
         let mut sent = 0;

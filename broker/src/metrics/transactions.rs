@@ -7,16 +7,16 @@ use state::transaction::{TransactionCounts, TransactionRequest, TransactionRespo
 use tokio::time::timeout;
 
 use super::text::Exposition;
-use super::text::Kind::{Counter, Gauge};
+use super::text::MetricType::{Counter, Gauge};
 use crate::broker::Broker;
-use crate::coordinator::{LoadTimes, TRANSACTION_LOADS};
+use crate::coordinator::{LoadTimes, TRANSACTION_LOAD_TIMES};
 use crate::instruments;
 
 /// Timeout for collecting from all coordinators together.
-const PATIENCE: Duration = Duration::from_secs(2);
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Scrapes that omitted transactions because a coordinator did not respond.
-pub(super) static UNANSWERED: instruments::Counter = instruments::Counter::new();
+pub(super) static INCOMPLETE_SCRAPES: instruments::Counter = instruments::Counter::new();
 
 /// All transactions that this broker coordinates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,13 +27,13 @@ pub(super) struct TransactionView {
 
 /// Queries every coordinator. Returns `None` unless all respond, because partial counts would look like a sudden drop.
 pub(super) async fn collect(broker: &Arc<Broker>) -> Option<TransactionView> {
-    in_time(PATIENCE, count(broker)).await
+    with_timeout(COLLECT_TIMEOUT, count(broker)).await
 }
 
-async fn in_time<T>(patience: Duration, counting: impl Future<Output = Option<T>>) -> Option<T> {
-    let counted = timeout(patience, counting).await.ok().flatten();
+async fn with_timeout<T>(limit: Duration, counting: impl Future<Output = Option<T>>) -> Option<T> {
+    let counted = timeout(limit, counting).await.ok().flatten();
     if counted.is_none() {
-        UNANSWERED.add(1);
+        INCOMPLETE_SCRAPES.add(1);
     }
     counted
 }
@@ -51,7 +51,7 @@ async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
 
 /// Uses Kafka's names where they exist. Unknown values are omitted, so that alerts do not mistake them for a drop.
 pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
-    write_loads("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOADS, out);
+    write_load_times("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOAD_TIMES, out);
     // Kafka's two marker queues are always reported as empty. Failed marker writes are retried and counted in
     // `ottla_transaction_marker_retries_total`.
     let prefix = "kafka_coordinator_transaction_transactionmarkerchannelmanager";
@@ -60,13 +60,13 @@ pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
     let help = "Transactions whose completion is waiting to be appended to the transaction log.";
     out.single(&format!("{prefix}_logappendretryqueuesize"), Gauge, help, 0);
     let help = "Scrapes that omitted transactions because a coordinator did not respond.";
-    out.single("ottla_metrics_transactions_unanswered_total", Counter, help, UNANSWERED.get());
+    out.single("ottla_metrics_transactions_unanswered_total", Counter, help, INCOMPLETE_SCRAPES.get());
     if let Some(view) = view {
-        write_known(view, out);
+        write_counts(view, out);
     }
 }
 
-fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut Exposition<'_>) {
+fn write_counts(TransactionView { counts, totals }: &TransactionView, out: &mut Exposition<'_>) {
     for (name, help, value) in [
         ("ottla_transactional_ids", "Known transactional IDs.", counts.transactional_ids),
         ("ottla_transactions_ongoing", "Open transactions.", counts.ongoing),
@@ -95,7 +95,7 @@ fn write_known(TransactionView { counts, totals }: &TransactionView, out: &mut E
 }
 
 /// Writes coordinator load times.
-pub(super) fn write_loads(prefix: &str, loads: &LoadTimes, out: &mut Exposition<'_>) {
+pub(super) fn write_load_times(prefix: &str, loads: &LoadTimes, out: &mut Exposition<'_>) {
     let help = "Maximum time that a coordinator took to load its partition, in milliseconds.";
     out.single(&format!("{prefix}_partition_load_time_max"), Gauge, help, loads.max_ms());
     let help = "Mean time that a coordinator took to load its partition since startup, in milliseconds.";
@@ -108,7 +108,7 @@ mod tests {
 
     use super::*;
 
-    fn written(view: Option<&TransactionView>) -> String {
+    fn render(view: Option<&TransactionView>) -> String {
         let mut text = Vec::new();
         let mut out = Exposition::new(|chunk| {
             text.extend_from_slice(&chunk);
@@ -120,15 +120,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_coordinator_does_not_say_is_left_out_and_counted() {
-        assert_eq!(in_time(PATIENCE, ready(Some(1))).await, Some(1));
-        assert_eq!(UNANSWERED.get(), 0);
+    async fn unresponsive_coordinator_metrics_are_omitted_and_counted() {
+        assert_eq!(with_timeout(COLLECT_TIMEOUT, ready(Some(1))).await, Some(1));
+        assert_eq!(INCOMPLETE_SCRAPES.get(), 0);
         // One coordinator is reloading and one is busy.
-        assert_eq!(in_time(PATIENCE, ready(None::<i32>)).await, None);
-        assert_eq!(in_time(Duration::from_millis(1), pending::<Option<i32>>()).await, None);
-        assert_eq!(UNANSWERED.get(), 2);
+        assert_eq!(with_timeout(COLLECT_TIMEOUT, ready(None::<i32>)).await, None);
+        assert_eq!(with_timeout(Duration::from_millis(1), pending::<Option<i32>>()).await, None);
+        assert_eq!(INCOMPLETE_SCRAPES.get(), 2);
 
-        let (known, unknown) = (written(Some(&TransactionView::default())), written(None));
+        let (known, unknown) = (render(Some(&TransactionView::default())), render(None));
         for name in ["ottla_transactions_ongoing", "ottla_transactions_committed_total"] {
             assert!(known.contains(&format!("\n{name} 0\n")), "{known}");
             assert!(!unknown.contains(name), "{unknown}");

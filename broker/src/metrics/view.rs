@@ -7,7 +7,7 @@ use state::cluster::{Image, NO_LEADER, PartitionState, Topic};
 
 use super::groups::GroupViews;
 use crate::broker::Broker;
-use crate::partition::{FLOWS, Flow, Partition};
+use crate::partition::{Partition, TRAFFIC_METRIC_COUNT, TrafficMetric};
 
 /// One partition that this broker leads.
 pub(super) struct PartitionView {
@@ -37,22 +37,22 @@ pub(super) struct FollowedView {
 /// A topic of which this broker leads at least one partition.
 pub(super) struct TopicView {
     pub(super) name: Arc<str>,
-    pub(super) led: usize,
+    pub(super) leader_count: usize,
     /// The largest replica count among the led partitions.
     pub(super) replicas: usize,
     pub(super) records: i64,
     pub(super) size_bytes: u64,
-    traffic: [u64; FLOWS],
+    traffic: [u64; TRAFFIC_METRIC_COUNT],
 }
 
 impl TopicView {
-    pub(super) fn flow(&self, flow: Flow) -> u64 {
+    pub(super) fn flow(&self, flow: TrafficMetric) -> u64 {
         self.traffic[flow as usize]
     }
 }
 
 /// The snapshot for one scrape.
-pub(super) struct View<'a> {
+pub(super) struct ScrapeView<'a> {
     pub(super) broker: &'a Broker,
     pub(super) image: Arc<Image>,
     pub(super) groups: &'a GroupViews,
@@ -60,9 +60,9 @@ pub(super) struct View<'a> {
     pub(super) is_controller: bool,
     /// Whether the broker may act as leader of the partitions that the image assigns to it.
     is_in_service: bool,
-    pub(super) led: usize,
+    pub(super) leader_count: usize,
     /// The number of follower replicas on this broker.
-    following: usize,
+    follower_count: usize,
     pub(super) under_replicated: usize,
     pub(super) under_min_isr: usize,
     pub(super) at_min_isr: usize,
@@ -81,16 +81,16 @@ pub(super) struct View<'a> {
     pub(super) topics: Vec<TopicView>,
 }
 
-impl<'a> View<'a> {
-    pub(super) fn new(broker: &'a Broker, groups: &'a GroupViews) -> View<'a> {
+impl<'a> ScrapeView<'a> {
+    pub(super) fn new(broker: &'a Broker, groups: &'a GroupViews) -> ScrapeView<'a> {
         let image = broker.image();
-        let mut view = View {
+        let mut view = ScrapeView {
             broker,
             groups,
             is_controller: broker.cluster().quorum().is_controller(),
-            is_in_service: broker.partitions().is_in_service(),
-            led: 0,
-            following: 0,
+            is_in_service: broker.partitions().has_lease(),
+            leader_count: 0,
+            follower_count: 0,
             under_replicated: 0,
             under_min_isr: 0,
             at_min_isr: 0,
@@ -108,7 +108,7 @@ impl<'a> View<'a> {
         let open: BTreeMap<_, _> = broker.partitions().all().into_iter().map(|open| (open.key(), open)).collect();
         let mut too_many_topics = false;
         for topic in image.topics() {
-            let Some(topic) = view.add(topic, &open, limit) else { continue };
+            let Some(topic) = view.add_topic(topic, &open, limit) else { continue };
             too_many_topics |= view.topics.len() == limit;
             if !too_many_topics {
                 view.topics.push(topic);
@@ -117,18 +117,18 @@ impl<'a> View<'a> {
         if too_many_topics {
             view.topics = Vec::new();
         }
-        if view.led > limit {
+        if view.leader_count > limit {
             view.partitions = Vec::new();
         }
-        if view.following > limit {
+        if view.follower_count > limit {
             view.followed = Vec::new();
         }
         view
     }
 
     /// Whether per-partition metrics were omitted because of the limit.
-    pub(super) fn is_cut(&self) -> bool {
-        self.led > self.partitions.len() || self.following > self.followed.len()
+    pub(super) fn is_truncated(&self) -> bool {
+        self.leader_count > self.partitions.len() || self.follower_count > self.followed.len()
     }
 
     /// Whether this broker is the partition's leader and is in service.
@@ -142,11 +142,11 @@ impl<'a> View<'a> {
         if !self.leads(state) {
             return None;
         }
-        let open = self.broker.partitions().open_by_id(topic.id, index);
+        let open = self.broker.partitions().get_open(topic.id, index);
         Some(open.map_or((0, 0), |open| (open.log_start_offset(), open.high_watermark())))
     }
 
-    fn add(
+    fn add_topic(
         &mut self,
         topic: &Topic,
         open: &BTreeMap<(protocol::Uuid, i32), Arc<Partition>>,
@@ -154,32 +154,42 @@ impl<'a> View<'a> {
     ) -> Option<TopicView> {
         let min_isr = self.image.min_insync_replicas(&topic.name);
         let name = Arc::clone(&topic.name);
-        let mut sums = TopicView { name, led: 0, replicas: 0, records: 0, size_bytes: 0, traffic: [0; FLOWS] };
+        let mut sums = TopicView {
+            name,
+            leader_count: 0,
+            replicas: 0,
+            records: 0,
+            size_bytes: 0,
+            traffic: [0; TRAFFIC_METRIC_COUNT],
+        };
         for (index, state) in (0..).zip(&topic.partitions) {
             let log = open.get(&(topic.id, index));
             if !self.leads(state) {
-                self.follow(topic, index, state, log, limit);
+                self.add_follower(topic, index, state, log, limit);
                 continue;
             }
             self.damaged += usize::from(self.broker.partitions().is_damaged(topic.id, index));
             self.reassigning += usize::from(state.is_reassigning());
             let view = partition_view(topic, index, state, state.min_isr(min_isr), log);
-            sums.led += 1;
+            sums.leader_count += 1;
             sums.replicas = sums.replicas.max(view.replicas);
             sums.records += view.end_offset - view.start_offset;
             sums.size_bytes += view.size_bytes;
             if let Some(log) = log {
-                sums.traffic.iter_mut().zip(log.traffic().read()).for_each(|(sum, count)| *sum += count);
+                sums.traffic
+                    .iter_mut()
+                    .zip(log.traffic().values())
+                    .for_each(|(sum, count_leader)| *sum += count_leader);
             }
-            self.count(&view);
-            if self.led <= limit {
+            self.count_leader(&view);
+            if self.leader_count <= limit {
                 self.partitions.push(view);
             }
         }
-        (sums.led > 0).then_some(sums)
+        (sums.leader_count > 0).then_some(sums)
     }
 
-    fn follow(
+    fn add_follower(
         &mut self,
         topic: &Topic,
         index: i32,
@@ -187,19 +197,19 @@ impl<'a> View<'a> {
         log: Option<&Arc<Partition>>,
         limit: usize,
     ) {
-        let is_led_elsewhere = state.leader != NO_LEADER && state.leader != self.broker.node_id();
-        let Some(log) = log.filter(|_| is_led_elsewhere) else { return };
+        let has_remote_leader = state.leader != NO_LEADER && state.leader != self.broker.node_id();
+        let Some(log) = log.filter(|_| has_remote_leader) else { return };
         let lag = log.lag();
         self.max_lag = self.max_lag.max(lag);
         self.sources.insert(state.leader);
-        self.following += 1;
-        if self.following <= limit {
+        self.follower_count += 1;
+        if self.follower_count <= limit {
             self.followed.push(FollowedView { topic: Arc::clone(&topic.name), index, leader: state.leader, lag });
         }
     }
 
-    fn count(&mut self, view: &PartitionView) {
-        self.led += 1;
+    fn count_leader(&mut self, view: &PartitionView) {
+        self.leader_count += 1;
         self.logs_bytes += view.size_bytes;
         self.under_replicated += usize::from(view.is_under_replicated);
         self.under_min_isr += usize::from(view.isr < view.min_isr);

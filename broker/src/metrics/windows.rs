@@ -8,31 +8,31 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::elections::ELECTIONS;
 use crate::dispatch::ROUTES;
-use crate::instruments::{Gauge, turn_clients};
-use crate::partition::FLUSHES;
+use crate::instruments::{Gauge, rotate_client_windows};
+use crate::partition::FLUSH_STATS;
 
 /// The rotation interval. A window covers one to two intervals.
-const TURN: Duration = Duration::from_secs(15);
+const ROTATION_INTERVAL: Duration = Duration::from_secs(15);
 /// Rotations per minute.
-const MINUTE_TURNS: usize = 4;
+const ROTATIONS_PER_MINUTE: usize = 4;
 
 /// Idle ratio of the runtime's workers in parts per million, over the last interval and the last minute.
 static IDLE_PPM: [Gauge; 2] = [Gauge::new(), Gauge::new()];
 
 /// The workers' cumulative busy time at one instant.
 #[derive(Clone, Copy)]
-struct Mark {
+struct BusySnapshot {
     at: Instant,
     busy: Duration,
 }
 
-impl Mark {
-    fn now() -> Mark {
-        Mark { at: Instant::now(), busy: busy_times().sum() }
+impl BusySnapshot {
+    fn now() -> BusySnapshot {
+        BusySnapshot { at: Instant::now(), busy: busy_times().sum() }
     }
 
     /// Returns the idle ratio of `workers` between this mark and `now`, in parts per million.
-    fn idle_ppm(&self, now: &Mark, workers: usize) -> i64 {
+    fn idle_ppm(&self, now: &BusySnapshot, workers: usize) -> i64 {
         let elapsed = (now.at - self.at).as_secs_f64().max(1e-3) * workers.max(1) as f64;
         let spent = now.busy.saturating_sub(self.busy).as_secs_f64() / elapsed;
         ((1.0 - spent).clamp(0.0, 1.0) * 1e6) as i64
@@ -40,13 +40,13 @@ impl Mark {
 }
 
 /// Rotates the windows until `stop` changes.
-pub(crate) async fn keep_windows(mut stop: watch::Receiver<bool>) {
+pub(crate) async fn rotate_windows(mut stop: watch::Receiver<bool>) {
     IDLE_PPM.iter().for_each(|idle| idle.set(1_000_000));
     let workers = Handle::current().metrics().num_workers();
-    let mut ticks = interval(TURN);
+    let mut ticks = interval(ROTATION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // Oldest first.
-    let mut marks = [Mark::now(); MINUTE_TURNS];
+    let mut snapshots = [BusySnapshot::now(); ROTATIONS_PER_MINUTE];
     // The first tick completes immediately.
     ticks.tick().await;
     loop {
@@ -54,21 +54,21 @@ pub(crate) async fn keep_windows(mut stop: watch::Receiver<bool>) {
             _ = ticks.tick() => {}
             _ = stop.changed() => return,
         }
-        ROUTES.iter().for_each(|route| route.stats.turn());
-        FLUSHES.latency.turn();
-        ELECTIONS.turn();
-        turn_clients();
-        let now = Mark::now();
-        for (idle, since) in IDLE_PPM.iter().zip([marks[MINUTE_TURNS - 1], marks[0]]) {
+        ROUTES.iter().for_each(|route| route.stats.rotate_window());
+        FLUSH_STATS.latency.rotate_window();
+        ELECTIONS.rotate_window();
+        rotate_client_windows();
+        let now = BusySnapshot::now();
+        for (idle, since) in IDLE_PPM.iter().zip([snapshots[ROTATIONS_PER_MINUTE - 1], snapshots[0]]) {
             idle.set(since.idle_ppm(&now, workers));
         }
-        marks.rotate_left(1);
-        marks[MINUTE_TURNS - 1] = now;
+        snapshots.rotate_left(1);
+        snapshots[ROTATIONS_PER_MINUTE - 1] = now;
     }
 }
 
 /// Returns the workers' idle ratio, from 0 to 1, over the last interval and the last minute.
-pub(super) fn idle_shares() -> [f64; 2] {
+pub(super) fn idle_ratios() -> [f64; 2] {
     IDLE_PPM.each_ref().map(|idle| idle.get() as f64 / 1e6)
 }
 

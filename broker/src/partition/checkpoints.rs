@@ -18,8 +18,8 @@ pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until `stop` changes.
-pub(crate) async fn keep_checkpoints(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let mut checked = Instant::now();
+pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+    let mut last_check = Instant::now();
     loop {
         tokio::select! {
             () = partitions.checkpoint_due() => {}
@@ -29,9 +29,9 @@ pub(crate) async fn keep_checkpoints(partitions: Arc<Partitions>, mut stop: watc
         if partitions.log_dir().state().offline().is_some() {
             continue;
         }
-        let (worker, is_check_due) = (Arc::clone(&partitions), checked.elapsed() >= CHECKPOINT_INTERVAL);
+        let (worker, is_check_due) = (Arc::clone(&partitions), last_check.elapsed() >= CHECKPOINT_INTERVAL);
         if is_check_due {
-            checked = Instant::now();
+            last_check = Instant::now();
         }
         let work = move || {
             if is_check_due {

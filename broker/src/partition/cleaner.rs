@@ -10,7 +10,7 @@ use storage::{StorageError, Throttler};
 use tracing::{error, info};
 
 use super::{Partition, Partitions};
-use crate::clock::{Age, wall_ms};
+use crate::clock::{ExpiryClock, wall_ms};
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
@@ -32,7 +32,7 @@ pub(crate) struct CleanerStats {
     pub(crate) busy_ms: Counter,
 }
 
-pub(crate) static CLEANING: CleanerStats = CleanerStats {
+pub(crate) static CLEANER_STATS: CleanerStats = CleanerStats {
     passes: Counter::new(),
     failures: Counter::new(),
     before_bytes: Counter::new(),
@@ -42,12 +42,12 @@ pub(crate) static CLEANING: CleanerStats = CleanerStats {
 
 /// A handle to the cleaner thread.
 pub(crate) struct Cleaner {
-    shared: Arc<Shared>,
+    shared: Arc<CleanerState>,
     thread: JoinHandle<()>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct CleanerState {
     stopping: Mutex<bool>,
     changed: Condvar,
 }
@@ -58,7 +58,7 @@ impl Cleaner {
     /// # Errors
     /// Fails if the thread cannot be spawned.
     pub(crate) fn start(partitions: Arc<Partitions>) -> std::io::Result<Cleaner> {
-        let shared = Arc::<Shared>::default();
+        let shared = Arc::<CleanerState>::default();
         let worker = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("cleaner".into()).spawn(move || worker.run(&partitions))?;
         Ok(Cleaner { shared, thread })
@@ -73,29 +73,29 @@ impl Cleaner {
     }
 }
 
-impl Shared {
+impl CleanerState {
     fn run(&self, partitions: &Partitions) {
         // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
         // Tombstones are kept until consumers have had time to read them. A clock jump would remove them too early.
-        let mut age = Age::new(partitions.clock());
-        let rate = Rate { shared: self, partitions, debt: Mutex::new(Debt::new(Instant::now())) };
+        let mut age = ExpiryClock::new(partitions.clock());
+        let rate = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {
             let config = partitions.config().cleaner;
             // Logs to skip for the rest of this round.
-            let mut done_with = damaged.clone();
+            let mut skipped = damaged.clone();
             age.at(partitions.clock().now());
-            while config.enable && !age.is_doubted() && !self.is_stopping() {
-                let Some(partition) = filthiest(partitions, &done_with) else { break };
+            while config.enable && !age.has_untrusted_jump() && !self.is_stopping() {
+                let Some(partition) = dirtiest_partition(partitions, &skipped) else { break };
                 match self.compact(&partition, config.map_bytes, &rate) {
                     Ok(true) => {}
-                    Ok(false) => drop(done_with.insert(key_of(&partition))),
+                    Ok(false) => drop(skipped.insert(partition_key(&partition))),
                     Err(error) => {
                         if matches!(error, StorageError::Corrupt { .. }) {
-                            damaged.insert(key_of(&partition));
+                            damaged.insert(partition_key(&partition));
                         }
-                        done_with.insert(key_of(&partition));
-                        CLEANING.failures.add(1);
+                        skipped.insert(partition_key(&partition));
+                        CLEANER_STATS.failures.add(1);
                         error!(%partition, %error, "log compaction failed; no records are lost; check the disk");
                     }
                 }
@@ -108,22 +108,22 @@ impl Shared {
     }
 
     /// Returns whether the log was compacted.
-    fn compact(&self, partition: &Partition, map_bytes: usize, rate: &Rate<'_>) -> Result<bool, StorageError> {
+    fn compact(&self, partition: &Partition, map_bytes: usize, rate: &IoThrottle<'_>) -> Result<bool, StorageError> {
         let started = Instant::now();
         let Some(done) = partition.log().compact(wall_ms(), map_bytes, rate)? else { return Ok(false) };
         let (keys, before_bytes, after_bytes) = (done.keys, done.before_bytes, done.after_bytes);
         let ms = started.elapsed().as_millis() as u64;
-        CLEANING.passes.add(1);
-        CLEANING.before_bytes.add(before_bytes);
-        CLEANING.after_bytes.add(after_bytes);
-        CLEANING.busy_ms.add(ms);
+        CLEANER_STATS.passes.add(1);
+        CLEANER_STATS.before_bytes.add(before_bytes);
+        CLEANER_STATS.after_bytes.add(after_bytes);
+        CLEANER_STATS.busy_ms.add(ms);
         info!(%partition, keys, before_bytes, after_bytes, ms, "log compacted");
         Ok(true)
     }
 
     /// Sleeps, and returns true if the broker is stopping.
-    fn pause(&self, wait: Duration) -> bool {
-        let waited = self.changed.wait_timeout_while(lock(&self.stopping), wait, |stopping| !*stopping);
+    fn pause(&self, duration: Duration) -> bool {
+        let waited = self.changed.wait_timeout_while(lock(&self.stopping), duration, |stopping| !*stopping);
         *waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
@@ -132,32 +132,32 @@ impl Shared {
     }
 }
 
-fn key_of(partition: &Partition) -> (Uuid, i32) {
+fn partition_key(partition: &Partition) -> (Uuid, i32) {
     (partition.topic_id, partition.index)
 }
 
 /// The partition with the highest dirty ratio.
-fn filthiest(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<Arc<Partition>> {
+fn dirtiest_partition(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<Arc<Partition>> {
     let now_ms = wall_ms();
-    let open = partitions.all().into_iter().filter(|partition| !except.contains(&key_of(partition)));
+    let open = partitions.all().into_iter().filter(|partition| !except.contains(&partition_key(partition)));
     let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
 }
 
 /// Enforces the current value of `log.cleaner.io.max.bytes.per.second`.
-struct Rate<'a> {
-    shared: &'a Shared,
+struct IoThrottle<'a> {
+    shared: &'a CleanerState,
     partitions: &'a Partitions,
-    debt: Mutex<Debt>,
+    debt: Mutex<IoDebt>,
 }
 
-impl Throttler for Rate<'_> {
+impl Throttler for IoThrottle<'_> {
     fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         let mut debt = lock(&self.debt);
         debt.bytes += bytes as f64;
         loop {
             // Reread the rate each time, so that raising it ends a long wait.
-            let left = debt.wait(self.partitions.config().cleaner.bytes_per_second, Instant::now());
+            let left = debt.remaining_wait(self.partitions.config().cleaner.bytes_per_second, Instant::now());
             // Short pauses accumulate as debt.
             if left < PAUSE_MIN {
                 return !self.shared.is_stopping();
@@ -170,21 +170,21 @@ impl Throttler for Rate<'_> {
 }
 
 /// Bytes of I/O that throttling has not yet paid for.
-struct Debt {
+struct IoDebt {
     bytes: f64,
     /// When the debt was last reduced.
-    at: Instant,
+    updated_at: Instant,
 }
 
-impl Debt {
-    fn new(now: Instant) -> Debt {
-        Debt { bytes: 0.0, at: now }
+impl IoDebt {
+    fn new(now: Instant) -> IoDebt {
+        IoDebt { bytes: 0.0, updated_at: now }
     }
 
     /// Reduces the debt by the elapsed time and returns the remaining wait. Idle time earns no credit.
-    fn wait(&mut self, bytes_per_second: f64, now: Instant) -> Duration {
-        let paid = now.saturating_duration_since(self.at).as_secs_f64() * bytes_per_second;
-        self.at = now;
+    fn remaining_wait(&mut self, bytes_per_second: f64, now: Instant) -> Duration {
+        let paid = now.saturating_duration_since(self.updated_at).as_secs_f64() * bytes_per_second;
+        self.updated_at = now;
         self.bytes = (self.bytes - paid).max(0.0);
         Duration::try_from_secs_f64(self.bytes / bytes_per_second).unwrap_or(Duration::MAX)
     }
@@ -198,12 +198,12 @@ mod tests {
     fn time_to_spend(times: u64, bytes: u64, work: Duration, bytes_per_second: f64) -> Duration {
         let start = Instant::now();
         let mut now = start;
-        let mut debt = Debt::new(now);
+        let mut debt = IoDebt::new(now);
         for _ in 0..times {
             now += work;
             debt.bytes += bytes as f64;
             loop {
-                let left = debt.wait(bytes_per_second, now);
+                let left = debt.remaining_wait(bytes_per_second, now);
                 if left < PAUSE_MIN {
                     break;
                 }
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_spent_than_the_rate_allows_and_not_much_less() {
+    fn throttled_io_matches_the_configured_rate() {
         let idle = Duration::ZERO;
         for (times, bytes, rate) in [(1_000, 1_000, 1e6), (10, 300_000, 1e6), (50_000, 100, 1e7), (3, 10, 1.0)] {
             let took = time_to_spend(times, bytes, idle, rate).as_secs_f64();
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn time_spent_on_work_counts_but_is_not_saved_up() {
+    fn work_time_reduces_debt_but_idle_time_earns_no_credit() {
         let work = Duration::from_millis(10);
         // Each batch costs 5 ms of quota and took 10 ms.
         assert_eq!(time_to_spend(100, 5_000, work, 1e6), 100 * work);
@@ -234,20 +234,20 @@ mod tests {
         assert!((1_998..=2_010).contains(&took), "{took}");
 
         let start = Instant::now();
-        let mut debt = Debt::new(start);
+        let mut debt = IoDebt::new(start);
         let later = start + Duration::from_secs(100);
-        debt.wait(1e6, later);
+        debt.remaining_wait(1e6, later);
         debt.bytes += 5e6;
-        assert_eq!(debt.wait(1e6, later), Duration::from_secs(5));
+        assert_eq!(debt.remaining_wait(1e6, later), Duration::from_secs(5));
     }
 
     #[test]
-    fn a_rate_that_is_raised_ends_the_wait() {
+    fn raising_the_rate_ends_the_wait() {
         let start = Instant::now();
-        let mut debt = Debt::new(start);
+        let mut debt = IoDebt::new(start);
         debt.bytes += 1e6;
-        assert_eq!(debt.wait(1.0, start), Duration::from_secs(1_000_000));
-        assert_eq!(debt.wait(1e6, start), Duration::from_secs(1));
-        assert_eq!(debt.wait(f64::MAX, start + Duration::from_millis(1)), Duration::ZERO);
+        assert_eq!(debt.remaining_wait(1.0, start), Duration::from_secs(1_000_000));
+        assert_eq!(debt.remaining_wait(1e6, start), Duration::from_secs(1));
+        assert_eq!(debt.remaining_wait(f64::MAX, start + Duration::from_millis(1)), Duration::ZERO);
     }
 }

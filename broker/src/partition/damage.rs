@@ -23,7 +23,7 @@ const FILE_CHECKS_MAX: usize = 1_000;
 
 /// The repair stage of an offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Offline {
+pub(crate) enum RepairStage {
     /// The controller does not know of the loss yet.
     Unreported,
     /// The controller knows, and the log cannot be opened.
@@ -59,7 +59,7 @@ fn is_damage(error: &StorageError) -> bool {
     }
 }
 
-fn name_of(topic: &Topic, index: i32) -> TopicPartition {
+fn topic_partition(topic: &Topic, index: i32) -> TopicPartition {
     TopicPartition { topic: Arc::clone(&topic.name), index }
 }
 
@@ -67,7 +67,7 @@ impl Partitions {
     /// Reports that an open log has a damaged record. The replica keeps serving until another replica can take over; then it
     /// leaves the ISR and is fetched again. Does not block, and may be called repeatedly.
     pub(crate) fn report_corruption(&self, topic_id: Uuid, index: i32, reason: &str) {
-        let Some(partition) = self.open_by_id(topic_id, index) else { return };
+        let Some(partition) = self.get_open(topic_id, index) else { return };
         if !lock(&self.repairs.corrupt).insert((topic_id, index)) {
             return;
         }
@@ -91,82 +91,82 @@ impl Partitions {
     }
 
     /// The replicas that are offline.
-    pub(crate) fn offline_replicas(&self) -> BTreeMap<PartitionKey, Offline> {
+    pub(crate) fn offline_replicas(&self) -> BTreeMap<PartitionKey, RepairStage> {
         self.offline.iter().map(|entry| (*entry.key(), *entry.value())).collect()
     }
 
     /// Closes a damaged log, so that it neither serves nor fetches. Blocks on the disk.
     pub(crate) fn take_offline(&self, key: PartitionKey) {
-        let _changing = lock(&self.changing);
-        let Some(partition) = self.open_by_id(key.0, key.1) else { return };
-        self.offline.insert(key, Offline::Unreported);
+        let _changing = lock(&self.last_applied);
+        let Some(partition) = self.get_open(key.0, key.1) else { return };
+        self.offline.insert(key, RepairStage::Unreported);
         self.open.remove(&key);
-        partition.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        partition.abandon();
+        partition.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        partition.on_removed();
         self.log_dir().release_log(&partition.log);
-        self.replicas().tell_moved();
+        self.replicas().notify_leaders_changed();
         self.replicas().request_repair();
     }
 
     /// Logs why a log cannot be opened, and marks it offline.
     pub(super) fn mark_offline(&self, topic: &Topic, index: i32, error: &StorageError) {
-        let partition = name_of(topic, index);
+        let partition = topic_partition(topic, index);
         if topic.partition(index).is_some_and(|state| state.replicas.len() > 1) {
             error!(
                 %partition, %error,
                 "partition offline: failed to open its log; it will be repaired from another replica"
             );
         } else {
-            let consent = self.log_dir().accept_loss_file(&partition);
-            let consent = consent.display();
+            let accept_loss_file = self.log_dir().accept_loss_file(&partition);
+            let accept_loss_file = accept_loss_file.display();
             error!(
                 %partition, %error,
                 "partition offline: failed to open its log; restore the file from a backup, or accept the loss by \
-                 creating the file {consent}, then restart"
+                 creating the file {accept_loss_file}, then restart"
             );
         }
-        self.offline.insert((topic.id, index), Offline::Unreported);
+        self.offline.insert((topic.id, index), RepairStage::Unreported);
         self.replicas().request_repair();
     }
 
     /// Determines how much an offline replica has lost. Blocks on the disk.
-    pub(crate) fn loss_of(&self, topic: &Topic, index: i32) -> Loss {
-        let name = name_of(topic, index);
-        let is_gone = self.log_dir().is_missing(&name, topic.id) || self.log_dir().readable_end(&name) == 0;
-        if is_gone { Loss::Everything } else { Loss::Partial }
+    pub(crate) fn assess_loss(&self, topic: &Topic, index: i32) -> Loss {
+        let name = topic_partition(topic, index);
+        let is_lost = self.log_dir().is_missing(&name, topic.id) || self.log_dir().readable_end(&name) == 0;
+        if is_lost { Loss::Everything } else { Loss::Partial }
     }
 
     /// Takes the next step for an offline replica whose loss the controller knows. Blocks on the disk.
     pub(crate) fn repair(&self, key: PartitionKey) {
         let (image, log_dir) = (self.image(), self.log_dir());
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
-        let Some(name) = image.topic_by_id(key.0).map(|topic| name_of(topic, key.1)) else { return };
+        let Some(name) = image.topic_by_id(key.0).map(|topic| topic_partition(topic, key.1)) else { return };
         // Reading the last segment takes long, and must not hold up changes of leadership.
-        let trimmed = if stage == Offline::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
+        let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
         match self.reopen(key, stage) {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
-                self.replicas().tell_moved();
+                self.replicas().notify_leaders_changed();
             }
             Ok(false) => {}
             Err(error) => {
                 let is_damaged = is_damage(&error);
                 let end_offset = match stage {
-                    Offline::Unreadable { end_offset, .. } => end_offset,
-                    Offline::Unreported => {
+                    RepairStage::Unreadable { end_offset, .. } => end_offset,
+                    RepairStage::Unreported => {
                         let error = trimmed.err().unwrap_or(error);
                         warn!(partition = %name, %error, "replica stays offline until it can be repaired; its files are kept");
                         log_dir.readable_end(&name)
                     }
                 };
-                self.offline.alter(&key, |_, _| Offline::Unreadable { end_offset, is_damaged });
+                self.offline.alter(&key, |_, _| RepairStage::Unreadable { end_offset, is_damaged });
             }
         }
     }
 
     /// Opens an offline log again, or an empty one in its place. Returns false if it has to wait for a leader.
-    fn reopen(&self, key: PartitionKey, stage: Offline) -> Result<bool, StorageError> {
-        let _changing = lock(&self.changing);
+    fn reopen(&self, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
+        let _changing = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
             return Ok(false);
@@ -177,10 +177,10 @@ impl Partitions {
         // After a restart of the whole cluster, the image names dead leaders until their sessions have expired.
         let is_leader_alive = is_corrupt || self.clock().monotonic_ms() >= 2 * self.config().session_timeout_ms;
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
-        let is_damaged = matches!(stage, Offline::Unreadable { is_damaged: true, .. });
+        let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
         if has_source && (is_damaged || is_corrupt) {
             self.replace_log(topic, key.1)?;
-        } else if is_damaged && !self.log_dir().is_loss_accepted(&name_of(topic, key.1)) {
+        } else if is_damaged && !self.log_dir().is_loss_accepted(&topic_partition(topic, key.1)) {
             return Ok(false);
         } else {
             match self.try_open_log(topic, key.1) {
@@ -194,7 +194,7 @@ impl Partitions {
 
     /// Sets a damaged log aside and opens an empty one.
     fn replace_log(&self, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
-        let partition = name_of(topic, index);
+        let partition = topic_partition(topic, index);
         if let Some(copy) = self.log_dir().set_aside_damaged(&partition)? {
             warn!(%partition, copy = %copy.display(), "damaged log set aside; fetching the partition again from its leader");
         }
@@ -205,12 +205,14 @@ impl Partitions {
     /// Counts the repairs whose replicas have rejoined the ISR, and forgets partitions that this broker no longer has.
     pub(crate) fn finish_repairs(&self) {
         let image = self.image();
-        let state_of = |key: &PartitionKey| {
+        let local_replica_state = |key: &PartitionKey| {
             image.topic_by_id(key.0)?.partition(key.1).filter(|state| state.replicas.contains(&self.node_id))
         };
-        lock(&self.repairs.corrupt).retain(|key| state_of(key).is_some());
+        lock(&self.repairs.corrupt).retain(|key| local_replica_state(key).is_some());
         lock(&self.repairs.refetching).retain(|key| {
-            let (Some(state), Some(partition)) = (state_of(key), self.open_by_id(key.0, key.1)) else { return false };
+            let (Some(state), Some(partition)) = (local_replica_state(key), self.get_open(key.0, key.1)) else {
+                return false;
+            };
             let is_in_sync = state.isr.contains(&self.node_id);
             if is_in_sync && state.leader != self.node_id {
                 info!(%partition, "replica repaired: it has rejoined the ISR");
@@ -241,17 +243,17 @@ impl Partitions {
 
     /// When space is short, removes the damaged copies of partitions that other replicas hold. Blocks on the disk.
     pub(super) fn reclaim_damaged_copies(&self) {
-        if !self.disk.space.is_short() {
+        if !self.disk.space.is_scarce() {
             return;
         }
         let image = self.image();
-        let is_held_elsewhere = |state: &PartitionState| {
+        let has_enough_other_replicas = |state: &PartitionState| {
             let others = state.isr.iter().filter(|id| **id != self.node_id).count();
             others >= (state.replicas.len() - 1).clamp(1, 2)
         };
         for copy in self.log_dir().damaged_copies().unwrap_or_default() {
             let state = image.topic(&copy.partition.topic).and_then(|topic| topic.partition(copy.partition.index));
-            if state.is_some_and(is_held_elsewhere) {
+            if state.is_some_and(has_enough_other_replicas) {
                 let dir = copy.path.display();
                 match self.log_dir().remove_damaged_copy(&copy) {
                     Ok(()) => {

@@ -9,10 +9,10 @@ use tracing::{error, info};
 /// The most that may be appended between two free space checks.
 const CREDIT_MAX_BYTES: i64 = 64 << 20;
 
-/// Deleted files are removed without delay while free space is below both 1/`SHORT_PART` of the volume and
-/// `SHORT_BYTES`.
-const SHORT_PART: u64 = 8;
-const SHORT_BYTES: u64 = 4 << 30;
+/// Deleted files are removed without delay while free space is below both 1/`SCARCE_DIVISOR` of the volume and
+/// `SCARCE_BYTES`.
+const SCARCE_DIVISOR: u64 = 8;
+const SCARCE_BYTES: u64 = 4 << 30;
 
 /// Tracks the free space of the log volume.
 pub(crate) struct DiskSpace {
@@ -22,7 +22,7 @@ pub(crate) struct DiskSpace {
     /// other writers share the volume.
     credit_bytes: AtomicI64,
     /// The size of the last rejected append; 0 while appends are accepted.
-    refused_bytes: AtomicUsize,
+    rejected_bytes: AtomicUsize,
 }
 
 impl DiskSpace {
@@ -30,27 +30,28 @@ impl DiskSpace {
     pub(crate) fn new(path: PathBuf, reserve_bytes: Option<u64>) -> DiskSpace {
         let default = || volume(&path).map_or(0, |volume| (volume.total_bytes / 16).min(64 << 20));
         let reserve_bytes = i64::try_from(reserve_bytes.unwrap_or_else(default)).unwrap_or(i64::MAX);
-        DiskSpace { path, reserve_bytes, credit_bytes: AtomicI64::new(0), refused_bytes: AtomicUsize::new(0) }
+        DiskSpace { path, reserve_bytes, credit_bytes: AtomicI64::new(0), rejected_bytes: AtomicUsize::new(0) }
     }
 
     /// Returns the reserve in bytes, and whether producers are being rejected.
     pub(crate) fn reserve(&self) -> (u64, bool) {
-        (u64::try_from(self.reserve_bytes).unwrap_or(0), self.refused_bytes.load(Ordering::Acquire) > 0)
+        (u64::try_from(self.reserve_bytes).unwrap_or(0), self.rejected_bytes.load(Ordering::Acquire) > 0)
     }
 
     /// Whether producers are being rejected. Rechecks the file system after a rejection.
-    pub(crate) fn is_low(&self) -> bool {
-        match self.refused_bytes.load(Ordering::Acquire) {
+    pub(crate) fn is_rejecting_writes(&self) -> bool {
+        match self.rejected_bytes.load(Ordering::Acquire) {
             0 => false,
             bytes => !self.admit(bytes),
         }
     }
 
     /// Whether space is so low that deleted files must be removed immediately. Queries the file system.
-    pub(crate) fn is_short(&self) -> bool {
+    pub(crate) fn is_scarce(&self) -> bool {
         let reserve_bytes = u64::try_from(self.reserve_bytes).unwrap_or(0);
         volume(&self.path).is_some_and(|volume| {
-            volume.available_bytes.saturating_sub(reserve_bytes) < (volume.total_bytes / SHORT_PART).min(SHORT_BYTES)
+            volume.available_bytes.saturating_sub(reserve_bytes)
+                < (volume.total_bytes / SCARCE_DIVISOR).min(SCARCE_BYTES)
         })
     }
 
@@ -70,8 +71,8 @@ impl DiskSpace {
         let credit = if admitted { ((above_reserve - bytes) / 2).min(CREDIT_MAX_BYTES) } else { 0 };
         self.credit_bytes.store(credit, Ordering::Release);
         // Log only the transitions, not every rejection.
-        let refused_bytes = if admitted { 0 } else { wanted_bytes.max(1) };
-        if (self.refused_bytes.swap(refused_bytes, Ordering::AcqRel) > 0) == admitted {
+        let rejected_bytes = if admitted { 0 } else { wanted_bytes.max(1) };
+        if (self.rejected_bytes.swap(rejected_bytes, Ordering::AcqRel) > 0) == admitted {
             let (dir, reserve) = (self.path.display(), self.reserve_bytes);
             if admitted {
                 info!(%dir, free, "disk space recovered; accepting produce requests again");
@@ -106,17 +107,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_above_the_reserve_is_given_out() {
+    fn only_space_above_the_reserve_is_admitted() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().to_path_buf();
         let plenty = DiskSpace::new(path.clone(), Some(0));
-        assert!(plenty.admit(1) && !plenty.is_low());
+        assert!(plenty.admit(1) && !plenty.is_rejecting_writes());
         let credit = plenty.credit_bytes.load(Ordering::Acquire);
         assert!(credit > 0 && plenty.admit(10));
         assert_eq!(plenty.credit_bytes.load(Ordering::Acquire), credit - 10, "the file system was not asked");
 
         let none = DiskSpace::new(path, Some(u64::MAX));
-        assert!(!none.is_low(), "nobody was refused yet");
-        assert!(!none.admit(1) && none.is_low());
+        assert!(!none.is_rejecting_writes(), "nobody was refused yet");
+        assert!(!none.admit(1) && none.is_rejecting_writes());
     }
 }

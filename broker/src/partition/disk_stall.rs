@@ -36,7 +36,7 @@ impl Partitions {
 }
 
 /// Runs until `stop` changes.
-pub(crate) async fn watch_disk(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let timeout = partitions.config().disk.stall_timeout;
     let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
     let mut watchdog = Watchdog { timeout, probe_path: probe_path.map(Arc::from), probe: None };
@@ -93,8 +93,8 @@ impl Watchdog {
         loop {
             let delay = slowest_disk_operation().map_or(Duration::ZERO, |operation| operation.delay());
             if delay < self.timeout {
-                let longest = if self.probe_path.is_some() { PROBE_INTERVAL } else { self.timeout };
-                sleep((self.timeout - delay).min(longest)).await;
+                let max_sleep = if self.probe_path.is_some() { PROBE_INTERVAL } else { self.timeout };
+                sleep((self.timeout - delay).min(max_sleep)).await;
                 let is_due = |(probe, started): &(JoinHandle<()>, Instant)| {
                     probe.is_finished() && started.elapsed() >= PROBE_INTERVAL
                 };
@@ -105,7 +105,7 @@ impl Watchdog {
             }
             // After the whole process was paused, an operation looks overdue until its thread runs again.
             sleep(RECHECK_INTERVAL).await;
-            if let Some(operation) = self.overdue() {
+            if let Some(operation) = self.overdue_operation() {
                 return operation;
             }
         }
@@ -116,7 +116,7 @@ impl Watchdog {
     async fn until_responsive(&self) {
         loop {
             sleep(RECHECK_INTERVAL).await;
-            if self.overdue().is_some() {
+            if self.overdue_operation().is_some() {
                 continue;
             }
             let started = Instant::now();
@@ -124,13 +124,13 @@ impl Watchdog {
                 // The panic hook has reported a panic already.
                 let _ = probe.await;
             }
-            if started.elapsed() < self.timeout && self.overdue().is_none() {
+            if started.elapsed() < self.timeout && self.overdue_operation().is_none() {
                 return;
             }
         }
     }
 
-    fn overdue(&self) -> Option<PendingOperation> {
+    fn overdue_operation(&self) -> Option<PendingOperation> {
         slowest_disk_operation().filter(|operation| operation.delay() >= self.timeout)
     }
 

@@ -9,20 +9,20 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
 use super::Partitions;
-use crate::clock::Age;
+use crate::clock::ExpiryClock;
 
 /// How often log start offsets are written, whether or not anything was flushed.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum interval between checks of the total size limit, regardless of the append rate.
-const TOTAL_RETENTION_PAUSE: Duration = Duration::from_secs(1);
+const TOTAL_RETENTION_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until `stop` changes.
-pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let start = Instant::now();
     let (mut next_checkpoint, mut next_retention) =
         (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
     let mut earliest = start;
-    let mut age = Age::new(partitions.clock());
+    let mut age = ExpiryClock::new(partitions.clock());
     loop {
         let next = next_checkpoint.min(next_retention);
         let next = next_removal(&partitions).map_or(next, |removal| next.min(removal));
@@ -33,9 +33,9 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
         }
         let now = Instant::now();
         let (retention, checkpoint) = (now >= next_retention, now >= next_checkpoint);
-        let was_doubted = age.is_doubted();
+        let had_clock_jump = age.has_untrusted_jump();
         let (worker, now_ms) = (Arc::clone(&partitions), age.at(partitions.clock().now()).wall_ms);
-        if age.is_doubted() && !was_doubted {
+        if age.has_untrusted_jump() && !had_clock_jump {
             warn!(
                 "the system clock jumped forward; time-based retention is paused for an hour; correct the clock if \
                  it is wrong"
@@ -67,7 +67,7 @@ pub(crate) async fn housekeeping(partitions: Arc<Partitions>, mut stop: watch::R
         if checkpoint {
             next_checkpoint = now + CHECKPOINT_INTERVAL;
         }
-        earliest = Instant::now() + TOTAL_RETENTION_PAUSE;
+        earliest = Instant::now() + TOTAL_RETENTION_MIN_INTERVAL;
     }
 }
 
@@ -79,7 +79,7 @@ fn next_removal(partitions: &Partitions) -> Option<Instant> {
 
 /// Cancellation loses nothing, because every housekeeping run checks the total size limit.
 async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
-    partitions.total_retention().asked().await;
+    partitions.total_retention().check_requested().await;
     sleep_until(earliest).await;
 }
 

@@ -8,7 +8,7 @@ use state::cluster::{Change, Image, Topic, changes};
 use tokio::time::Instant;
 use tracing::error;
 
-use super::registry::ANY_RUN;
+use super::registry::ANY_BROKER_EPOCH;
 use super::{Partition, Partitions};
 use crate::config::BrokerConfig;
 use crate::mutex::lock;
@@ -18,63 +18,63 @@ impl Partitions {
     /// changes. Blocks on the disk. Requests see the new state on return. The caller must pass images in order.
     ///
     /// Returns whether any log was deleted; [`Partitions::remove_deleted`] then removes the files.
-    pub(crate) fn follow(&self, image: Arc<Image>, config: Arc<BrokerConfig>) -> bool {
-        let mut followed = lock(&self.changing);
+    pub(crate) fn apply_image(&self, image: Arc<Image>, config: Arc<BrokerConfig>) -> bool {
+        let mut last_applied = lock(&self.last_applied);
         self.disk.replicas.set_lag_max_ms(config.replica_lag_time_max_ms);
         self.image.store(Arc::clone(&image));
         self.config.store(config);
-        let any_deleted = self.take_roles(&image, &mut followed);
+        let any_deleted = self.assign_roles(&image, &mut last_applied);
         self.offline.retain(|(id, index), _| {
             let state = image.topic_by_id(*id).and_then(|topic| topic.partition(*index));
             state.is_some_and(|state| state.replicas.contains(&self.node_id))
         });
-        self.disk.total.ask();
+        self.disk.total_retention.request_check();
         any_deleted
     }
 
-    /// Applies the differences between `followed` and `image` to the partitions. Returns whether any was deleted.
-    pub(super) fn take_roles(&self, image: &Arc<Image>, followed: &mut Option<Arc<Image>>) -> bool {
-        if !self.is_of_this_run(image) {
+    /// Applies the differences between `last_applied` and `image` to the partitions. Returns whether any was deleted.
+    pub(super) fn assign_roles(&self, image: &Arc<Image>, last_applied: &mut Option<Arc<Image>>) -> bool {
+        if !self.has_this_incarnation(image) {
             return false;
         }
         let mut any_deleted = false;
-        if followed.is_none() {
+        if last_applied.is_none() {
             // Logs opened from an image that predates this broker's registration may belong to deleted topics.
-            let is_gone = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
-            for partition in self.all().iter().filter(|partition| is_gone(partition)) {
+            let is_deleted = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
+            for partition in self.all().iter().filter(|partition| is_deleted(partition)) {
                 self.delete(partition);
                 any_deleted = true;
             }
         }
-        let before = followed.replace(Arc::clone(image)).unwrap_or_default();
-        let (mut are_settings_new, mut are_brokers_new) = (false, false);
+        let before = last_applied.replace(Arc::clone(image)).unwrap_or_default();
+        let (mut configs_changed, mut brokers_changed) = (false, false);
         for change in changes(&before, image) {
             match change {
                 Change::TopicDeleted(topic) => {
-                    for partition in (0..topic.partition_count()).filter_map(|index| self.open_by_id(topic.id, index)) {
+                    for partition in (0..topic.partition_count()).filter_map(|index| self.get_open(topic.id, index)) {
                         self.delete(&partition);
                         any_deleted = true;
                     }
                 }
                 Change::TopicCreated(topic) | Change::TopicChanged { new: topic, .. } => {
-                    any_deleted |= self.follow_topic(image, &topic);
+                    any_deleted |= self.apply_topic(image, &topic);
                 }
-                Change::ConfigsChanged { .. } => are_settings_new = true,
-                Change::BrokerChanged(_) => are_brokers_new = true,
+                Change::ConfigsChanged { .. } => configs_changed = true,
+                Change::BrokerChanged(_) => brokers_changed = true,
             }
         }
-        if are_settings_new {
+        if configs_changed {
             self.configure_all(image);
         }
-        if are_settings_new || are_brokers_new {
+        if configs_changed || brokers_changed {
             // Leaders track ISR eligibility and `min.insync.replicas`, so they need these changes.
-            for partition in self.all().iter().filter(|partition| partition.is_led() && partition.is_replicated()) {
+            for partition in self.all().iter().filter(|partition| partition.is_leader() && partition.is_replicated()) {
                 if let Some(topic) = image.topic_by_id(partition.key().0) {
-                    self.take_role(image, topic, partition);
+                    self.assign_role(image, topic, partition);
                 }
             }
         }
-        self.disk.replicas.tell_moved();
+        self.disk.replicas.notify_leaders_changed();
         any_deleted
     }
 
@@ -84,25 +84,25 @@ impl Partitions {
             let Some(topic) = image.topic_by_id(partition.key().0) else { continue };
             let config = configs
                 .entry(topic.name.clone())
-                .or_insert_with(|| self.config.load().of_topic(image.topic_configs(&topic.name)));
+                .or_insert_with(|| self.config.load().topic_config(image.topic_configs(&topic.name)));
             partition.configure(config);
         }
     }
 
     /// Returns whether any of the topic's partitions was deleted locally.
-    fn follow_topic(&self, image: &Image, topic: &Arc<Topic>) -> bool {
+    fn apply_topic(&self, image: &Image, topic: &Arc<Topic>) -> bool {
         let mut any_deleted = false;
         for (index, state) in (0..).zip(&topic.partitions) {
             let key = (topic.id, index);
-            let is_held = state.replicas.contains(&self.node_id);
-            match self.open_by_id(topic.id, index) {
-                Some(partition) if is_held => self.take_role(image, topic, &partition),
+            let is_local_replica = state.replicas.contains(&self.node_id);
+            match self.get_open(topic.id, index) {
+                Some(partition) if is_local_replica => self.assign_role(image, topic, &partition),
                 Some(partition) => {
                     self.delete(&partition);
                     any_deleted = true;
                 }
                 // Replication needs the log before any client request would open it.
-                None if is_held && state.replicas.len() > 1 && !self.offline.contains_key(&key) => {
+                None if is_local_replica && state.replicas.len() > 1 && !self.offline.contains_key(&key) => {
                     // `open_log` logs and records any error.
                     let _ = self.open_log(topic, index);
                 }
@@ -113,22 +113,23 @@ impl Partitions {
     }
 
     /// Applies the image's leader, epoch and ISR to a partition.
-    pub(super) fn take_role(&self, image: &Image, topic: &Topic, partition: &Arc<Partition>) {
+    pub(super) fn assign_role(&self, image: &Image, topic: &Topic, partition: &Arc<Partition>) {
         let (_, index) = partition.key();
-        let Some(state) = topic.partition(index).filter(|_| self.is_of_this_run(image)) else { return };
-        if let Err(error) = partition.follow(image, topic, state) {
+        let Some(state) = topic.partition(index).filter(|_| self.has_this_incarnation(image)) else { return };
+        if let Err(error) = partition.apply_state(image, topic, state) {
             error!(%partition, %error, "failed to become leader: cannot start the leader epoch; check the disk");
         }
     }
 
     /// Whether the image contains the registration of this broker incarnation.
-    fn is_of_this_run(&self, image: &Image) -> bool {
+    fn has_this_incarnation(&self, image: &Image) -> bool {
         let broker_epoch = self.broker_epoch();
-        broker_epoch == ANY_RUN || image.broker(self.node_id).is_some_and(|broker| broker.epoch == broker_epoch)
+        broker_epoch == ANY_BROKER_EPOCH
+            || image.broker(self.node_id).is_some_and(|broker| broker.epoch == broker_epoch)
     }
 
     /// Records this broker's registration. Images without it describe an earlier incarnation and assign no roles.
-    pub(crate) fn registered(&self, broker_epoch: i64) {
+    pub(crate) fn set_broker_epoch(&self, broker_epoch: i64) {
         self.broker_epoch.store(broker_epoch, Ordering::Release);
     }
 
@@ -151,7 +152,7 @@ impl Partitions {
     }
 
     /// The time since the lease expired; 0 while it is valid.
-    pub(crate) fn out_of_service_ms(&self) -> u64 {
+    pub(crate) fn lease_expired_ms(&self) -> u64 {
         match self.lease_until_ms.load(Ordering::Acquire) {
             u64::MAX => 0,
             until_ms => self.clock().monotonic_ms().saturating_sub(until_ms),
@@ -159,7 +160,7 @@ impl Partitions {
     }
 
     /// Whether this broker holds a valid lease.
-    pub(crate) fn is_in_service(&self) -> bool {
+    pub(crate) fn has_lease(&self) -> bool {
         let until_ms = self.lease_until_ms.load(Ordering::Acquire);
         until_ms == u64::MAX || self.clock().monotonic_ms() < until_ms
     }

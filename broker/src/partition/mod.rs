@@ -1,28 +1,28 @@
 //! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
 mod append;
+mod change_feed;
 mod checkpoints;
 mod cleaner;
 mod damage;
 mod disk_space;
 mod disk_stall;
-mod feed;
-mod flush_turns;
+mod expired_lease;
+mod fetch_from_follower;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod flush_schedule;
 mod flusher;
-mod following;
-mod handing_over;
+mod follower;
 mod housekeeping;
-mod lapsed_lease;
+mod leader_state;
+mod leadership_transfer;
 mod metadata;
-mod nearby;
-mod office;
 mod read;
 mod registry;
-mod replicas;
+mod replication_queues;
 #[cfg(test)]
-mod replicated_tests;
-#[cfg(test)]
-pub(crate) mod rig;
+mod replication_tests;
 mod role;
 mod scrubber;
 #[cfg(test)]
@@ -30,7 +30,7 @@ mod tests;
 mod total_retention;
 mod traffic;
 mod transactions;
-mod waiting;
+mod waiters;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
@@ -42,53 +42,55 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::config::{SchemaValidation, TopicConfig};
 
-pub(crate) use append::{AppendJob, append_batches, append_here};
-pub(crate) use checkpoints::keep_checkpoints;
-pub(crate) use cleaner::{CLEANING, Cleaner};
-pub(crate) use damage::Offline;
+pub(crate) use append::{AppendJob, append_batches, try_append_inline};
+pub(crate) use change_feed::{ChangeFeed, PartitionKey};
+pub(crate) use checkpoints::run_checkpointer;
+pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
+pub(crate) use damage::RepairStage;
 pub(crate) use disk_space::DiskSpace;
-pub(crate) use disk_stall::watch_disk;
-pub(crate) use feed::{Feed, PartitionKey};
-pub(crate) use flusher::{FLUSHES, Flusher};
-pub(crate) use following::{Asked, Received, flush_all, take_answers};
-pub(crate) use handing_over::HandingOver;
-pub(crate) use housekeeping::housekeeping;
-pub(crate) use read::{Found, ReadLimits, Slice, TopicKey, Wanted, hold_until_sent, read_all_partitions, read_at_hand};
+pub(crate) use disk_stall::run_disk_watchdog;
+pub(crate) use flusher::{FLUSH_STATS, Flusher};
+pub(crate) use follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
+pub(crate) use housekeeping::run_housekeeping;
+pub(crate) use leadership_transfer::LeadershipTransfer;
+pub(crate) use read::{
+    FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
+};
 pub(crate) use registry::Partitions;
-pub(crate) use replicas::{Replicas, Wish};
-pub(crate) use scrubber::{SCRUBBING, scrub};
+pub(crate) use replication_queues::{IsrProposal, ReplicationQueues};
+pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
 pub(crate) use total_retention::TotalRetention;
-pub(crate) use traffic::{ALL_TRAFFIC, FLOWS, Flow, Traffic};
+pub(crate) use traffic::{ALL_TRAFFIC, TRAFFIC_METRIC_COUNT, Traffic, TrafficMetric};
 pub(crate) use transactions::{append_markers, begin_verifications};
-pub(crate) use waiting::{DurabilityWaiters, Durable, FetchWaiter, FetchWaiters};
+pub(crate) use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, FetchWaiters};
 
-use feed::Feeds;
-use flusher::Reason;
+use change_feed::ChangeFeeds;
+use flusher::FlushReason;
 use role::Role;
 
 /// State shared by the partitions of one log directory.
 pub(crate) struct SharedDisk {
     pub(crate) flusher: Flusher,
     pub(crate) space: DiskSpace,
-    pub(crate) total: TotalRetention,
+    pub(crate) total_retention: TotalRetention,
     /// Notified when enough has been flushed since the last checkpoint.
     pub(crate) checkpoint_due: Notify,
-    pub(crate) replicas: Replicas,
+    pub(crate) replicas: ReplicationQueues,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
     /// Whether this broker may have lost a leadership that its image still shows.
     is_image_stale: AtomicBool,
-    suspects: scrubber::Suspects,
+    suspects: scrubber::SuspectOffsets,
 }
 
 impl SharedDisk {
-    pub(crate) fn new(flusher: Flusher, space: DiskSpace, replicas: Replicas) -> SharedDisk {
-        let (total, checkpoint_due) = (TotalRetention::default(), Notify::new());
+    pub(crate) fn new(flusher: Flusher, space: DiskSpace, replicas: ReplicationQueues) -> SharedDisk {
+        let (total_retention, checkpoint_due) = (TotalRetention::default(), Notify::new());
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
         SharedDisk {
             flusher,
             space,
-            total,
+            total_retention,
             checkpoint_due,
             replicas,
             stall,
@@ -105,8 +107,8 @@ pub(crate) struct Partition {
     topic_id: Uuid,
     /// The latest leader epoch known to this broker.
     leader_epoch: AtomicI32,
-    /// `is_led` and `is_replicated` mirror `role` for lock-free reads.
-    is_led: AtomicBool,
+    /// `is_leader` and `is_replicated` mirror `role` for lock-free reads.
+    is_leader: AtomicBool,
     is_replicated: AtomicBool,
     /// Valid only while the partition is replicated.
     high_watermark: AtomicI64,
@@ -120,17 +122,17 @@ pub(crate) struct Partition {
     /// `flush.messages`; `i64::MAX` is never.
     flush_messages: AtomicI64,
     /// Whether `flush.ms` is below the background flush interval, so that every append requests an immediate flush.
-    flush_at_once: AtomicBool,
+    flush_immediately: AtomicBool,
     /// Whether produced batches need a Schema Registry check.
-    needs_schemas: AtomicBool,
+    needs_schema_check: AtomicBool,
     /// The flusher queues that already contain this partition.
-    queued: flusher::Queued,
+    queued_flushes: flusher::QueuedFlushes,
     /// Whether a leadership transfer is in progress.
-    is_moving: AtomicBool,
+    is_transferring_leadership: AtomicBool,
     /// Whether the partition is queued for a check for lagging ISR members.
-    is_watched: AtomicBool,
+    is_lag_check_queued: AtomicBool,
     fetch_waiters: FetchWaiters,
-    feeds: Feeds,
+    feeds: ChangeFeeds,
     durability_waiters: DurabilityWaiters,
     traffic: Traffic,
 }
@@ -149,22 +151,22 @@ impl Partition {
             index,
             topic_id,
             leader_epoch: AtomicI32::new(-1),
-            is_led: AtomicBool::new(false),
+            is_leader: AtomicBool::new(false),
             is_replicated: AtomicBool::new(true),
             high_watermark: AtomicI64::new(log.checkpointed_high_watermark()),
             leader_high_watermark: AtomicI64::new(0),
-            role: Mutex::new(Role::Undecided),
+            role: Mutex::new(Role::Unassigned),
             log,
             disk,
             fsync: AtomicBool::new(true),
             flush_messages: AtomicI64::new(i64::MAX),
-            flush_at_once: AtomicBool::new(false),
-            needs_schemas: AtomicBool::new(false),
-            queued: flusher::Queued::default(),
-            is_moving: AtomicBool::new(false),
-            is_watched: AtomicBool::new(false),
+            flush_immediately: AtomicBool::new(false),
+            needs_schema_check: AtomicBool::new(false),
+            queued_flushes: flusher::QueuedFlushes::default(),
+            is_transferring_leadership: AtomicBool::new(false),
+            is_lag_check_queued: AtomicBool::new(false),
             fetch_waiters: FetchWaiters::default(),
-            feeds: Feeds::default(),
+            feeds: ChangeFeeds::default(),
             durability_waiters: DurabilityWaiters::default(),
             traffic: Traffic::new(),
         }
@@ -217,8 +219,8 @@ impl Partition {
     ///
     /// # Errors
     /// `FENCED_LEADER_EPOCH` for an older epoch, `UNKNOWN_LEADER_EPOCH` for a newer one.
-    pub(crate) fn check_leader_epoch(&self, believed: i32) -> Result<(), ErrorCode> {
-        match believed {
+    pub(crate) fn check_leader_epoch(&self, client_epoch: i32) -> Result<(), ErrorCode> {
+        match client_epoch {
             -1 => Ok(()),
             older if older < self.leader_epoch() => Err(ErrorCode::FENCED_LEADER_EPOCH),
             newer if newer > self.leader_epoch() => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
@@ -227,7 +229,7 @@ impl Partition {
     }
 
     /// The epoch under which `offset` was or will be written, or −1.
-    pub(crate) fn epoch_of(&self, offset: i64) -> i32 {
+    pub(crate) fn epoch_for_offset(&self, offset: i64) -> i32 {
         if offset >= self.log_end_offset() {
             return self.leader_epoch();
         }
@@ -263,7 +265,7 @@ impl Partition {
             Ok(durable_offset) => {
                 self.durability_waiters.resolve(durable_offset);
                 if self.is_replicated() {
-                    self.tell_leader(|_, _| ());
+                    self.update_leader_state(|_, _| ());
                 }
                 if self.log.uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
                     self.disk.checkpoint_due.notify_one();
@@ -272,26 +274,26 @@ impl Partition {
             }
             // The partition was deleted. Fail the waiters that appended before the deletion but registered after it.
             Err(StorageError::Closed) => {
-                self.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                self.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 Ok(())
             }
             Err(error) => {
-                self.give_up(ErrorCode::KAFKA_STORAGE_ERROR);
+                self.fail_waiters(ErrorCode::KAFKA_STORAGE_ERROR);
                 Err(error)
             }
         }
     }
 
     /// A receiver that resolves when everything below `end_offset` is durable.
-    fn wait_durable(self: &Arc<Self>, end_offset: i64) -> oneshot::Receiver<Durable> {
+    fn wait_durable(self: &Arc<Self>, end_offset: i64) -> oneshot::Receiver<DurabilityResult> {
         let receiver = self.durability_waiters.register(end_offset);
-        self.ask_for_flush(Reason::Awaited);
+        self.request_flush(FlushReason::Awaited);
         receiver
     }
 
-    fn ask_for_flush(self: &Arc<Self>, reason: Reason) {
-        if self.queued.begin(reason) {
-            self.disk.flusher.ask(reason, [self]);
+    fn request_flush(self: &Arc<Self>, reason: FlushReason) {
+        if self.queued_flushes.mark(reason) {
+            self.disk.flusher.enqueue(reason, [self]);
         }
     }
 
@@ -300,16 +302,16 @@ impl Partition {
         self.fsync.store(config.fsync, Ordering::Release);
         let messages = config.flush_messages.and_then(|messages| i64::try_from(messages).ok());
         self.flush_messages.store(messages.unwrap_or(i64::MAX), Ordering::Release);
-        let at_once = config.flush_ms.is_some_and(|ms| u128::from(ms) < flusher::LAZY_INTERVAL.as_millis());
-        self.flush_at_once.store(at_once, Ordering::Release);
+        let immediately = config.flush_ms.is_some_and(|ms| u128::from(ms) < flusher::BACKGROUND_INTERVAL.as_millis());
+        self.flush_immediately.store(immediately, Ordering::Release);
         let is_validated = config.schema_validation != SchemaValidation::default();
-        self.needs_schemas.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
+        self.needs_schema_check.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
         self.log.set_config(config.log_config());
     }
 
     /// Whether the Schema Registry must check produced batches: the topic validates schemas, or it is `_schemas` itself.
-    pub(crate) fn needs_schemas(&self) -> bool {
-        self.needs_schemas.load(Ordering::Acquire)
+    pub(crate) fn needs_schema_check(&self) -> bool {
+        self.needs_schema_check.load(Ordering::Acquire)
     }
 
     /// Whether `flush.messages` requires a flush before the latest append is acknowledged.
@@ -319,11 +321,11 @@ impl Partition {
     }
 
     /// Requests a background flush.
-    fn flush_soon(self: &Arc<Self>) {
+    fn request_background_flush(self: &Arc<Self>) {
         // Flush early, because a large backlog would occupy the disk and delay awaited flushes.
-        let much = self.log.unflushed_bytes() >= flusher::LAZY_MAX_BYTES;
-        let at_once = much || self.flush_at_once.load(Ordering::Acquire);
-        self.ask_for_flush(if at_once { Reason::Much } else { Reason::Late });
+        let is_backlog_large = self.log.unflushed_bytes() >= flusher::BACKGROUND_MAX_BYTES;
+        let immediately = is_backlog_large || self.flush_immediately.load(Ordering::Acquire);
+        self.request_flush(if immediately { FlushReason::Backlog } else { FlushReason::Periodic });
     }
 
     /// Whether the log directory is offline and rejects writes.
@@ -332,21 +334,21 @@ impl Partition {
     }
 
     /// Requests a flush within the background flush interval.
-    fn flush_later(self: &Arc<Self>) {
-        self.ask_for_flush(Reason::Late);
+    fn request_periodic_flush(self: &Arc<Self>) {
+        self.request_flush(FlushReason::Periodic);
     }
 
     /// Fails all flush and commit waiters. Their records may or may not survive.
-    fn give_up(&self, error: ErrorCode) {
+    fn fail_waiters(&self, error: ErrorCode) {
         self.durability_waiters.fail(error);
-        self.give_up_commits(error);
+        self.fail_commit_waiters(error);
     }
 
     /// Fails or wakes all waiters after the partition is removed, so that they see it missing.
-    pub(crate) fn abandon(&self) {
-        self.give_up(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        self.leave();
+    pub(crate) fn on_removed(&self) {
+        self.fail_waiters(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        self.clear_role();
         self.fetch_waiters.wake_all();
-        self.feeds.tell(self.key());
+        self.feeds.notify(self.key());
     }
 }

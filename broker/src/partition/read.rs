@@ -25,7 +25,7 @@ pub(crate) enum TopicKey {
 
 /// One partition of a fetch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct FetchTarget {
     pub(crate) topic: TopicKey,
     pub(crate) partition: i32,
     pub(crate) fetch_offset: i64,
@@ -48,7 +48,7 @@ pub(crate) struct ReadLimits {
 
 /// Whole batches read from one partition, with the log's offsets.
 #[derive(Default)]
-pub(crate) struct Slice {
+pub(crate) struct LogSlice {
     pub(crate) records: Records,
     /// The memory that the records keep alive.
     pub(crate) held_bytes: usize,
@@ -64,9 +64,9 @@ pub(crate) struct Slice {
     pub(crate) diverging: Option<(i32, i64)>,
 }
 
-impl Slice {
+impl LogSlice {
     /// The values reported with an error.
-    pub(crate) const UNKNOWN: Slice = Slice {
+    pub(crate) const UNKNOWN: LogSlice = LogSlice {
         records: Records::EMPTY,
         held_bytes: 0,
         readable_bytes: 0,
@@ -84,19 +84,21 @@ impl Slice {
 }
 
 /// The result of reading one partition.
-pub(crate) struct Found {
+pub(crate) struct PartitionRead {
     /// `None` if the partition lookup failed.
     pub(crate) partition: Option<Arc<Partition>>,
     pub(crate) error_code: ErrorCode,
-    pub(crate) slice: Slice,
+    pub(crate) slice: LogSlice,
 }
 
-impl Found {
+impl PartitionRead {
     /// Creates an empty result from a partition lookup.
-    pub(crate) fn of(resolved: Result<Arc<Partition>, ErrorCode>) -> Found {
+    pub(crate) fn from_lookup(resolved: Result<Arc<Partition>, ErrorCode>) -> PartitionRead {
         match resolved {
-            Ok(partition) => Found { partition: Some(partition), error_code: ErrorCode::NONE, slice: Slice::default() },
-            Err(error_code) => Found { partition: None, error_code, slice: Slice::UNKNOWN },
+            Ok(partition) => {
+                PartitionRead { partition: Some(partition), error_code: ErrorCode::NONE, slice: LogSlice::default() }
+            }
+            Err(error_code) => PartitionRead { partition: None, error_code, slice: LogSlice::UNKNOWN },
         }
     }
 
@@ -110,124 +112,139 @@ impl Found {
 }
 
 /// Whether every partition can be read from memory or has failed its lookup.
-fn is_hot(wanted: &[Wanted], found: &[Found]) -> bool {
-    wanted.iter().zip(found).all(|(wanted, found)| {
-        found.partition.as_ref().is_none_or(|partition| partition.log.is_in_memory(wanted.fetch_offset))
+fn is_hot(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
+    targets.iter().zip(found).all(|(targets, found)| {
+        found.partition.as_ref().is_none_or(|partition| partition.log.is_in_memory(targets.fetch_offset))
     })
 }
 
 /// Reads the partitions in order until the limit is reached. The first one with records returns at least one whole
 /// batch, regardless of size (KIP-74).
-pub(crate) async fn read_all_partitions(wanted: &[Wanted], mut found: Vec<Found>, limits: ReadLimits) -> Vec<Found> {
-    if is_hot(wanted, &found) {
-        read_in_order(wanted, &mut found, limits);
+pub(crate) async fn read_all_partitions(
+    targets: &[FetchTarget],
+    mut found: Vec<PartitionRead>,
+    limits: ReadLimits,
+) -> Vec<PartitionRead> {
+    if is_hot(targets, &found) {
+        read_in_order(targets, &mut found, limits);
         return found;
     }
     // A page fault on cold data blocks the thread, so it must not happen on an async worker.
-    let (owned, count) = (wanted.to_vec(), wanted.len());
+    let (owned, count) = (targets.to_vec(), targets.len());
     let read = tokio::task::spawn_blocking(move || {
         read_in_order(&owned, &mut found, limits);
         found
     });
-    let lost = || Found { partition: None, error_code: ErrorCode::KAFKA_STORAGE_ERROR, slice: Slice::UNKNOWN };
-    read.await.unwrap_or_else(|_| (0..count).map(|_| lost()).collect())
+    let failed =
+        || PartitionRead { partition: None, error_code: ErrorCode::KAFKA_STORAGE_ERROR, slice: LogSlice::UNKNOWN };
+    read.await.unwrap_or_else(|_| (0..count).map(|_| failed()).collect())
 }
 
-/// Charges the records' memory to `budget` until they have been sent. Returns false if the budget has no room.
-pub(crate) fn hold_until_sent(found: &mut [Found], budget: &Arc<ByteBudget>) -> bool {
+/// Charges the records' memory to `budget` until they have been sent. Returns false if they do not fit.
+pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBudget>) -> bool {
     let held_bytes = found.iter().map(|found| found.slice.held_bytes).sum();
     let mut permit = BytePermit::empty(Arc::clone(budget));
-    let is_held = permit.try_grow_to(held_bytes);
+    let is_charged = permit.try_grow_to(held_bytes);
     // The encoder copies small chunks and drops them at once, so the permit goes with the last large one.
     let last_large =
-        |found: &Found| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
-    let mut holders = found.iter_mut().rev().filter(|found| is_held && found.slice.held_bytes > 0);
-    if let Some((index, last)) = holders.find_map(|found| Some((last_large(found)?, found))) {
-        let kept = permit.keep_with(last.slice.records.chunks()[index].clone());
+        |found: &PartitionRead| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
+    let mut charged_reads = found.iter_mut().rev().filter(|found| is_charged && found.slice.held_bytes > 0);
+    if let Some((index, last)) = charged_reads.find_map(|found| Some((last_large(found)?, found))) {
+        let charged_chunk = permit.attach_to(last.slice.records.chunks()[index].clone());
         last.slice.records = match last.slice.records.chunks() {
             // The usual case needs no list.
-            [_] => Records::from(kept),
+            [_] => Records::from(charged_chunk),
             chunks => {
                 let mut chunks = chunks.to_vec();
-                chunks[index] = kept;
+                chunks[index] = charged_chunk;
                 Records::from_chunks(chunks)
             }
         };
     }
-    is_held
+    is_charged
 }
 
 /// Reads without waiting for the disk. Returns false if some data is not cached or would hold more than
 /// `held_max_bytes`.
-pub(crate) fn read_at_hand(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: usize) -> bool {
-    read_each(wanted, found, limits, Some(held_max_bytes))
+pub(crate) fn try_read_cached(
+    targets: &[FetchTarget],
+    found: &mut [PartitionRead],
+    limits: ReadLimits,
+    held_max_bytes: usize,
+) -> bool {
+    read_each(targets, found, limits, Some(held_max_bytes))
 }
 
 /// Reads on the current thread, skipping partitions whose lookup failed.
-pub(crate) fn read_in_order(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits) {
-    read_each(wanted, found, limits, None);
+pub(crate) fn read_in_order(targets: &[FetchTarget], found: &mut [PartitionRead], limits: ReadLimits) {
+    read_each(targets, found, limits, None);
 }
 
 /// Passing `held_max_bytes` selects the non-blocking mode.
-fn read_each(wanted: &[Wanted], found: &mut [Found], limits: ReadLimits, held_max_bytes: Option<usize>) -> bool {
-    let is_hurried = held_max_bytes.is_some();
+fn read_each(
+    targets: &[FetchTarget],
+    found: &mut [PartitionRead],
+    limits: ReadLimits,
+    held_max_bytes: Option<usize>,
+) -> bool {
+    let cached_only = held_max_bytes.is_some();
     let (mut left, mut held_bytes) = (limits.total_bytes, 0);
-    let mut nothing_yet = true;
-    for (wanted, found) in wanted.iter().zip(found) {
+    let mut is_first = true;
+    for (targets, found) in targets.iter().zip(found) {
         let Some(partition) = &found.partition else { continue };
-        match read_one(wanted, partition, (left, nothing_yet), limits, is_hurried) {
+        match read_partition(targets, partition, (left, is_first), limits, cached_only) {
             Ok(Some(slice)) => found.slice = slice,
             Ok(None) => return false,
-            Err(code) => (found.error_code, found.slice) = (code, Slice::UNKNOWN),
+            Err(code) => (found.error_code, found.slice) = (code, LogSlice::UNKNOWN),
         }
         held_bytes += found.slice.held_bytes;
         if held_max_bytes.is_some_and(|max| held_bytes > max) {
             return false;
         }
         let bytes = found.slice.len();
-        nothing_yet &= bytes == 0;
+        is_first &= bytes == 0;
         // Once a partition reaches the limit, do not fill the remainder from later partitions.
         left = if found.slice.readable_bytes >= left { 0 } else { left.saturating_sub(bytes) };
     }
     true
 }
 
-/// Returns `None` if `is_hurried` is set and the data is not cached.
-fn read_one(
-    wanted: &Wanted,
+/// Returns `None` if `cached_only` is set and the data is not cached.
+fn read_partition(
+    target: &FetchTarget,
     partition: &Partition,
     (left, at_least_one): (usize, bool),
     limits: ReadLimits,
-    is_hurried: bool,
-) -> Result<Option<Slice>, ErrorCode> {
-    partition.check_leader_epoch(wanted.current_leader_epoch)?;
+    cached_only: bool,
+) -> Result<Option<LogSlice>, ErrorCode> {
+    partition.check_leader_epoch(target.current_leader_epoch)?;
     let high_watermark = partition.high_watermark();
-    let mut slice = Slice {
+    let mut slice = LogSlice {
         high_watermark,
         last_stable_offset: partition.log.last_stable_offset(high_watermark),
         log_start_offset: partition.log_start_offset(),
         ..Default::default()
     };
-    slice.diverging = if limits.is_follower { None } else { diverging(wanted, partition)? };
+    slice.diverging = if limits.is_follower { None } else { diverging(target, partition)? };
     if slice.diverging.is_some() {
         return Ok(Some(slice));
     }
-    let max_bytes = usize::try_from(wanted.max_bytes).unwrap_or(0).min(left);
+    let max_bytes = usize::try_from(target.max_bytes).unwrap_or(0).min(left);
     let upper_bound = match limits {
         ReadLimits { is_follower: true, .. } => partition.log_end_offset(),
         ReadLimits { read_committed: true, .. } => slice.last_stable_offset,
         _ => slice.high_watermark,
     };
-    let (log, offset) = (&partition.log, wanted.fetch_offset);
+    let (log, offset) = (&partition.log, target.fetch_offset);
     // For clients without zstd support, the batches must be inspected before they are sent.
-    let is_passed_on = limits.allow_zstd;
-    let read = if is_hurried && !log.is_in_memory(offset) {
+    let is_sent_uninspected = limits.allow_zstd;
+    let read = if cached_only && !log.is_in_memory(offset) {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
-        let read = if is_passed_on { read(log, offset, max_bytes, upper_bound, at_least_one) } else { None };
+        let read = if is_sent_uninspected { read(log, offset, max_bytes, upper_bound, at_least_one) } else { None };
         let Some(read) = read else { return Ok(None) };
         read.map(|read| (read, Vec::new()))
     } else {
-        let read = if is_passed_on { PartitionLog::read_zero_copy } else { PartitionLog::read };
+        let read = if is_sent_uninspected { PartitionLog::read_zero_copy } else { PartitionLog::read };
         let read = || read(log, offset, max_bytes, upper_bound, at_least_one);
         if limits.read_committed {
             log.read_committed(offset, upper_bound, read)
@@ -235,7 +252,7 @@ fn read_one(
             read().map(|read| (read, Vec::new()))
         }
     };
-    let (read, aborted) = read.map_err(|error| partition.read_failed(offset, &error))?;
+    let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
     slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
     (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
     if !limits.allow_zstd && has_zstd(slice.records.chunks()) {
@@ -246,13 +263,13 @@ fn read_one(
 
 /// Finds where the fetcher's log diverges, based on its last fetched epoch (KIP-595). An epoch newer than any known is
 /// out of range.
-fn diverging(wanted: &Wanted, partition: &Partition) -> Result<Option<(i32, i64)>, ErrorCode> {
-    if wanted.last_fetched_epoch < 0 {
+fn diverging(target: &FetchTarget, partition: &Partition) -> Result<Option<(i32, i64)>, ErrorCode> {
+    if target.last_fetched_epoch < 0 {
         return Ok(None);
     }
-    let known = partition.end_offset_for_epoch(wanted.last_fetched_epoch);
-    let (epoch, end_offset) = known.ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
-    let agrees = epoch == wanted.last_fetched_epoch && end_offset >= wanted.fetch_offset;
+    let epoch_end = partition.end_offset_for_epoch(target.last_fetched_epoch);
+    let (epoch, end_offset) = epoch_end.ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
+    let agrees = epoch == target.last_fetched_epoch && end_offset >= target.fetch_offset;
     Ok((!agrees).then_some((epoch, end_offset)))
 }
 
@@ -262,14 +279,18 @@ fn has_zstd(chunks: &[Bytes]) -> bool {
 
 impl Partition {
     /// Reads from `offset` towards the log end, at most `max_bytes` but at least one batch. Used to load coordinators.
-    pub(crate) async fn read_all(self: &Arc<Self>, offset: i64, max_bytes: usize) -> Result<Records, ReadError> {
+    pub(crate) async fn read_uncommitted(
+        self: &Arc<Self>,
+        offset: i64,
+        max_bytes: usize,
+    ) -> Result<Records, ReadError> {
         let partition = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
             partition.log.read(offset, max_bytes, partition.log_end_offset(), true)
         });
         let read = read.await.unwrap_or(Err(ReadError::Closed));
         if matches!(read, Err(ReadError::Storage(StorageError::Corrupt { .. }))) {
-            self.suspect(offset);
+            self.request_verification(offset);
         }
         read.map(|read| read.records)
     }
@@ -283,26 +304,32 @@ impl Partition {
         let mut offsets: Vec<(i64, i64)> = std::iter::once((end, wall_ms())).chain(starts).collect();
         offsets.dedup_by_key(|(offset, _)| *offset);
         let count = usize::try_from(max_count).unwrap_or(0);
-        let wanted = |(_, written_ms): &(i64, i64)| match timestamp {
+        let is_old_enough = |(_, written_ms): &(i64, i64)| match timestamp {
             -1 => true,
-            moment => *written_ms <= moment,
+            timestamp => *written_ms <= timestamp,
         };
         match timestamp {
             -2 => [start].into_iter().take(count).collect(),
-            _ => {
-                offsets.into_iter().skip_while(|offset| !wanted(offset)).take(count).map(|(offset, _)| offset).collect()
-            }
+            _ => offsets
+                .into_iter()
+                .skip_while(|offset| !is_old_enough(offset))
+                .take(count)
+                .map(|(offset, _)| offset)
+                .collect(),
         }
     }
 
-    /// Returns the offset and timestamp of the first record at or after `moment`. Without `moment`, finds the record
+    /// Returns the offset and timestamp of the first record at or after `timestamp`. Without `timestamp`, finds the record
     /// with the largest timestamp.
-    pub(crate) async fn find_by_time(self: Arc<Self>, moment: Option<i64>) -> Result<Option<(i64, i64)>, ReadError> {
+    pub(crate) async fn find_by_timestamp(
+        self: Arc<Self>,
+        timestamp: Option<i64>,
+    ) -> Result<Option<(i64, i64)>, ReadError> {
         let permit = TIMESTAMP_LOOKUPS.acquire().await;
         let looked_up = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            match moment {
-                Some(moment) => self.log.offset_for_timestamp(moment),
+            match timestamp {
+                Some(timestamp) => self.log.offset_for_timestamp(timestamp),
                 None => self.log.offset_of_max_timestamp(),
             }
         });
@@ -317,30 +344,30 @@ mod tests {
     const CHUNK_BYTES: usize = 8 << 10;
 
     /// A result with two chunks. `held_bytes` is zero if they are backed by the page cache.
-    fn found(held_bytes: usize) -> Found {
+    fn found(held_bytes: usize) -> PartitionRead {
         let records = Records::from_chunks(vec![Bytes::from(vec![1; CHUNK_BYTES]), Bytes::from(vec![2; CHUNK_BYTES])]);
-        let slice = Slice { records, held_bytes, ..Slice::default() };
-        Found { partition: None, error_code: ErrorCode::NONE, slice }
+        let slice = LogSlice { records, held_bytes, ..LogSlice::default() };
+        PartitionRead { partition: None, error_code: ErrorCode::NONE, slice }
     }
 
-    fn bytes(found: &[Found]) -> Vec<Bytes> {
+    fn bytes(found: &[PartitionRead]) -> Vec<Bytes> {
         found.iter().flat_map(|found| found.slice.records.chunks().to_vec()).collect()
     }
 
     #[test]
-    fn what_waits_for_its_reader_counts_until_the_last_of_it_is_gone() {
+    fn fetched_records_stay_charged_until_the_last_chunk_is_dropped() {
         let budget = ByteBudget::new(5 * CHUNK_BYTES);
         let mut first = vec![found(2 * CHUNK_BYTES), found(2 * CHUNK_BYTES), found(0)];
         let sent = bytes(&first);
-        assert!(hold_until_sent(&mut first, &budget));
+        assert!(charge_until_sent(&mut first, &budget));
         assert_eq!((budget.used_bytes(), bytes(&first)), (4 * CHUNK_BYTES, sent.clone()));
 
         // The second fetch does not fit, and leaves nothing charged.
         let mut second = vec![found(2 * CHUNK_BYTES)];
-        assert!(!hold_until_sent(&mut second, &budget));
+        assert!(!charge_until_sent(&mut second, &budget));
         assert_eq!((budget.used_bytes(), bytes(&second)), (4 * CHUNK_BYTES, sent[..2].to_vec()));
         // Records that hold no heap memory always fit.
-        assert!(hold_until_sent(&mut [found(0)], &budget));
+        assert!(charge_until_sent(&mut [found(0)], &budget));
 
         let mut waiting = bytes(&first);
         drop(first);
@@ -352,6 +379,6 @@ mod tests {
         }
         drop(waiting);
         assert_eq!(budget.used_bytes(), 0);
-        assert!(hold_until_sent(&mut second, &budget));
+        assert!(charge_until_sent(&mut second, &budget));
     }
 }

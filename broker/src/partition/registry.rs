@@ -18,8 +18,8 @@ use state::cluster::{Image, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{debug, error, info, warn};
 
-use super::damage::{Offline, Repairs};
-use super::{DiskSpace, Flusher, Partition, Replicas, SharedDisk, TotalRetention};
+use super::damage::{RepairStage, Repairs};
+use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk, TotalRetention};
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::mutex::lock;
@@ -35,22 +35,22 @@ pub(crate) struct Partitions {
     log_dir: Arc<LogDir>,
     pub(super) open: DashMap<(Uuid, i32), Arc<Partition>>,
     /// Partitions whose log is damaged; they answer KAFKA_STORAGE_ERROR until they are repaired.
-    pub(super) offline: DashMap<(Uuid, i32), Offline>,
+    pub(super) offline: DashMap<(Uuid, i32), RepairStage>,
     pub(super) repairs: Repairs,
     pub(super) image: ArcSwap<Image>,
     pub(super) config: ArcSwap<BrokerConfig>,
     pub(super) disk: Arc<SharedDisk>,
-    /// The epoch of this broker's registration; [`ANY_RUN`] until it is known.
+    /// The epoch of this broker's registration; [`ANY_BROKER_EPOCH`] until it is known.
     pub(super) broker_epoch: AtomicI64,
     /// The lease expiry on [`Partitions::clock`].
     pub(super) lease_until_ms: AtomicU64,
     /// The image from which the current roles were assigned. Locked while the set of open partitions changes, so that
     /// opening and deletion cannot race.
-    pub(super) changing: Mutex<Option<Arc<Image>>>,
+    pub(super) last_applied: Mutex<Option<Arc<Image>>>,
 }
 
 /// The broker epoch that accepts any image.
-pub(super) const ANY_RUN: i64 = -1;
+pub(super) const ANY_BROKER_EPOCH: i64 = -1;
 
 impl Partitions {
     pub(crate) fn new(
@@ -61,7 +61,7 @@ impl Partitions {
         flusher: Flusher,
     ) -> Partitions {
         let space = DiskSpace::new(log_dir.path().to_owned(), config.disk.reserve_bytes);
-        let replicas = Replicas::new(node_id, config.replica_lag_time_max_ms);
+        let replicas = ReplicationQueues::new(node_id, config.replica_lag_time_max_ms);
         Partitions {
             node_id,
             log_dir,
@@ -71,9 +71,9 @@ impl Partitions {
             image: ArcSwap::new(image),
             config: ArcSwap::new(config),
             disk: Arc::new(SharedDisk::new(flusher, space, replicas)),
-            broker_epoch: AtomicI64::new(ANY_RUN),
+            broker_epoch: AtomicI64::new(ANY_BROKER_EPOCH),
             lease_until_ms: AtomicU64::new(u64::MAX),
-            changing: Mutex::default(),
+            last_applied: Mutex::default(),
         }
     }
 
@@ -97,7 +97,7 @@ impl Partitions {
     /// # Errors
     /// Fails if the directory cannot be read. A damaged log only takes its own partition offline.
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
-        let mut followed = lock(&self.changing);
+        let mut applied = lock(&self.last_applied);
         let image = self.image.load_full();
         let (mut existing, mut present) = (Vec::new(), BTreeSet::new());
         for found in self.log_dir.partitions()? {
@@ -116,11 +116,11 @@ impl Partitions {
         }
         for missing in self.log_dir.missing_partitions(&present) {
             let index = missing.partition.index;
-            let is_held = |topic: &&Arc<Topic>| {
+            let is_local_replica = |topic: &&Arc<Topic>| {
                 missing.topic_id.is_none_or(|id| id == topic.id)
                     && topic.partition(index).is_some_and(|state| state.replicas.contains(&self.node_id))
             };
-            match image.topic(&missing.partition.topic).filter(is_held) {
+            match image.topic(&missing.partition.topic).filter(is_local_replica) {
                 // Opening it reports the loss.
                 Some(topic) => existing.push((topic, index)),
                 None => self.log_dir.remove_missing_entries(&missing.partition),
@@ -139,7 +139,7 @@ impl Partitions {
             }
             open_all();
         });
-        self.take_roles(&image, &mut followed);
+        self.assign_roles(&image, &mut applied);
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl Partitions {
     }
 
     /// Returns a partition if it is open, without opening it.
-    pub(crate) fn open_by_id(&self, id: Uuid, index: i32) -> Option<Arc<Partition>> {
+    pub(crate) fn get_open(&self, id: Uuid, index: i32) -> Option<Arc<Partition>> {
         self.open.get(&(id, index)).map(|partition| Arc::clone(&partition))
     }
 
@@ -204,13 +204,13 @@ impl Partitions {
     }
 
     /// Whether producers are being rejected for lack of disk space.
-    pub(crate) fn lacks_space(&self) -> bool {
-        self.disk.space.is_low()
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.disk.space.is_rejecting_writes()
     }
 
     fn leader(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.replica(topic, index)?;
-        if partition.is_led() && self.is_in_service() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
+        if partition.is_leader() && self.has_lease() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
     /// Looks up a partition for a follower fetch, which does not depend on this broker's lease.
@@ -237,7 +237,7 @@ impl Partitions {
     }
 
     fn open_one(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let _changing = lock(&self.changing);
+        let _guard = lock(&self.last_applied);
         let key = (id, index);
         if let Some(partition) = self.open.get(&key) {
             return Ok(Arc::clone(&partition));
@@ -290,7 +290,7 @@ impl Partitions {
         };
         let partition = Arc::new(Partition::new(Arc::clone(&topic.name), index, topic.id, log, Arc::clone(&self.disk)));
         partition.configure(&config);
-        self.take_role(&self.image.load(), topic, &partition);
+        self.assign_role(&self.image.load(), topic, &partition);
         self.open.insert((topic.id, index), Arc::clone(&partition));
         Ok(partition)
     }
@@ -298,7 +298,7 @@ impl Partitions {
     /// The effective configuration of a topic.
     pub(crate) fn topic_config(&self, name: &str) -> TopicConfig {
         let image = self.image.load();
-        self.config.load().of_topic(image.topic_configs(name))
+        self.config.load().topic_config(image.topic_configs(name))
     }
 
     /// The clock for leases and all other partition timing.
@@ -307,13 +307,13 @@ impl Partitions {
     }
 
     /// The queues between partitions and the replication tasks.
-    pub(crate) fn replicas(&self) -> &Replicas {
+    pub(crate) fn replicas(&self) -> &ReplicationQueues {
         &self.disk.replicas
     }
 
     pub(super) fn delete(&self, partition: &Arc<Partition>) {
         self.open.remove(&(partition.topic_id, partition.index));
-        partition.abandon();
+        partition.on_removed();
         match self.log_dir.delete_log(&partition.log) {
             // Deleting a topic is logged once, not for each of its partitions.
             Ok(()) => debug!(%partition, "partition log deleted"),
@@ -339,7 +339,7 @@ impl Partitions {
     }
 
     fn try_remove_deleted(&self) -> Result<(), StorageError> {
-        if self.log_dir.next_removal().is_some() && self.disk.space.is_short() {
+        if self.log_dir.next_removal().is_some() && self.disk.space.is_scarce() {
             return self.log_dir.remove_all_deleted();
         }
         self.log_dir.remove_deleted()
@@ -373,29 +373,29 @@ impl Partitions {
         };
         std::thread::scope(|scope| {
             let others: Vec<_> = (1..CLOSING_THREADS.min(open.len())).map(|_| scope.spawn(close_all)).collect();
-            let mine = close_all();
-            let end = |other: ScopedJoinHandle<'_, _>| other.join().unwrap_or_else(|panic| resume_unwind(panic));
-            others.into_iter().map(end).fold(mine, Result::and)
+            let own_result = close_all();
+            let join = |other: ScopedJoinHandle<'_, _>| other.join().unwrap_or_else(|panic| resume_unwind(panic));
+            others.into_iter().map(join).fold(own_result, Result::and)
         })?;
         self.log_dir.close_clean(open.iter().map(|partition| &partition.log))
     }
 
     /// Enforces `ottla.log.retention.total.bytes`.
     pub(super) fn total_retention(&self) -> &TotalRetention {
-        &self.disk.total
+        &self.disk.total_retention
     }
 
     /// `ottla.log.retention.total.bytes`, if it is set.
     pub(crate) fn logs_limit_bytes(&self) -> Option<u64> {
-        self.config().log_retention_total.map(|limit| match self.volume() {
-            Ok((_, volume_bytes)) => limit.bytes_of(volume_bytes),
+        self.config().log_retention_total.map(|limit| match self.volume_space() {
+            Ok((_, volume_bytes)) => limit.to_bytes(volume_bytes),
             // If the volume size is unknown, a relative limit is effectively unlimited.
-            Err(_) => limit.bytes_of(u64::MAX),
+            Err(_) => limit.to_bytes(u64::MAX),
         })
     }
 
     /// Returns the volume's free and total bytes, for DescribeLogDirs.
-    pub(crate) fn volume(&self) -> io::Result<(u64, u64)> {
+    pub(crate) fn volume_space(&self) -> io::Result<(u64, u64)> {
         let stat = rustix::fs::statvfs(self.log_dir.path())?;
         Ok((stat.f_bavail * stat.f_frsize, stat.f_blocks * stat.f_frsize))
     }

@@ -14,19 +14,19 @@ use state::replica::{
 use storage::StorageError;
 use tokio::sync::Notify;
 
-use super::append::Written;
-use super::office::{Office, Readable, Settled, Waiting};
-use super::{Feed, Partition};
+use super::append::LeaderAppend;
+use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
+use super::{ChangeFeed, Partition};
 use crate::clock::wall_ms;
 use crate::mutex::lock;
 
 /// This broker's role for a partition.
 pub(super) enum Role {
     /// No role has been assigned yet, or the role is changing.
-    Undecided,
+    Unassigned,
     /// Leader and only replica.
-    Alone,
-    Leader(Box<Office>),
+    SoleReplica,
+    Leader(Box<LeaderState>),
     Follower {
         /// The broker to fetch from, or [`NO_LEADER`].
         leader: i32,
@@ -36,8 +36,8 @@ pub(super) enum Role {
 
 impl Partition {
     /// Whether this broker is the leader.
-    pub(crate) fn is_led(&self) -> bool {
-        self.is_led.load(Ordering::Acquire)
+    pub(crate) fn is_leader(&self) -> bool {
+        self.is_leader.load(Ordering::Acquire)
     }
 
     /// Whether commits depend on other replicas.
@@ -49,7 +49,7 @@ impl Partition {
     ///
     /// # Errors
     /// The log's error; the partition then serves no requests.
-    pub(super) fn follow(
+    pub(super) fn apply_state(
         self: &Arc<Self>,
         image: &Image,
         topic: &Topic,
@@ -57,25 +57,25 @@ impl Partition {
     ) -> Result<(), StorageError> {
         if state.leader != self.disk.replicas.node_id {
             let guard = TruncationGuard::new(image, state, self.disk.replicas.node_id);
-            self.begin_to_follow(state.leader, state.leader_epoch, guard);
+            self.become_follower(state.leader, state.leader_epoch, guard);
             return Ok(());
         }
-        let is_alone = state.replicas.len() == 1;
-        let is_same_epoch = self.is_led() && self.leader_epoch() == state.leader_epoch;
-        let is_alone_already = is_same_epoch && !self.is_replicated();
-        if is_alone && is_alone_already {
+        let is_sole_replica = state.replicas.len() == 1;
+        let is_same_epoch = self.is_leader() && self.leader_epoch() == state.leader_epoch;
+        let was_sole_replica = is_same_epoch && !self.is_replicated();
+        if is_sole_replica && was_sole_replica {
             return Ok(());
         }
         let assignment = Assignment::new(image, topic, state);
-        if is_same_epoch && !is_alone_already {
-            self.tell_leader(|office, now_ms| office.follow(now_ms, assignment));
+        if is_same_epoch && !was_sole_replica {
+            self.update_leader_state(|leader_state, now_ms| leader_state.apply_assignment(now_ms, assignment));
             return Ok(());
         }
-        if is_alone { self.lead_alone(state.leader_epoch) } else { self.take_office(assignment) }
+        if is_sole_replica { self.become_sole_leader(state.leader_epoch) } else { self.become_leader(assignment) }
     }
 
     /// Leads as the only replica.
-    pub(super) fn lead_alone(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
+    pub(super) fn become_sole_leader(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
         // A log that was never replicated accepts any epoch and needs no record of where it starts.
         if self.stop_fetching() {
             self.log.become_leader(leader_epoch)?;
@@ -83,12 +83,12 @@ impl Partition {
         self.change_role(leader_epoch, |_| {
             // With a single replica, every record is committed.
             self.log.set_high_watermark(i64::MAX);
-            Role::Alone
+            Role::SoleReplica
         });
         Ok(())
     }
 
-    fn take_office(self: &Arc<Self>, assignment: Assignment) -> Result<(), StorageError> {
+    fn become_leader(self: &Arc<Self>, assignment: Assignment) -> Result<(), StorageError> {
         let leader_epoch = assignment.leader_epoch;
         // Stop fetching first, or the new epoch could start before the previous leader's last records.
         self.stop_fetching();
@@ -98,17 +98,17 @@ impl Partition {
         self.change_role(leader_epoch, |high_watermark| {
             let (now_ms, log) = (replicas.clock.monotonic_ms(), self.log_range(leader_epoch));
             let leader = PartitionLeader::new(now_ms, config, assignment.clone(), log, high_watermark);
-            self.show_up_to(leader.high_watermark());
-            Role::Leader(Box::new(Office::new(leader, log, &assignment)))
+            self.set_high_watermark(leader.high_watermark());
+            Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
         });
         // The new leader may need to propose an ISR change immediately.
-        self.tell_leader(|_, _| ());
+        self.update_leader_state(|_, _| ());
         Ok(())
     }
 
-    fn begin_to_follow(self: &Arc<Self>, leader: i32, leader_epoch: i32, guard: TruncationGuard) {
-        if let Role::Follower { leader: known, follower } = &mut *lock(&self.role)
-            && (*known, follower.leader_epoch()) == (leader, leader_epoch)
+    fn become_follower(self: &Arc<Self>, leader: i32, leader_epoch: i32, guard: TruncationGuard) {
+        if let Role::Follower { leader: current_leader, follower } = &mut *lock(&self.role)
+            && (*current_leader, follower.leader_epoch()) == (leader, leader_epoch)
         {
             follower.set_guard(guard);
             return;
@@ -116,13 +116,13 @@ impl Partition {
         // Client writes are rejected from here on. Earlier writes get their result from whichever role they find.
         let log_end = self.log.become_follower();
         self.change_role(leader_epoch, |high_watermark| {
-            self.show_up_to(high_watermark.min(log_end));
+            self.set_high_watermark(high_watermark.min(log_end));
             let mut follower = PartitionFollower::new(leader_epoch, high_watermark);
             follower.set_guard(guard);
             Role::Follower { leader, follower }
         });
         if leader != NO_LEADER {
-            self.disk.replicas.arrive(leader, Arc::clone(self));
+            self.disk.replicas.add_follower(leader, Arc::clone(self));
         }
     }
 
@@ -130,85 +130,88 @@ impl Partition {
     fn stop_fetching(&self) -> bool {
         // Follower appends hold this lock, so none is in progress once it is acquired.
         let mut role = lock(&self.role);
-        let was_anything = !matches!(*role, Role::Undecided);
+        let had_role = !matches!(*role, Role::Unassigned);
         if matches!(*role, Role::Follower { .. }) {
-            *role = Role::Undecided;
+            *role = Role::Unassigned;
         }
-        was_anything
+        had_role
     }
 
-    /// Replaces the role. `make` receives the previous high watermark.
-    fn change_role(&self, leader_epoch: i32, make: impl FnOnce(i64) -> Role) {
+    /// Replaces the role. `new_role` receives the previous high watermark.
+    fn change_role(&self, leader_epoch: i32, new_role: impl FnOnce(i64) -> Role) {
         let mut role = lock(&self.role);
-        let new = make(self.high_watermark());
-        let (is_led, is_replicated) = (!matches!(new, Role::Follower { .. }), !matches!(new, Role::Alone));
+        let new = new_role(self.high_watermark());
+        let (is_leader, is_replicated) = (!matches!(new, Role::Follower { .. }), !matches!(new, Role::SoleReplica));
         let old = std::mem::replace(&mut *role, new);
         self.leader_epoch.store(leader_epoch, Ordering::Release);
         self.is_replicated.store(is_replicated, Ordering::Release);
-        let was_led = self.is_led.swap(is_led, Ordering::AcqRel);
+        let was_leader = self.is_leader.swap(is_leader, Ordering::AcqRel);
         drop(role);
-        if let Role::Leader(mut office) = old {
-            tell_all(office.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        if let Role::Leader(mut leader_state) = old {
+            complete_waiters(leader_state.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         }
-        if was_led && !is_led {
+        if was_leader && !is_leader {
             self.durability_waiters.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         // Wake all fetches so that they see the new role.
         self.fetch_waiters.wake_all();
-        self.feeds.tell(self.key());
+        self.feeds.notify(self.key());
     }
 
     /// Clears the role of a removed partition, which stops fetching for it.
-    pub(super) fn leave(&self) {
-        *lock(&self.role) = Role::Undecided;
-        self.is_led.store(false, Ordering::Release);
+    pub(super) fn clear_role(&self) {
+        *lock(&self.role) = Role::Unassigned;
+        self.is_leader.store(false, Ordering::Release);
     }
 
     /// Fails all commit waiters with `error`.
-    pub(super) fn give_up_commits(&self, error: ErrorCode) {
-        let given_up = match &mut *lock(&self.role) {
-            Role::Leader(office) => office.give_up(error),
+    pub(super) fn fail_commit_waiters(&self, error: ErrorCode) {
+        let failed = match &mut *lock(&self.role) {
+            Role::Leader(leader_state) => leader_state.fail_waiters(error),
             _ => Vec::new(),
         };
-        tell_all(given_up);
+        complete_waiters(failed);
     }
 
-    /// Runs `tell` on the leader state, then advances the high watermark, notifies waiters and proposes ISR changes.
+    /// Runs `update` on the leader state, then advances the high watermark, notifies waiters and proposes ISR changes.
     /// Returns `None` unless this broker leads a replicated partition.
-    pub(super) fn tell_leader<T>(self: &Arc<Self>, tell: impl FnOnce(&mut Office, u64) -> T) -> Option<T> {
+    pub(super) fn update_leader_state<T>(
+        self: &Arc<Self>,
+        update: impl FnOnce(&mut LeaderState, u64) -> T,
+    ) -> Option<T> {
         let replicas = &self.disk.replicas;
         let now_ms = replicas.clock.monotonic_ms();
         let mut role = lock(&self.role);
-        let Role::Leader(office) = &mut *role else { return None };
-        office.look_at(now_ms, self.log_range(self.leader_epoch()));
-        let told = tell(office, now_ms);
-        let change = office.next_isr_change(now_ms);
-        let high_watermark = office.leader.high_watermark();
+        let Role::Leader(leader_state) = &mut *role else { return None };
+        leader_state.update_log_range(now_ms, self.log_range(self.leader_epoch()));
+        let result = update(leader_state, now_ms);
+        let change = leader_state.next_isr_change(now_ms);
+        let high_watermark = leader_state.leader.high_watermark();
         let before = self.high_watermark();
         if high_watermark != before {
-            self.show_up_to(high_watermark);
+            self.set_high_watermark(high_watermark);
         }
-        let readable = office.tell_readers(before, high_watermark);
-        let settled = office.settled(self.log.flushed_offset());
-        let is_ahead = office.is_ahead();
+        let readable = leader_state.newly_readable(before, high_watermark);
+        let completed = leader_state.take_completed(self.log.flushed_offset());
+        let has_uncommitted_records = leader_state.has_uncommitted_records();
         drop(role);
-        tell_all(settled);
+        complete_waiters(completed);
         match readable {
-            Readable::Nothing => {}
-            Readable::Bytes(bytes) => self.fetch_waiters.progress(bytes),
-            Readable::LookAgain => self.fetch_waiters.wake_all(),
+            NewlyReadable::Nothing => {}
+            NewlyReadable::Bytes(bytes) => self.fetch_waiters.add_bytes(bytes),
+            NewlyReadable::Unknown => self.fetch_waiters.wake_all(),
         }
         if let Some(change) = change {
-            replicas.wish((Arc::clone(self), change));
+            replicas.propose_isr_change((Arc::clone(self), change));
         }
-        if is_ahead && !self.is_watched.swap(true, Ordering::AcqRel) {
-            replicas.watch(Arc::clone(self));
+        if has_uncommitted_records && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
+            replicas.queue_lag_check(Arc::clone(self));
         }
-        Some(told)
+        Some(result)
     }
 
     /// Sets the high watermark of a replicated partition.
-    pub(super) fn show_up_to(&self, high_watermark: i64) {
+    pub(super) fn set_high_watermark(&self, high_watermark: i64) {
         self.high_watermark.store(high_watermark, Ordering::Release);
         self.log.set_high_watermark(high_watermark);
     }
@@ -216,8 +219,8 @@ impl Partition {
     /// The log range that this replica reports for replication.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
-        let kept = if self.fsync.load(Ordering::Acquire) { self.log.flushed_offset().min(end) } else { end };
-        LogRange { start, end, acked_end: kept, last_epoch }
+        let durable_end = if self.fsync.load(Ordering::Acquire) { self.log.flushed_offset().min(end) } else { end };
+        LogRange { start, end, acked_end: durable_end, last_epoch }
     }
 
     /// Checks whether an acks=all write is possible now.
@@ -226,47 +229,47 @@ impl Partition {
     /// `NOT_ENOUGH_REPLICAS`; the caller must not append.
     pub(crate) fn check_acks_all(&self) -> Result<(), ErrorCode> {
         match &*lock(&self.role) {
-            Role::Leader(office) => office.leader.check_acks_all(),
+            Role::Leader(leader_state) => leader_state.leader.check_acks_all(),
             // The log itself rejects writes on a non-leader.
             _ => Ok(()),
         }
     }
 
-    /// Notifies the leader state and followers of an append, and registers `waiting` for the commit.
-    pub(super) fn written(self: &Arc<Self>, written: &Written, mut waiting: Option<Waiting>) {
-        if written.new_bytes > 0 {
-            self.feeds.tell(self.key());
+    /// Notifies the leader state and followers of an append, and registers `waiter` for the commit.
+    pub(super) fn on_append(self: &Arc<Self>, append: &LeaderAppend, mut waiter: Option<CommitWaiter>) {
+        if append.new_bytes > 0 {
+            self.feeds.notify(self.key());
         }
-        self.tell_leader(|office, _| {
-            office.appended(written.new_bytes, written.ends_transaction);
-            waiting.take().into_iter().for_each(|waiting| office.wait(waiting));
+        self.update_leader_state(|leader_state, _| {
+            leader_state.on_append(append.new_bytes, append.ends_transaction);
+            waiter.take().into_iter().for_each(|waiter| leader_state.add_waiter(waiter));
         });
-        if let Some(waiting) = waiting {
+        if let Some(waiter) = waiter {
             // This broker lost leadership in the meantime.
-            tell_all(vec![waiting.refused(ErrorCode::NOT_LEADER_OR_FOLLOWER)]);
+            complete_waiters(vec![waiter.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER)]);
         }
     }
 
     /// Validates a follower's fetch on arrival and records the follower's position.
-    pub(crate) fn fetched(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
-        let judged = self.tell_leader(|office, now_ms| {
-            if office.leader.is_repeated_fetch(fetch) {
+    pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
+        let leader_verdict = self.update_leader_state(|leader_state, now_ms| {
+            if leader_state.leader.is_repeated_fetch(fetch) {
                 // The follower may have rejected the batch as corrupt.
-                self.suspect(fetch.offset);
+                self.request_verification(fetch.offset);
             }
-            let verdict = office.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
+            let verdict = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
             if verdict == FetchDecision::Read {
-                office.note_start(fetch.replica.broker_id, log_start);
+                leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
             }
             verdict
         });
-        let refused = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
+        let rejection_code = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
             Err(error) => error,
             // The fetcher is not a known replica, so one side has stale metadata.
-            Ok(()) if self.is_led() => ErrorCode::UNKNOWN_LEADER_EPOCH,
+            Ok(()) if self.is_leader() => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Ok(()) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
-        match judged.unwrap_or_else(|| FetchDecision::Rejected(refused())) {
+        match leader_verdict.unwrap_or_else(|| FetchDecision::Rejected(rejection_code())) {
             // A fetcher that sends no epoch cannot handle UNKNOWN_LEADER_EPOCH.
             FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
                 FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER)
@@ -276,13 +279,13 @@ impl Partition {
     }
 
     /// Subscribes a follower's feed to this partition until its session ends.
-    pub(crate) fn tell_of_news(&self, feed: &Weak<Feed>) {
+    pub(crate) fn subscribe_feed(&self, feed: &Weak<ChangeFeed>) {
         self.feeds.register(feed);
     }
 
     /// Whether the high watermark has reached the start of this leader's epoch. Until then it may be below offsets
     /// that consumers have already seen, so it cannot be reported as the latest offset.
-    pub(crate) fn knows_its_end(&self) -> bool {
+    pub(crate) fn is_high_watermark_current(&self) -> bool {
         !self.is_replicated() || self.high_watermark() >= self.end_of_epoch(self.leader_epoch() - 1).end
     }
 
@@ -294,15 +297,17 @@ impl Partition {
     }
 
     /// Applies the controller's response to an ISR proposal.
-    pub(crate) fn isr_answered(self: &Arc<Self>, change: &IsrChange, outcome: Result<(), ErrorCode>) {
-        self.tell_leader(|office, now_ms| office.leader.on_isr_response(now_ms, change.partition_epoch, outcome));
+    pub(crate) fn on_isr_response(self: &Arc<Self>, change: &IsrChange, outcome: Result<(), ErrorCode>) {
+        self.update_leader_state(|leader_state, now_ms| {
+            leader_state.leader.on_isr_response(now_ms, change.partition_epoch, outcome)
+        });
     }
 
     /// Checks for lagging ISR members and overdue ISR proposals.
-    pub(crate) fn look_for_laggards(self: &Arc<Self>) {
+    pub(crate) fn check_lagging_replicas(self: &Arc<Self>) {
         // Clear the flag first, so that later appends queue another check.
-        self.is_watched.store(false, Ordering::Release);
-        self.tell_leader(|office, _| office.review_isr());
+        self.is_lag_check_queued.store(false, Ordering::Release);
+        self.update_leader_state(|leader_state, _| leader_state.request_isr_check());
     }
 
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
@@ -310,26 +315,26 @@ impl Partition {
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
         let start = self.log.advance_log_start_offset(offset, wall_ms())?;
         if self.is_replicated() {
-            self.tell_leader(|_, _| ());
-            self.feeds.tell(self.key());
+            self.update_leader_state(|_, _| ());
+            self.feeds.notify(self.key());
         }
         Ok(start)
     }
 
     /// The lowest log start offset among the leader and `followers`. `None` unless this broker leads a replicated
     /// partition.
-    pub(crate) fn least_start(self: &Arc<Self>, followers: &[i32]) -> Option<i64> {
-        self.tell_leader(|office, _| office.least_start(followers))
+    pub(crate) fn low_watermark(self: &Arc<Self>, followers: &[i32]) -> Option<i64> {
+        self.update_leader_state(|leader_state, _| leader_state.low_watermark(followers))
     }
 
-    /// Notified whenever [`Partition::least_start`] may have changed.
-    pub(crate) fn start_moves(self: &Arc<Self>) -> Option<Arc<Notify>> {
-        self.tell_leader(|office, _| office.starts_moved())
+    /// Notified whenever [`Partition::low_watermark`] may have changed.
+    pub(crate) fn low_watermark_changed(self: &Arc<Self>) -> Option<Arc<Notify>> {
+        self.update_leader_state(|leader_state, _| leader_state.log_start_changed())
     }
 }
 
-fn tell_all(settled: Vec<Settled>) {
-    for (sender, outcome) in settled {
+fn complete_waiters(completed: Vec<CompletedWaiter>) {
+    for (sender, outcome) in completed {
         // A dropped receiver means that the connection has closed.
         let _ = sender.send(outcome);
     }

@@ -41,7 +41,7 @@ pub(crate) struct ScrubStats {
     pub(crate) completed_ms: AtomicI64,
 }
 
-pub(crate) static SCRUBBING: ScrubStats = ScrubStats {
+pub(crate) static SCRUB_STATS: ScrubStats = ScrubStats {
     bytes: Counter::new(),
     passes: Counter::new(),
     corruptions: Counter::new(),
@@ -50,26 +50,26 @@ pub(crate) static SCRUBBING: ScrubStats = ScrubStats {
 
 /// Offsets to verify without waiting for the next pass: at most one per partition.
 #[derive(Default)]
-pub(super) struct Suspects {
+pub(super) struct SuspectOffsets {
     offsets: Mutex<HashMap<PartitionKey, i64>>,
     added: Notify,
 }
 
 impl Partition {
     /// Asks the scrubber to verify the batch at `offset` soon.
-    pub(super) fn suspect(&self, offset: i64) {
+    pub(super) fn request_verification(&self, offset: i64) {
         lock(&self.disk.suspects.offsets).insert(self.key(), offset);
         self.disk.suspects.added.notify_one();
     }
 
     /// Returns the error code for a failed read at `offset`. Known corruption is not logged again; other failures are
     /// queued for verification.
-    pub(super) fn read_failed(&self, offset: i64, error: &ReadError) -> ErrorCode {
+    pub(super) fn on_read_error(&self, offset: i64, error: &ReadError) -> ErrorCode {
         if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
             if self.log.damage().iter().any(|damage| damage.offsets.contains(&offset)) {
                 return ErrorCode::KAFKA_STORAGE_ERROR;
             }
-            self.suspect(offset);
+            self.request_verification(offset);
         }
         read_code(self, error)
     }
@@ -81,8 +81,8 @@ impl Partitions {
         self.all().iter().filter(|partition| !partition.log.damage().is_empty()).count()
     }
 
-    fn found_damage(&self, partition: &Partition, damage: &Damage) {
-        SCRUBBING.corruptions.add(1);
+    fn report_damage(&self, partition: &Partition, damage: &Damage) {
+        SCRUB_STATS.corruptions.add(1);
         let (first_offset, last_offset, error) = (damage.offsets.start, damage.offsets.end - 1, damage.to_error());
         error!(%partition, first_offset, last_offset, %error, "corrupt records found; they are not served from this replica; check the disk");
         let (topic_id, index) = partition.key();
@@ -91,7 +91,7 @@ impl Partitions {
 }
 
 /// Runs until `stop` changes.
-pub(crate) async fn scrub(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run_scrubber(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let passes = run_passes(&partitions, stop.clone());
     tokio::select! {
         _ = async { tokio::join!(passes, verify_suspects(&partitions)) } => {}
@@ -108,11 +108,11 @@ async fn run_passes(partitions: &Arc<Partitions>, stop: watch::Receiver<bool>) {
     sleep(FIRST_PASS_DELAY).await;
     loop {
         let (started, worker, stop) = (Instant::now(), Arc::clone(partitions), stop.clone());
-        let pass = move || run_pass(&worker, &Throttle { bytes_per_second, stop, due: Cell::new(started) });
+        let pass = move || run_pass(&worker, &ScrubThrottle { bytes_per_second, stop, due: Cell::new(started) });
         // The panic hook has reported a panic already.
         if spawn_blocking(pass).await.unwrap_or(false) {
-            SCRUBBING.completed_ms.store(wall_ms(), Ordering::Relaxed);
-            SCRUBBING.passes.add(1);
+            SCRUB_STATS.completed_ms.store(wall_ms(), Ordering::Relaxed);
+            SCRUB_STATS.passes.add(1);
         }
         sleep(pause_after(started.elapsed(), pause_max)).await;
     }
@@ -123,12 +123,12 @@ fn pause_after(pass: Duration, pause_max: Duration) -> Duration {
 }
 
 /// Returns whether every log was verified. Blocks on the disk.
-fn run_pass(partitions: &Partitions, throttle: &Throttle) -> bool {
+fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
     let mut is_complete = true;
     // The order differs from one process to the next, so frequent restarts do not starve the same partitions.
     for partition in partitions.all() {
-        let mut found = |damage| partitions.found_damage(&partition, &damage);
-        if let Err(error) = partition.log.scrub(throttle, &mut found) {
+        let mut on_damage = |damage| partitions.report_damage(&partition, &damage);
+        if let Err(error) = partition.log.scrub(throttle, &mut on_damage) {
             warn!(%partition, %error, "the scrubber cannot read a log; it retries in the next pass");
             is_complete = false;
         }
@@ -147,12 +147,12 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
         let suspects = std::mem::take(&mut *lock(&partitions.disk.suspects.offsets));
         for (key, offset) in suspects {
             let is_recent = verified.get(&key).is_some_and(|(last, _)| *last == offset);
-            let Some(partition) = partitions.open_by_id(key.0, key.1).filter(|_| !is_recent) else { continue };
+            let Some(partition) = partitions.get_open(key.0, key.1).filter(|_| !is_recent) else { continue };
             verified.insert(key, (offset, Instant::now()));
             let worker = Arc::clone(partitions);
             let verify = move || {
-                let mut found = |damage| worker.found_damage(&partition, &damage);
-                if let Err(error) = partition.log.verify_around(offset, &mut found) {
+                let mut on_damage = |damage| worker.report_damage(&partition, &damage);
+                if let Err(error) = partition.log.verify_around(offset, &mut on_damage) {
                     warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
                 }
             };
@@ -163,14 +163,14 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
 }
 
 /// `ottla.log.scrub.bytes.per.second`.
-struct Throttle {
+struct ScrubThrottle {
     bytes_per_second: u64,
     stop: watch::Receiver<bool>,
     /// When the rate allowed the latest read to start.
     due: Cell<Instant>,
 }
 
-impl Throttle {
+impl ScrubThrottle {
     fn is_stopping(&self) -> bool {
         *self.stop.borrow() || self.stop.has_changed().is_err()
     }
@@ -183,9 +183,9 @@ impl Throttle {
     }
 }
 
-impl Throttler for Throttle {
+impl Throttler for ScrubThrottle {
     fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
-        SCRUBBING.bytes.add(bytes);
+        SCRUB_STATS.bytes.add(bytes);
         let due = self.next_due(bytes, Instant::now());
         while !self.is_stopping() && !is_cancelled() {
             let left = due.saturating_duration_since(Instant::now());
@@ -203,9 +203,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_keep_to_the_rate_and_do_not_catch_up() {
+    fn reads_respect_the_rate_and_do_not_catch_up() {
         let (start, (_stop, stop)) = (Instant::now(), watch::channel(false));
-        let throttle = Throttle { bytes_per_second: 1 << 20, stop, due: Cell::new(start) };
+        let throttle = ScrubThrottle { bytes_per_second: 1 << 20, stop, due: Cell::new(start) };
         let at = |ms| start + Duration::from_millis(ms);
         assert_eq!(throttle.next_due(1 << 19, at(1)), at(500));
         assert_eq!(throttle.next_due(1 << 19, at(501)), at(1_000));

@@ -20,51 +20,51 @@ use crate::mutex::lock;
 /// The bytes appended between checks while the limit cannot be met.
 const RECHECK_BYTES: u64 = 1 << 20;
 /// The minimum interval between repeats of a log message.
-const COMPLAINT_INTERVAL: Duration = Duration::from_secs(600);
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The remaining budget of all logs in one directory.
 pub(crate) struct TotalRetention {
     /// The bytes that may be appended before the next check; negative once a check has been requested.
     left_bytes: AtomicI64,
-    asked: Notify,
+    check_requested: Notify,
     /// Rate limits for the "limit exceeded" and "deletion failed" messages.
-    unkept_said: Complaint,
-    failure_said: Complaint,
+    limit_exceeded_log: LogRateLimit,
+    failure_log: LogRateLimit,
 }
 
 impl Default for TotalRetention {
     /// Requests an initial check, because the total size is not known yet.
     fn default() -> TotalRetention {
-        let asked = Notify::new();
-        asked.notify_one();
+        let check_requested = Notify::new();
+        check_requested.notify_one();
         TotalRetention {
             left_bytes: AtomicI64::new(-1),
-            asked,
-            unkept_said: Complaint::default(),
-            failure_said: Complaint::default(),
+            check_requested,
+            limit_exceeded_log: LogRateLimit::default(),
+            failure_log: LogRateLimit::default(),
         }
     }
 }
 
 impl TotalRetention {
     /// Counts appended bytes.
-    pub(super) fn spend(&self, bytes: usize) {
+    pub(super) fn record_append(&self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let before = self.left_bytes.fetch_sub(bytes, Ordering::AcqRel);
         // Notify only when crossing zero; below zero a check is already pending.
         if before >= 0 && before < bytes {
-            self.asked.notify_one();
+            self.check_requested.notify_one();
         }
     }
 
     /// Requests a check, for example because the limit may have changed.
-    pub(super) fn ask(&self) {
-        self.asked.notify_one();
+    pub(super) fn request_check(&self) {
+        self.check_requested.notify_one();
     }
 
     /// Resolves when a check is requested.
-    pub(super) async fn asked(&self) {
-        self.asked.notified().await;
+    pub(super) async fn check_requested(&self) {
+        self.check_requested.notified().await;
     }
 
     /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Does nothing
@@ -90,7 +90,7 @@ impl TotalRetention {
         }
         let left_bytes = limit_bytes.saturating_sub(total_bytes).max(RECHECK_BYTES);
         self.left_bytes.store(i64::try_from(left_bytes).unwrap_or(i64::MAX), Ordering::Release);
-        if total_bytes > limit_bytes && self.unkept_said.is_due(Instant::now()) {
+        if total_bytes > limit_bytes && self.limit_exceeded_log.is_due(Instant::now()) {
             warn!(
                 total_bytes,
                 limit_bytes,
@@ -111,13 +111,13 @@ impl TotalRetention {
         let (mut count, mut freed_bytes) = (0, 0);
         loop {
             let mut any_failed = false;
-            let doomed = oldest(&candidates, excess_bytes.saturating_sub(freed_bytes));
-            for ((partition, segments), doomed) in partitions.iter().zip(&mut candidates).zip(doomed) {
-                let Some(last) = doomed.checked_sub(1) else { continue };
+            let delete_counts = select_oldest(&candidates, excess_bytes.saturating_sub(freed_bytes));
+            for ((partition, segments), delete_counts) in partitions.iter().zip(&mut candidates).zip(delete_counts) {
+                let Some(last) = delete_counts.checked_sub(1) else { continue };
                 match partition.log().delete_segments_below(segments[last].end_offset) {
                     Ok(bytes) => {
-                        drop(segments.drain(..doomed));
-                        count += doomed;
+                        drop(segments.drain(..delete_counts));
+                        count += delete_counts;
                         freed_bytes += bytes;
                     }
                     Err(error) => {
@@ -125,8 +125,8 @@ impl TotalRetention {
                         segments.clear();
                         any_failed = true;
                         // `Closed` means that the topic was deleted in the meantime.
-                        let is_gone = matches!(error, StorageError::Closed);
-                        if !is_gone && self.failure_said.is_due(Instant::now()) {
+                        let is_deleted = matches!(error, StorageError::Closed);
+                        if !is_deleted && self.failure_log.is_due(Instant::now()) {
                             error!(
                                 %partition, %error,
                                 "retention failed to delete old segments; deleting from other partitions instead; \
@@ -144,33 +144,32 @@ impl TotalRetention {
 }
 
 /// Returns how many leading segments to delete from each log to free `excess_bytes`.
-fn oldest(logs: &[Vec<ClosedSegment>], excess_bytes: u64) -> Vec<usize> {
-    let mut doomed = vec![0; logs.len()];
-    let firsts =
-        logs.iter().enumerate().filter_map(|(log, segments)| Some(Reverse((segments.first()?.newest_ms, log))));
-    let mut firsts: BinaryHeap<_> = firsts.collect();
+fn select_oldest(logs: &[Vec<ClosedSegment>], excess_bytes: u64) -> Vec<usize> {
+    let mut delete_counts = vec![0; logs.len()];
+    let heads = logs.iter().enumerate().filter_map(|(log, segments)| Some(Reverse((segments.first()?.newest_ms, log))));
+    let mut heads: BinaryHeap<_> = heads.collect();
     let mut left_bytes = excess_bytes;
     while left_bytes > 0
-        && let Some(Reverse((_, log))) = firsts.pop()
+        && let Some(Reverse((_, log))) = heads.pop()
     {
-        left_bytes = left_bytes.saturating_sub(logs[log][doomed[log]].size_bytes);
-        doomed[log] += 1;
-        if let Some(next) = logs[log].get(doomed[log]) {
-            firsts.push(Reverse((next.newest_ms, log)));
+        left_bytes = left_bytes.saturating_sub(logs[log][delete_counts[log]].size_bytes);
+        delete_counts[log] += 1;
+        if let Some(next) = logs[log].get(delete_counts[log]) {
+            heads.push(Reverse((next.newest_ms, log)));
         }
     }
-    doomed
+    delete_counts
 }
 
 /// Rate-limits a log message.
 #[derive(Default)]
-struct Complaint(Mutex<Option<Instant>>);
+struct LogRateLimit(Mutex<Option<Instant>>);
 
-impl Complaint {
+impl LogRateLimit {
     /// Whether the message may be logged now. If so, records the time.
     fn is_due(&self, now: Instant) -> bool {
         let mut last = lock(&self.0);
-        let due = last.is_none_or(|last| now.saturating_duration_since(last) >= COMPLAINT_INTERVAL);
+        let due = last.is_none_or(|last| now.saturating_duration_since(last) >= LOG_INTERVAL);
         if due {
             *last = Some(now);
         }
@@ -187,11 +186,11 @@ mod tests {
     use protocol::records::BatchBuilder;
     use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, SharedLimits, TopicPartition};
 
-    use super::super::{DiskSpace, Flusher, Replicas, SharedDisk};
+    use super::super::{DiskSpace, Flusher, ReplicationQueues, SharedDisk};
     use super::*;
 
     /// Partitions of several topics in one directory, with one batch per segment.
-    struct Node {
+    struct Fixture {
         path: tempfile::TempDir,
         dir: LogDir,
         flusher: Flusher,
@@ -205,14 +204,14 @@ mod tests {
         builder.build().into()
     }
 
-    impl Node {
-        fn new() -> Node {
+    impl Fixture {
+        fn new() -> Fixture {
             let path = tempfile::tempdir().unwrap();
             let dir = LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default()).unwrap();
             let (flusher, _thread) = Flusher::start().unwrap();
             let space = DiskSpace::new(path.path().to_owned(), Some(0));
-            let disk = Arc::new(SharedDisk::new(flusher.clone(), space, Replicas::new(0, 0)));
-            Node { path, dir, flusher, disk, partitions: Vec::new() }
+            let disk = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0)));
+            Fixture { path, dir, flusher, disk, partitions: Vec::new() }
         }
 
         /// Adds a partition with one record per timestamp. `delete` selects `cleanup.policy=delete` instead of
@@ -229,40 +228,40 @@ mod tests {
         }
 
         /// Applies a total limit of `batches` batches and returns the log start offsets.
-        fn starts_with(&self, batches: u64) -> Vec<i64> {
+        fn apply_limit(&self, batches: u64) -> Vec<i64> {
             let limit_bytes = batches * batch(0).len() as u64;
-            self.disk.total.apply(&self.partitions, Some(limit_bytes));
+            self.disk.total_retention.apply(&self.partitions, Some(limit_bytes));
             self.partitions.iter().map(|partition| partition.log_start_offset()).collect()
         }
     }
 
-    impl Drop for Node {
+    impl Drop for Fixture {
         fn drop(&mut self) {
             self.flusher.stop();
         }
     }
 
     #[test]
-    fn what_is_internal_compacted_or_active_counts_and_stays() {
-        let mut node = Node::new();
+    fn internal_compacted_and_active_segments_count_but_are_not_deleted() {
+        let mut node = Fixture::new();
         node.add("__consumer_offsets", true, &[1, 2, 3]);
         node.add("compacted", false, &[1, 2, 3]);
         node.add("a", true, &[10, 30, 50, 70]);
         node.add("b", true, &[20, 40]);
         node.add("empty", true, &[]);
-        assert_eq!(node.starts_with(12), [0, 0, 0, 0, 0], "no more than allowed");
-        assert_eq!(node.starts_with(11), [0, 0, 1, 0, 0]);
-        assert_eq!(node.starts_with(9), [0, 0, 2, 1, 0], "of 20 and 30, in two logs");
-        assert_eq!(node.starts_with(1), [0, 0, 3, 1, 0], "active segments stay");
+        assert_eq!(node.apply_limit(12), [0, 0, 0, 0, 0], "no more than allowed");
+        assert_eq!(node.apply_limit(11), [0, 0, 1, 0, 0]);
+        assert_eq!(node.apply_limit(9), [0, 0, 2, 1, 0], "of 20 and 30, in two logs");
+        assert_eq!(node.apply_limit(1), [0, 0, 3, 1, 0], "active segments stay");
     }
 
     #[test]
-    fn what_one_log_cannot_give_others_do() {
-        let mut node = Node::new();
+    fn failed_deletion_frees_space_from_other_logs() {
+        let mut node = Fixture::new();
         node.add("sick", true, &[10, 20, 30]);
         node.add("sound", true, &[40, 50, 60]);
         std::fs::remove_dir_all(node.path.path().join("sick-0")).unwrap();
-        assert_eq!(node.starts_with(4)[1], 2);
+        assert_eq!(node.apply_limit(4)[1], 2);
     }
 
     /// Segments of ten bytes.
@@ -276,60 +275,60 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_all_logs_goes_first() {
+    fn oldest_segment_across_logs_is_deleted_first() {
         let logs = [log(&[1, 5, 9]), log(&[]), log(&[2, 3, 4]), log(&[7])];
-        assert_eq!(oldest(&logs, 0), [0, 0, 0, 0]);
-        assert_eq!(oldest(&logs, 1), [1, 0, 0, 0]);
-        assert_eq!(oldest(&logs, 30), [1, 0, 2, 0]);
-        assert_eq!(oldest(&logs, 31), [1, 0, 3, 0], "the one after the third");
-        assert_eq!(oldest(&logs, 60), [2, 0, 3, 1]);
-        assert_eq!(oldest(&logs, u64::MAX), [3, 0, 3, 1], "there is no more");
+        assert_eq!(select_oldest(&logs, 0), [0, 0, 0, 0]);
+        assert_eq!(select_oldest(&logs, 1), [1, 0, 0, 0]);
+        assert_eq!(select_oldest(&logs, 30), [1, 0, 2, 0]);
+        assert_eq!(select_oldest(&logs, 31), [1, 0, 3, 0], "the one after the third");
+        assert_eq!(select_oldest(&logs, 60), [2, 0, 3, 1]);
+        assert_eq!(select_oldest(&logs, u64::MAX), [3, 0, 3, 1], "there is no more");
     }
 
     #[test]
-    fn a_log_gives_its_first_segment_before_an_older_one_behind_it() {
+    fn segments_of_a_log_are_deleted_in_offset_order() {
         let logs = [log(&[8, 1]), log(&[5, 6])];
-        assert_eq!(oldest(&logs, 20), [0, 2]);
-        assert_eq!(oldest(&logs, 30), [1, 2]);
-        assert_eq!(oldest(&logs, 40), [2, 2]);
+        assert_eq!(select_oldest(&logs, 20), [0, 2]);
+        assert_eq!(select_oldest(&logs, 30), [1, 2]);
+        assert_eq!(select_oldest(&logs, 40), [2, 2]);
     }
 
     #[test]
-    fn a_thousand_logs_of_a_hundred_segments_take_no_more_steps_than_segments() {
+    fn selection_scales_to_many_logs_and_segments() {
         let logs: Vec<_> = (0..1_000).map(|i| log(&(0..100).map(|j| i + j * 1_000).collect::<Vec<_>>())).collect();
-        let doomed = oldest(&logs, 500_000);
-        assert!(doomed.iter().all(|doomed| *doomed == 50), "the older half of each");
+        let delete_counts = select_oldest(&logs, 500_000);
+        assert!(delete_counts.iter().all(|delete_counts| *delete_counts == 50), "the older half of each");
     }
 
     #[tokio::test]
-    async fn a_look_is_asked_for_once_when_the_budget_is_used_up() {
+    async fn check_is_requested_once_when_the_budget_is_exceeded() {
         let total = TotalRetention::default();
-        let is_asked = || async {
-            tokio::select! { biased; () = total.asked() => true, () = std::future::ready(()) => false }
+        let is_check_requested = || async {
+            tokio::select! { biased; () = total.check_requested() => true, () = std::future::ready(()) => false }
         };
-        assert!(is_asked().await, "at the start");
+        assert!(is_check_requested().await, "at the start");
         total.apply(&[], None);
-        total.spend(usize::MAX / 4);
-        assert!(!is_asked().await, "there is no budget");
+        total.record_append(usize::MAX / 4);
+        assert!(!is_check_requested().await, "there is no budget");
         total.apply(&[], Some(2 * RECHECK_BYTES));
-        total.spend(2 * RECHECK_BYTES as usize);
-        assert!(!is_asked().await, "it is used up, and not exceeded");
-        total.spend(1);
-        assert!(is_asked().await);
-        total.spend(1_000);
-        assert!(!is_asked().await, "asked for already");
+        total.record_append(2 * RECHECK_BYTES as usize);
+        assert!(!is_check_requested().await, "it is used up, and not exceeded");
+        total.record_append(1);
+        assert!(is_check_requested().await);
+        total.record_append(1_000);
+        assert!(!is_check_requested().await, "asked for already");
         total.apply(&[], Some(1));
-        total.spend(RECHECK_BYTES as usize);
-        assert!(!is_asked().await, "a budget that cannot be kept is not looked at with each append");
-        total.spend(1);
-        assert!(is_asked().await);
+        total.record_append(RECHECK_BYTES as usize);
+        assert!(!is_check_requested().await, "a budget that cannot be kept is not looked at with each append");
+        total.record_append(1);
+        assert!(is_check_requested().await);
     }
 
     #[test]
-    fn the_same_complaint_is_made_once_in_a_while() {
-        let (complaint, now) = (Complaint::default(), Instant::now());
-        assert!(complaint.is_due(now));
-        assert!(!complaint.is_due(now + COMPLAINT_INTERVAL / 2));
-        assert!(complaint.is_due(now + COMPLAINT_INTERVAL));
+    fn repeated_log_message_is_rate_limited() {
+        let (rate_limit, now) = (LogRateLimit::default(), Instant::now());
+        assert!(rate_limit.is_due(now));
+        assert!(!rate_limit.is_due(now + LOG_INTERVAL / 2));
+        assert!(rate_limit.is_due(now + LOG_INTERVAL));
     }
 }

@@ -2,12 +2,12 @@
 
 use crate::instruments::Counter;
 
-/// The number of [`Flow`] variants.
-pub(crate) const FLOWS: usize = 10;
+/// The number of [`TrafficMetric`] variants.
+pub(crate) const TRAFFIC_METRIC_COUNT: usize = 10;
 
 /// The counters, matching Kafka's BrokerTopicMetrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub(crate) enum TrafficMetric {
     MessagesIn,
     BytesIn,
     BytesOut,
@@ -24,33 +24,33 @@ pub(crate) enum Flow {
 
 /// The counters of one partition, or of all together.
 #[derive(Debug)]
-pub(crate) struct Traffic([Counter; FLOWS]);
+pub(crate) struct Traffic([Counter; TRAFFIC_METRIC_COUNT]);
 
 /// Totals since startup, including deleted and unknown topics.
 pub(crate) static ALL_TRAFFIC: Traffic = Traffic::new();
 
 impl Traffic {
     pub(super) const fn new() -> Traffic {
-        Traffic([const { Counter::new() }; FLOWS])
+        Traffic([const { Counter::new() }; TRAFFIC_METRIC_COUNT])
     }
 
     /// Adds to this partition's counter and to the total.
-    pub(crate) fn count(&self, flow: Flow, count: u64) {
-        self.0[flow as usize].add(count);
-        ALL_TRAFFIC.0[flow as usize].add(count);
+    pub(crate) fn count(&self, metric: TrafficMetric, count: u64) {
+        self.0[metric as usize].add(count);
+        ALL_TRAFFIC.0[metric as usize].add(count);
     }
 
     /// Counts an event for an unknown partition in the total only.
-    pub(crate) fn count_lost(flow: Flow) {
-        ALL_TRAFFIC.0[flow as usize].add(1);
+    pub(crate) fn count_unknown_partition(metric: TrafficMetric) {
+        ALL_TRAFFIC.0[metric as usize].add(1);
     }
 
-    pub(crate) fn get(&self, flow: Flow) -> u64 {
-        self.0[flow as usize].get()
+    pub(crate) fn get(&self, metric: TrafficMetric) -> u64 {
+        self.0[metric as usize].get()
     }
 
-    /// All counter values, in the order of [`Flow`].
-    pub(crate) fn read(&self) -> impl Iterator<Item = u64> {
+    /// All counter values, in the order of [`TrafficMetric`].
+    pub(crate) fn values(&self) -> impl Iterator<Item = u64> {
         self.0.iter().map(Counter::get)
     }
 }

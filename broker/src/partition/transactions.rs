@@ -5,28 +5,28 @@ use std::sync::Arc;
 use storage::{AppendError, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot;
 
-use super::append::Written;
-use super::{Durable, Partition};
+use super::append::LeaderAppend;
+use super::{DurabilityResult, Partition};
 use crate::clock::wall_ms;
-use crate::disk_work::{self, Writers};
+use crate::disk_pool::{self, WriterClass};
 
 /// The result of appending a marker. The receiver resolves when it is durable.
-pub(crate) type Marked = Result<oneshot::Receiver<Durable>, AppendError>;
+pub(crate) type MarkerAppendResult = Result<oneshot::Receiver<DurabilityResult>, AppendError>;
 
 /// Writes a marker to each of these partitions.
-pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnMarker) -> Vec<Marked> {
+pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnMarker) -> Vec<MarkerAppendResult> {
     let count = partitions.len();
-    let written = disk_work::run(Writers::Coordinators, move || {
-        let mark = |partition: &Arc<Partition>| match partition.check_acks_all() {
-            Ok(()) => mark(partition, marker, partition.leader_epoch()),
+    let written = disk_pool::run(WriterClass::Coordinators, move || {
+        let write_marker = |partition: &Arc<Partition>| match partition.check_acks_all() {
+            Ok(()) => write_marker(partition, marker, partition.leader_epoch()),
             Err(code) => {
                 // The marker cannot be committed now; the transaction coordinator retries.
-                let (teller, told) = oneshot::channel();
-                let _ = teller.send(Err(code));
-                Ok(told)
+                let (sender, receiver) = oneshot::channel();
+                let _ = sender.send(Err(code));
+                Ok(receiver)
             }
         };
-        partitions.iter().map(mark).collect()
+        partitions.iter().map(write_marker).collect()
     })
     .await;
     // A blocking task is cancelled only when the runtime shuts down.
@@ -35,26 +35,27 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
 
 /// Determines for each partition whether the producer's batch needs verification.
 pub(crate) async fn begin_verifications(
-    writers: Writers,
-    asked: Vec<(Arc<Partition>, VerificationRequest)>,
+    writer_class: WriterClass,
+    requests: Vec<(Arc<Partition>, VerificationRequest)>,
 ) -> Vec<Result<Verification, AppendError>> {
-    let count = asked.len();
-    let begun = disk_work::run(writers, move || {
-        let begin = |(partition, applicant): &(Arc<Partition>, VerificationRequest)| {
-            partition.log.begin_verification(*applicant, wall_ms())
+    let count = requests.len();
+    let verifications = disk_pool::run(writer_class, move || {
+        let begin = |(partition, request): &(Arc<Partition>, VerificationRequest)| {
+            partition.log.begin_verification(*request, wall_ms())
         };
-        asked.iter().map(begin).collect()
+        requests.iter().map(begin).collect()
     })
     .await;
-    begun.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
+    verifications.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
 }
 
-fn mark(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> Marked {
+fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
     let appended = partition.log.append_marker(marker, leader_epoch, wall_ms())?;
-    let written = Written { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
+    let written =
+        LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
     // The coordinator forgets the transaction afterwards, so the marker is flushed regardless of the topic's
     // durability setting.
-    partition.announce(&written, true, true).ok_or(AppendError::Closed)
+    partition.publish_append(&written, true, true).ok_or(AppendError::Closed)
 }
 
 impl Partition {
@@ -62,19 +63,20 @@ impl Partition {
     ///
     /// # Errors
     /// The log's error; nothing was written.
-    pub(crate) async fn append_marker(self: &Arc<Self>, marker: TxnMarker, leader_epoch: i32) -> Marked {
+    pub(crate) async fn append_marker(self: &Arc<Self>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
         let partition = Arc::clone(self);
-        let written = disk_work::run(Writers::Coordinators, move || mark(&partition, marker, leader_epoch)).await;
+        let written =
+            disk_pool::run(WriterClass::Coordinators, move || write_marker(&partition, marker, leader_epoch)).await;
         written.unwrap_or(Err(AppendError::Closed))
     }
 
     /// Determines whether a transactional batch written by a coordinator needs verification.
     pub(crate) async fn begin_verification(
         self: &Arc<Self>,
-        applicant: VerificationRequest,
+        request: VerificationRequest,
     ) -> Result<Verification, AppendError> {
-        let begun = begin_verifications(Writers::Coordinators, vec![(Arc::clone(self), applicant)]).await;
-        begun.into_iter().next().unwrap_or(Err(AppendError::Closed))
+        let verifications = begin_verifications(WriterClass::Coordinators, vec![(Arc::clone(self), request)]).await;
+        verifications.into_iter().next().unwrap_or(Err(AppendError::Closed))
     }
 }
 
@@ -88,17 +90,17 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::partition::read::{Found, ReadLimits, Slice, TopicKey, Wanted, read_in_order};
-    use crate::partition::rig::{DEADLINE, Flushes, Rig};
+    use crate::partition::fixture::{DEADLINE, Fixture, FlushMode};
+    use crate::partition::read::{FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, read_in_order};
 
     const PRODUCER: i64 = 7;
 
     /// Appends a transactional record, opening the transaction if necessary.
-    async fn write(rig: &Rig) {
+    async fn write(fixture: &Fixture) {
         let mut builder = BatchBuilder::new(0).producer(PRODUCER, 0, -1).transactional();
         builder.append(wall_ms(), Some(b"key"), Some(b"value"), &[]);
         let batch = Bytes::from(builder.build());
-        let durable = rig.partition.append_internal(batch, TransactionCheck::Off, 0).await.unwrap();
+        let durable = fixture.partition.append_internal(batch, TransactionCheck::Off, 0).await.unwrap();
         timeout(DEADLINE, durable).await.unwrap().unwrap().unwrap();
     }
 
@@ -107,60 +109,60 @@ mod tests {
     }
 
     /// Reads from offset 0.
-    fn read(rig: &Rig, read_committed: bool) -> Slice {
-        let wanted = Wanted {
-            topic: TopicKey::Name(rig.partition.topic().into()),
+    fn read(fixture: &Fixture, read_committed: bool) -> LogSlice {
+        let target = FetchTarget {
+            topic: TopicKey::Name(fixture.partition.topic().into()),
             partition: 0,
             fetch_offset: 0,
             current_leader_epoch: -1,
             last_fetched_epoch: -1,
             max_bytes: 1 << 20,
         };
-        let (partition, error_code) = (Some(Arc::clone(&rig.partition)), ErrorCode::NONE);
-        let mut found = [Found { partition, error_code, slice: Slice::default() }];
+        let (partition, error_code) = (Some(Arc::clone(&fixture.partition)), ErrorCode::NONE);
+        let mut found = [PartitionRead { partition, error_code, slice: LogSlice::default() }];
         let limits = ReadLimits { total_bytes: 1 << 20, allow_zstd: true, read_committed, is_follower: false };
-        read_in_order(&[wanted], &mut found, limits);
+        read_in_order(&[target], &mut found, limits);
         let [found] = found;
         assert_eq!(found.error_code, ErrorCode::NONE);
         found.slice
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_marker_is_told_when_the_disk_has_it() {
-        let rig = Rig::new(0);
-        write(&rig).await;
-        rig.disk.flushes(Flushes::Wait);
-        let mut marked = rig.partition.append_marker(marker(true), 0).await.unwrap();
-        tokio::task::block_in_place(|| rig.disk.until_one_waits());
-        assert_eq!(marked.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
-        rig.disk.flushes(Flushes::Succeed);
-        assert_eq!(timeout(DEADLINE, marked).await.unwrap(), Ok(Ok(())));
+    async fn marker_is_acknowledged_only_after_flush() {
+        let fixture = Fixture::new(0);
+        write(&fixture).await;
+        fixture.disk.set_flush_mode(FlushMode::Block);
+        let mut appended = fixture.partition.append_marker(marker(true), 0).await.unwrap();
+        tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
+        assert_eq!(appended.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
+        fixture.disk.set_flush_mode(FlushMode::Succeed);
+        assert_eq!(timeout(DEADLINE, appended).await.unwrap(), Ok(Ok(())));
     }
 
     #[tokio::test]
-    async fn a_marker_that_a_topic_takes_with_it_is_not_waited_for() {
-        let rig = Rig::new(0);
-        write(&rig).await;
+    async fn waiting_for_a_marker_fails_if_the_topic_is_deleted() {
+        let fixture = Fixture::new(0);
+        write(&fixture).await;
         // Delete the topic between the append and the wait.
-        let marked = rig.partition.log.append_marker(marker(true), 0, wall_ms()).unwrap();
-        rig.delete();
-        let told = rig.partition.wait_durable(marked.last_offset + 1);
-        assert_eq!(timeout(DEADLINE, told).await.unwrap(), Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+        let appended = fixture.partition.log.append_marker(marker(true), 0, wall_ms()).unwrap();
+        fixture.delete();
+        let receiver = fixture.partition.wait_durable(appended.last_offset + 1);
+        assert_eq!(timeout(DEADLINE, receiver).await.unwrap(), Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
     }
 
     #[tokio::test]
-    async fn readers_of_committed_records_get_what_is_decided_and_are_told_what_is_void() {
-        let rig = Rig::new(0);
-        write(&rig).await;
+    async fn read_committed_stops_at_last_stable_offset_and_lists_aborted_transactions() {
+        let fixture = Fixture::new(0);
+        write(&fixture).await;
         let found = |read_committed| {
-            let slice = read(&rig, read_committed);
+            let slice = read(&fixture, read_committed);
             let aborted: Vec<i64> = slice.aborted.iter().map(|aborted| aborted.first_offset).collect();
             (slice.len() > 0, slice.last_stable_offset, aborted)
         };
         assert_eq!(found(true), (false, 0, vec![]), "nothing is decided");
         assert_eq!(found(false), (true, 0, vec![]));
-        let marked = rig.partition.append_marker(marker(false), 0).await.unwrap();
-        timeout(DEADLINE, marked).await.unwrap().unwrap().unwrap();
+        let appended = fixture.partition.append_marker(marker(false), 0).await.unwrap();
+        timeout(DEADLINE, appended).await.unwrap().unwrap().unwrap();
         assert_eq!(found(true), (true, 2, vec![0]));
         assert_eq!(found(false), (true, 2, vec![]), "who reads everything needs no list");
     }

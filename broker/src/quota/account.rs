@@ -2,35 +2,35 @@
 
 use std::sync::Arc;
 
-use super::limits::Resource;
-use super::{Fetched, Mute, Quotas};
+use super::limits::QuotaType;
+use super::{FetchQuotaDecision, Mute, Quotas};
 use crate::clock::Clock;
 
 /// A quota identity: the authenticated user (or `ANONYMOUS`) and the client ID.
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub(crate) struct QuotaClient {
     pub(crate) user: Arc<str>,
     pub(crate) client_id: Arc<str>,
 }
 
 /// The client to charge for a request, and the connection to mute when it exceeds its quota.
 #[derive(Clone)]
-pub(crate) struct Account {
+pub(crate) struct QuotaAccount {
     pub(super) quotas: Arc<Quotas>,
-    pub(super) client: Client,
+    pub(super) client: QuotaClient,
     clock: Clock,
     mute: Arc<Mute>,
 }
 
-impl Account {
+impl QuotaAccount {
     /// Returns `None` after one atomic load if no quotas are configured. `mute` belongs to the client's connection.
-    pub(crate) fn of(
+    pub(crate) fn if_active(
         quotas: &Arc<Quotas>,
-        client: impl FnOnce() -> Client,
+        client: impl FnOnce() -> QuotaClient,
         clock: &Clock,
         mute: &Arc<Mute>,
-    ) -> Option<Account> {
-        quotas.is_active().then(|| Account {
+    ) -> Option<QuotaAccount> {
+        quotas.is_active().then(|| QuotaAccount {
             quotas: Arc::clone(quotas),
             client: client(),
             clock: *clock,
@@ -44,16 +44,16 @@ impl Account {
     }
 
     /// Records the size of a fetch response that is about to be sent.
-    pub(crate) fn fetched(&self, bytes: usize) -> Fetched {
-        self.quotas.fetched(&self.client, bytes, self.now_ms())
+    pub(crate) fn record_fetch(&self, bytes: usize) -> FetchQuotaDecision {
+        self.quotas.record_fetch(&self.client, bytes, self.now_ms())
     }
 
     /// Mutes the client's connection for `delay_ms`.
-    pub(super) fn silence(&self, resource: Resource, delay_ms: i32) {
+    pub(super) fn mute_for(&self, resource: QuotaType, delay_ms: i32) {
         let Some(delay) = u64::try_from(delay_ms).ok().filter(|delay| *delay > 0) else { return };
         let now_ms = self.now_ms();
-        self.mute.until(now_ms + delay);
-        self.quotas.delayed(resource, &self.client, delay_ms, now_ms);
+        self.mute.mute_until(now_ms + delay);
+        self.quotas.record_throttle(resource, &self.client, delay_ms, now_ms);
     }
 
     pub(super) fn now_ms(&self) -> u64 {

@@ -10,30 +10,30 @@ use crate::config::BrokerConfig;
 
 /// Open connection counts, in total and per IP address.
 #[derive(Default)]
-pub(crate) struct Connections {
+pub(crate) struct ConnectionLimiter {
     by_ip: Arc<DashMap<IpAddr, usize>>,
     total: Arc<AtomicUsize>,
 }
 
 /// A slot for one admitted connection, released on drop.
-pub(crate) struct Place {
+pub(crate) struct ConnectionSlot {
     by_ip: Arc<DashMap<IpAddr, usize>>,
     total: Arc<AtomicUsize>,
     ip: IpAddr,
 }
 
-impl Connections {
+impl ConnectionLimiter {
     /// The number of open connections.
     pub(crate) fn count(&self) -> usize {
         self.total.load(Ordering::Relaxed)
     }
 
     /// Returns `None` if a connection limit has been reached.
-    pub(crate) fn admit(&self, ip: IpAddr, config: &BrokerConfig) -> Option<Place> {
+    pub(crate) fn admit(&self, ip: IpAddr, config: &BrokerConfig) -> Option<ConnectionSlot> {
         if self.count() >= config.max_connections {
             return None;
         }
-        let limit = config.max_connections_per_ip.of(ip);
+        let limit = config.max_connections_per_ip.limit_for(ip);
         if limit == 0 {
             // Return before inserting an entry that no slot would ever remove.
             return None;
@@ -44,11 +44,11 @@ impl Connections {
         }
         *count += 1;
         self.total.fetch_add(1, Ordering::Relaxed);
-        Some(Place { by_ip: Arc::clone(&self.by_ip), total: Arc::clone(&self.total), ip })
+        Some(ConnectionSlot { by_ip: Arc::clone(&self.by_ip), total: Arc::clone(&self.total), ip })
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.total.fetch_sub(1, Ordering::Relaxed);
         if let Some(mut count) = self.by_ip.get_mut(&self.ip) {

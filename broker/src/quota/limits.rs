@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use state::cluster::{CLIENT_ID, IP, Image, QuotaEntity, USER};
 
-use super::Client;
+use super::QuotaClient;
 
 /// A resource that is limited per user and client ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Resource {
+pub(crate) enum QuotaType {
     /// Produced bytes per second.
     Produce,
     /// Fetched bytes per second.
@@ -22,16 +22,16 @@ pub(crate) enum Resource {
 }
 
 /// All resources, in discriminant order.
-pub(crate) const RESOURCES: [Resource; 4] =
-    [Resource::Produce, Resource::Fetch, Resource::Request, Resource::ControllerMutation];
+pub(crate) const QUOTA_TYPES: [QuotaType; 4] =
+    [QuotaType::Produce, QuotaType::Fetch, QuotaType::Request, QuotaType::ControllerMutation];
 
-impl Resource {
+impl QuotaType {
     fn key(self) -> &'static str {
         match self {
-            Resource::Produce => "producer_byte_rate",
-            Resource::Fetch => "consumer_byte_rate",
-            Resource::Request => "request_percentage",
-            Resource::ControllerMutation => "controller_mutation_rate",
+            QuotaType::Produce => "producer_byte_rate",
+            QuotaType::Fetch => "consumer_byte_rate",
+            QuotaType::Request => "request_percentage",
+            QuotaType::ControllerMutation => "controller_mutation_rate",
         }
     }
 }
@@ -44,106 +44,106 @@ const NAME_MAX_BYTES: usize = 512;
 
 /// One component of a quota entity: the user, client ID or IP address.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Part {
+enum EntityPart {
     Absent,
     Default,
     Named(Arc<str>),
 }
 
-impl Part {
-    fn of(entity: &QuotaEntity, kind: &str) -> Part {
+impl EntityPart {
+    fn from_entity(entity: &QuotaEntity, kind: &str) -> EntityPart {
         match entity.0.get(kind) {
-            None => Part::Absent,
-            Some(None) => Part::Default,
-            Some(Some(name)) => Part::Named(name.as_str().into()),
+            None => EntityPart::Absent,
+            Some(None) => EntityPart::Default,
+            Some(Some(name)) => EntityPart::Named(name.as_str().into()),
         }
     }
 }
 
 /// The connections that share a quota: those of a client ID, of a user, or of a user and client ID pair.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Sharers {
+pub(crate) struct QuotaKey {
     pub(crate) user: Option<Arc<str>>,
     pub(crate) client_id: Option<Arc<str>>,
 }
 
 /// Lookup tables for all configured quotas.
 #[derive(Default)]
-pub(super) struct Limits {
-    /// In the order of [`RESOURCES`].
-    tables: [HashMap<(Part, Part), f64>; RESOURCES.len()],
+pub(super) struct QuotaLimits {
+    /// In the order of [`QUOTA_TYPES`].
+    tables: [HashMap<(EntityPart, EntityPart), f64>; QUOTA_TYPES.len()],
     by_ip: HashMap<IpAddr, f64>,
-    of_other_ips: Option<f64>,
+    default_ip_rate: Option<f64>,
 }
 
-impl Limits {
-    pub(super) fn of(image: &Image) -> Limits {
-        let mut limits = Limits::default();
+impl QuotaLimits {
+    pub(super) fn from_image(image: &Image) -> QuotaLimits {
+        let mut limits = QuotaLimits::default();
         for (entity, quotas) in image.all_quotas() {
-            let parts = (Part::of(entity, USER), Part::of(entity, CLIENT_ID));
-            for resource in RESOURCES {
+            let parts = (EntityPart::from_entity(entity, USER), EntityPart::from_entity(entity, CLIENT_ID));
+            for resource in QUOTA_TYPES {
                 if let Some(limit) = quotas.get(resource.key()) {
                     limits.tables[resource as usize].insert(parts.clone(), limit.0);
                 }
             }
             let rate = quotas.get(CONNECTION_RATE).map(|limit| limit.0);
-            match (Part::of(entity, IP), rate) {
-                (Part::Named(name), Some(rate)) => {
+            match (EntityPart::from_entity(entity, IP), rate) {
+                (EntityPart::Named(name), Some(rate)) => {
                     limits.by_ip.extend(name.parse::<IpAddr>().ok().map(|ip| (ip.to_canonical(), rate)));
                 }
-                (Part::Default, Some(rate)) => limits.of_other_ips = Some(rate),
+                (EntityPart::Default, Some(rate)) => limits.default_ip_rate = Some(rate),
                 _ => {}
             }
         }
         limits
     }
 
-    pub(super) fn has(&self, resource: Resource) -> bool {
+    pub(super) fn has(&self, resource: QuotaType) -> bool {
         !self.tables[resource as usize].is_empty()
     }
 
     pub(super) fn has_connection_rates(&self) -> bool {
-        !self.by_ip.is_empty() || self.of_other_ips.is_some()
+        !self.by_ip.is_empty() || self.default_ip_rate.is_some()
     }
 
     /// The number of connections per second that an address may open.
     pub(super) fn connection_rate(&self, ip: IpAddr) -> Option<f64> {
-        self.by_ip.get(&ip).copied().or(self.of_other_ips)
+        self.by_ip.get(&ip).copied().or(self.default_ip_rate)
     }
 
     /// Returns the most specific quota that applies to the client, and the group of connections that shares it.
     ///
     /// A client with an empty client ID matches no client ID quota, not even the default.
-    pub(super) fn find(&self, resource: Resource, client: &Client) -> Option<(Sharers, f64)> {
-        let Client { user, client_id } = client;
+    pub(super) fn find(&self, resource: QuotaType, client: &QuotaClient) -> Option<(QuotaKey, f64)> {
+        let QuotaClient { user, client_id } = client;
         let table = &self.tables[resource as usize];
         if table.is_empty() {
             return None;
         }
-        let user_part = || Part::Named(Arc::clone(user));
-        let client_part = || Part::Named(Arc::clone(client_id));
+        let user_part = || EntityPart::Named(Arc::clone(user));
+        let client_part = || EntityPart::Named(Arc::clone(client_id));
         let order = [
             (user_part(), client_part()),
-            (user_part(), Part::Default),
-            (user_part(), Part::Absent),
-            (Part::Default, client_part()),
-            (Part::Default, Part::Default),
-            (Part::Default, Part::Absent),
-            (Part::Absent, client_part()),
-            (Part::Absent, Part::Default),
+            (user_part(), EntityPart::Default),
+            (user_part(), EntityPart::Absent),
+            (EntityPart::Default, client_part()),
+            (EntityPart::Default, EntityPart::Default),
+            (EntityPart::Default, EntityPart::Absent),
+            (EntityPart::Absent, client_part()),
+            (EntityPart::Absent, EntityPart::Default),
         ];
-        let may_have = |parts: &&(Part, Part)| !client_id.is_empty() || parts.1 == Part::Absent;
-        order.iter().filter(may_have).find_map(|parts| {
+        let is_applicable = |parts: &&(EntityPart, EntityPart)| !client_id.is_empty() || parts.1 == EntityPart::Absent;
+        order.iter().filter(is_applicable).find_map(|parts| {
             let limit = table.get(parts)?;
-            let shared = |part: &Part, name: &Arc<str>| match part {
-                Part::Absent => None,
+            let shared = |part: &EntityPart, name: &Arc<str>| match part {
+                EntityPart::Absent => None,
                 // The client chooses the name and each sensor stores it, so bound its length.
-                Part::Default if name.len() > NAME_MAX_BYTES => {
+                EntityPart::Default if name.len() > NAME_MAX_BYTES => {
                     Some(name[..name.floor_char_boundary(NAME_MAX_BYTES)].into())
                 }
-                Part::Default | Part::Named(_) => Some(Arc::clone(name)),
+                EntityPart::Default | EntityPart::Named(_) => Some(Arc::clone(name)),
             };
-            Some((Sharers { user: shared(&parts.0, user), client_id: shared(&parts.1, client_id) }, *limit))
+            Some((QuotaKey { user: shared(&parts.0, user), client_id: shared(&parts.1, client_id) }, *limit))
         })
     }
 }
@@ -169,16 +169,16 @@ mod tests {
         applied.into_items().remove(0).unwrap();
     }
 
-    fn client(user: &str, client_id: &str) -> Client {
-        Client { user: user.into(), client_id: client_id.into() }
+    fn client(user: &str, client_id: &str) -> QuotaClient {
+        QuotaClient { user: user.into(), client_id: client_id.into() }
     }
 
-    fn found(image: &Image, user: &str, client_id: &str) -> Option<(Sharers, f64)> {
-        Limits::of(image).find(Resource::Produce, &client(user, client_id))
+    fn found(image: &Image, user: &str, client_id: &str) -> Option<(QuotaKey, f64)> {
+        QuotaLimits::from_image(image).find(QuotaType::Produce, &client(user, client_id))
     }
 
     #[test]
-    fn the_most_specific_quota_is_in_force() {
+    fn most_specific_quota_applies() {
         // Ordered from least to most specific; each entry overrides the previous ones.
         let order = [
             ("", "*", None, Some("c")),
@@ -192,20 +192,20 @@ mod tests {
         ];
         let mut image = Image::default();
         assert_eq!(found(&image, "u", "c"), None);
-        for (place, (user, client_id, shared_user, shared_client)) in order.into_iter().enumerate() {
-            let limit = (place + 1) as f64;
+        for (index, (user, client_id, shared_user, shared_client)) in order.into_iter().enumerate() {
+            let limit = (index + 1) as f64;
             set(&mut image, entity(user, client_id), "producer_byte_rate", limit);
-            let sharers = Sharers { user: shared_user.map(Arc::from), client_id: shared_client.map(Arc::from) };
-            assert_eq!(found(&image, "u", "c"), Some((sharers, limit)), "{user}/{client_id}");
+            let quota_key = QuotaKey { user: shared_user.map(Arc::from), client_id: shared_client.map(Arc::from) };
+            assert_eq!(found(&image, "u", "c"), Some((quota_key, limit)), "{user}/{client_id}");
         }
         assert_eq!(found(&image, "u", "other").unwrap().1, 7.0);
         assert_eq!(found(&image, "other", "c").unwrap().1, 5.0);
         assert_eq!(found(&image, "other", "other").unwrap().1, 4.0);
-        assert_eq!(Limits::of(&image).find(Resource::Fetch, &client("u", "c")), None);
+        assert_eq!(QuotaLimits::from_image(&image).find(QuotaType::Fetch, &client("u", "c")), None);
     }
 
     #[test]
-    fn who_has_no_client_id_has_no_quota_by_it() {
+    fn empty_client_id_matches_no_client_id_quota() {
         let mut image = Image::default();
         for (user, client_id) in [("", "*"), ("*", "*"), ("u", "*")] {
             set(&mut image, entity(user, client_id), "producer_byte_rate", 1.0);
@@ -216,13 +216,15 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_its_own_rate_or_that_of_all_others() {
+    fn ip_rate_falls_back_to_the_default() {
         let mut image = Image::default();
         let of = |name: Option<&str>| QuotaEntity(BTreeMap::from([(IP.to_owned(), name.map(str::to_owned))]));
         let (one, other): (IpAddr, IpAddr) = ("127.0.0.1".parse().unwrap(), "::1".parse().unwrap());
-        assert!(!Limits::of(&image).has_connection_rates());
+        assert!(!QuotaLimits::from_image(&image).has_connection_rates());
         set(&mut image, of(Some("::ffff:127.0.0.1")), CONNECTION_RATE, 3.0);
-        let rates = |image: &Image| (Limits::of(image).connection_rate(one), Limits::of(image).connection_rate(other));
+        let rates = |image: &Image| {
+            (QuotaLimits::from_image(image).connection_rate(one), QuotaLimits::from_image(image).connection_rate(other))
+        };
         assert_eq!(rates(&image), (Some(3.0), None));
         set(&mut image, of(None), CONNECTION_RATE, 9.0);
         assert_eq!(rates(&image), (Some(3.0), Some(9.0)));

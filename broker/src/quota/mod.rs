@@ -9,10 +9,10 @@
 
 mod account;
 mod connections;
-mod copies;
 mod limits;
 mod mutations;
 mod mute;
+mod replication;
 mod sensors;
 mod throttle;
 mod window;
@@ -25,24 +25,24 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use state::cluster::Image;
 
-use crate::config::{QuotaWindows, Windows};
+use crate::config::{QuotaWindows, SampleWindows};
 use crate::mutex::lock;
 
-pub(crate) use account::{Account, Client};
-pub(crate) use connections::Connections;
-pub(crate) use copies::Copies;
-pub(crate) use limits::{RESOURCES, Resource, Sharers};
-pub(crate) use mutations::Mutations;
+pub(crate) use account::{QuotaAccount, QuotaClient};
+pub(crate) use connections::ConnectionLimiter;
+pub(crate) use limits::{QUOTA_TYPES, QuotaKey, QuotaType};
+pub(crate) use mutations::MutationQuota;
 pub(crate) use mute::Mute;
-pub(crate) use throttle::{Meter, Throttle};
+pub(crate) use replication::ReplicationQuota;
+pub(crate) use throttle::{CpuMeter, RequestThrottle};
 
-use limits::Limits;
+use limits::QuotaLimits;
 use sensors::{Sensor, Sensors};
 use window::TokenBucket;
 
 /// The quota decision for a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchQuotaDecision {
     pub(crate) throttle_ms: i32,
     /// Whether the records must be left out of the response.
     pub(crate) is_withheld: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Fetched {
 
 /// The usage of one quota entity, for `/metrics`.
 pub(crate) struct Usage {
-    pub(crate) sharers: Sharers,
+    pub(crate) quota_key: QuotaKey,
     /// Per second, in the unit of the quota.
     pub(crate) rate: f64,
     /// The remaining burst, for controller mutations only.
@@ -63,14 +63,14 @@ pub(crate) struct Quotas {
     /// Whether any client quota is configured.
     is_active: AtomicBool,
     has_connection_rates: AtomicBool,
-    limits: ArcSwap<Limits>,
-    followed: Mutex<Image>,
+    limits: ArcSwap<QuotaLimits>,
+    last_applied: Mutex<Image>,
     windows: QuotaWindows,
-    sensors: [Mutex<Sensors<Sharers>>; RESOURCES.len()],
+    sensors: [Mutex<Sensors<QuotaKey>>; QUOTA_TYPES.len()],
     addresses: Mutex<Sensors<IpAddr>>,
     /// Outgoing and incoming traffic of throttled replicas.
-    pub(crate) copied_out: Copies,
-    pub(crate) copied_in: Copies,
+    pub(crate) replication_out: ReplicationQuota,
+    pub(crate) replication_in: ReplicationQuota,
 }
 
 impl Quotas {
@@ -79,36 +79,36 @@ impl Quotas {
             is_active: AtomicBool::new(false),
             has_connection_rates: AtomicBool::new(false),
             limits: ArcSwap::default(),
-            followed: Mutex::default(),
+            last_applied: Mutex::default(),
             windows,
             sensors: Default::default(),
             addresses: Mutex::default(),
-            copied_out: Copies::default(),
-            copied_in: Copies::default(),
+            replication_out: ReplicationQuota::default(),
+            replication_in: ReplicationQuota::default(),
         };
-        quotas.follow(image);
+        quotas.apply_image(image);
         quotas
     }
 
     /// Tracks at most `max` clients for each kind of quota.
     pub(crate) fn limit_sensors(self, max: usize) -> Quotas {
-        self.sensors.iter().for_each(|sensors| lock(sensors).limit(max));
+        self.sensors.iter().for_each(|sensors| lock(sensors).set_max(max));
         self
     }
 
     /// Applies the quotas of `image`.
-    pub(crate) fn follow(&self, image: &Image) {
-        let mut followed = lock(&self.followed);
-        if followed.has_same_quotas(image) {
+    pub(crate) fn apply_image(&self, image: &Image) {
+        let mut last_applied = lock(&self.last_applied);
+        if last_applied.has_same_quotas(image) {
             return;
         }
-        let limits = Limits::of(image);
-        let is_active = RESOURCES.iter().any(|resource| limits.has(*resource));
+        let limits = QuotaLimits::from_image(image);
+        let is_active = QUOTA_TYPES.iter().any(|resource| limits.has(*resource));
         let has_connection_rates = limits.has_connection_rates();
         self.limits.store(Arc::new(limits));
         self.is_active.store(is_active, Ordering::Relaxed);
         self.has_connection_rates.store(has_connection_rates, Ordering::Relaxed);
-        *followed = image.clone();
+        *last_applied = image.clone();
     }
 
     /// Whether any client quota is configured.
@@ -117,8 +117,8 @@ impl Quotas {
     }
 
     /// Records usage and returns the throttle time in milliseconds, which is 0 within the quota.
-    fn record(&self, resource: Resource, client: &Client, amount: f64, now_ms: u64) -> i32 {
-        let used = self.with(resource, client, now_ms, |sensor, windows, limit| {
+    fn record(&self, resource: QuotaType, client: &QuotaClient, amount: f64, now_ms: u64) -> i32 {
+        let used = self.with_sensor(resource, client, now_ms, |sensor, windows, limit| {
             sensor.rate.record(windows, amount, now_ms);
             sensor.rate.throttle_ms(windows, limit, now_ms)
         });
@@ -126,31 +126,31 @@ impl Quotas {
     }
 
     /// Returns the throttle time for the usage recorded so far.
-    fn check(&self, resource: Resource, client: &Client, now_ms: u64) -> i32 {
+    fn check(&self, resource: QuotaType, client: &QuotaClient, now_ms: u64) -> i32 {
         let limits = self.limits.load();
-        let Some((sharers, limit)) = limits.find(resource, client) else { return 0 };
+        let Some((quota_key, limit)) = limits.find(resource, client) else { return 0 };
         let windows = self.windows_of(resource);
         lock(&self.sensors[resource as usize])
-            .known(&sharers)
+            .peek(&quota_key)
             .map_or(0, |sensor| sensor.rate.throttle_ms(windows, limit, now_ms))
     }
 
     /// Records CPU time against the client's `request_percentage` quota.
-    fn record_time(&self, client: &Client, spent: Duration, now_ms: u64) {
-        self.record(Resource::Request, client, spent.as_secs_f64() * 100.0, now_ms);
+    fn record_time(&self, client: &QuotaClient, spent: Duration, now_ms: u64) {
+        self.record(QuotaType::Request, client, spent.as_secs_f64() * 100.0, now_ms);
     }
 
     /// Returns the throttle time for the request quota in milliseconds, capped at one window as in Kafka.
-    fn check_time(&self, client: &Client, now_ms: u64) -> i32 {
-        let longest = i32::try_from(self.windows.clients.window_ms).unwrap_or(i32::MAX);
-        self.check(Resource::Request, client, now_ms).min(longest)
+    fn check_time(&self, client: &QuotaClient, now_ms: u64) -> i32 {
+        let max_ms = i32::try_from(self.windows.clients.window_ms).unwrap_or(i32::MAX);
+        self.check(QuotaType::Request, client, now_ms).min(max_ms)
     }
 
     /// Records the size of a fetch response. If it exceeds the quota, its records are withheld and not charged. A
     /// response is never withheld when the windows are empty; otherwise a batch larger than all windows allow could
     /// never be read.
-    fn fetched(&self, client: &Client, bytes: usize, now_ms: u64) -> Fetched {
-        let counted = self.with(Resource::Fetch, client, now_ms, |sensor, windows, limit| {
+    fn record_fetch(&self, client: &QuotaClient, bytes: usize, now_ms: u64) -> FetchQuotaDecision {
+        let counted = self.with_sensor(QuotaType::Fetch, client, now_ms, |sensor, windows, limit| {
             let is_first = sensor.rate.sum(windows, now_ms) == 0.0;
             sensor.rate.record(windows, bytes as f64, now_ms);
             let throttle_ms = sensor.rate.throttle_ms(windows, limit, now_ms);
@@ -158,26 +158,26 @@ impl Quotas {
             if is_withheld {
                 sensor.rate.record(windows, -(bytes as f64), now_ms);
             }
-            Fetched { throttle_ms, is_withheld }
+            FetchQuotaDecision { throttle_ms, is_withheld }
         });
-        counted.unwrap_or(Fetched { throttle_ms: 0, is_withheld: false })
+        counted.unwrap_or(FetchQuotaDecision { throttle_ms: 0, is_withheld: false })
     }
 
     /// The largest fetch response that fits within the client's quota.
-    fn fetch_max_bytes(&self, client: &Client) -> usize {
+    fn fetch_max_bytes(&self, client: &QuotaClient) -> usize {
         let limits = self.limits.load();
-        let found = limits.find(Resource::Fetch, client);
-        found.map_or(usize::MAX, |(_, limit)| self.windows.clients.most(limit) as usize)
+        let found = limits.find(QuotaType::Fetch, client);
+        found.map_or(usize::MAX, |(_, limit)| self.windows.clients.max_burst(limit) as usize)
     }
 
     /// Records a throttle time for the metrics.
-    fn delayed(&self, resource: Resource, client: &Client, delay_ms: i32, now_ms: u64) {
-        self.with(resource, client, now_ms, |sensor, _, _| sensor.delayed(delay_ms, now_ms));
+    fn record_throttle(&self, resource: QuotaType, client: &QuotaClient, delay_ms: i32, now_ms: u64) {
+        self.with_sensor(resource, client, now_ms, |sensor, _, _| sensor.record_throttle(delay_ms, now_ms));
     }
 
     /// Records a new connection. If the address exceeds its connection rate, the connection is not charged and the
     /// delay before a retry is returned, capped at one window.
-    pub(crate) fn connected(&self, ip: IpAddr, now_ms: u64) -> Option<Duration> {
+    pub(crate) fn record_connection(&self, ip: IpAddr, now_ms: u64) -> Option<Duration> {
         if !self.has_connection_rates.load(Ordering::Relaxed) {
             return None;
         }
@@ -185,7 +185,7 @@ impl Quotas {
         let limit = self.limits.load().connection_rate(ip)?;
         let windows = self.windows.clients;
         let mut addresses = lock(&self.addresses);
-        let rate = &mut addresses.of(ip, now_ms).rate;
+        let rate = &mut addresses.get_or_create(ip, now_ms).rate;
         rate.record(windows, 1.0, now_ms);
         let throttle_ms = u64::try_from(rate.throttle_ms(windows, limit, now_ms)).unwrap_or(0);
         if throttle_ms == 0 {
@@ -196,18 +196,18 @@ impl Quotas {
     }
 
     /// Returns the recent usage of every client that has a quota for `resource`.
-    pub(crate) fn usage(&self, resource: Resource, now_ms: u64) -> Vec<Usage> {
+    pub(crate) fn usage(&self, resource: QuotaType, now_ms: u64) -> Vec<Usage> {
         let windows = self.windows_of(resource);
-        let tell = |(sharers, sensor): (&Sharers, &mut Sensor)| {
+        let to_usage = |(quota_key, sensor): (&QuotaKey, &mut Sensor)| {
             let limit = sensor.limit;
             Usage {
-                sharers: sharers.clone(),
+                quota_key: quota_key.clone(),
                 rate: sensor.rate.per_second(windows, now_ms),
                 tokens: sensor.bucket.as_mut().map(|bucket| bucket.tokens(windows, limit, now_ms)),
                 mean_delay_ms: sensor.mean_delay_ms(now_ms),
             }
         };
-        lock(&self.sensors[resource as usize]).iter_mut().map(tell).collect()
+        lock(&self.sensors[resource as usize]).iter_mut().map(to_usage).collect()
     }
 
     /// Removes the sensors of long-idle clients.
@@ -216,41 +216,41 @@ impl Quotas {
         lock(&self.addresses).expire(now_ms);
     }
 
-    fn windows_of(&self, resource: Resource) -> Windows {
+    fn windows_of(&self, resource: QuotaType) -> SampleWindows {
         match resource {
-            Resource::ControllerMutation => self.windows.mutations,
+            QuotaType::ControllerMutation => self.windows.mutations,
             _ => self.windows.clients,
         }
     }
 
-    /// Calls `act` with the client's sensor and quota. Returns `None` if the client has no quota.
-    fn with<T>(
+    /// Calls `action` with the client's sensor and quota. Returns `None` if the client has no quota.
+    fn with_sensor<T>(
         &self,
-        resource: Resource,
-        client: &Client,
+        resource: QuotaType,
+        client: &QuotaClient,
         now_ms: u64,
-        act: impl FnOnce(&mut Sensor, Windows, f64) -> T,
+        action: impl FnOnce(&mut Sensor, SampleWindows, f64) -> T,
     ) -> Option<T> {
-        let (sharers, limit) = self.limits.load().find(resource, client)?;
+        let (quota_key, limit) = self.limits.load().find(resource, client)?;
         let mut sensors = lock(&self.sensors[resource as usize]);
-        let sensor = sensors.of(sharers, now_ms);
+        let sensor = sensors.get_or_create(quota_key, now_ms);
         sensor.limit = limit;
-        Some(act(sensor, self.windows_of(resource), limit))
+        Some(action(sensor, self.windows_of(resource), limit))
     }
 
-    /// Calls `act` with the client's mutation token bucket. Returns `None` if the client has no quota.
+    /// Calls `action` with the client's mutation token bucket. Returns `None` if the client has no quota.
     fn with_bucket<T>(
         &self,
-        client: &Client,
+        client: &QuotaClient,
         now_ms: u64,
-        act: impl FnOnce(&mut Sensor, &mut TokenBucket, Windows, f64) -> T,
+        action: impl FnOnce(&mut Sensor, &mut TokenBucket, SampleWindows, f64) -> T,
     ) -> Option<T> {
-        self.with(Resource::ControllerMutation, client, now_ms, |sensor, windows, limit| {
+        self.with_sensor(QuotaType::ControllerMutation, client, now_ms, |sensor, windows, limit| {
             let full = || TokenBucket::full(windows, limit, now_ms);
             let mut bucket = sensor.bucket.take().unwrap_or_else(full);
-            let done = act(sensor, &mut bucket, windows, limit);
+            let result = action(sensor, &mut bucket, windows, limit);
             sensor.bucket = Some(bucket);
-            done
+            result
         })
     }
 }
@@ -263,10 +263,10 @@ mod tests {
 
     use super::*;
 
-    const WINDOWS: Windows = Windows { samples: 11, window_ms: 1000 };
+    const WINDOWS: SampleWindows = SampleWindows { samples: 11, window_ms: 1000 };
 
-    fn client() -> Client {
-        Client { user: "ANONYMOUS".into(), client_id: "c".into() }
+    fn client() -> QuotaClient {
+        QuotaClient { user: "ANONYMOUS".into(), client_id: "c".into() }
     }
 
     fn quotas(key: &str, limit: f64) -> Quotas {
@@ -278,27 +278,36 @@ mod tests {
     }
 
     #[test]
-    fn what_is_withheld_is_not_counted() {
+    fn withheld_fetch_is_not_charged() {
         let (quotas, client) = (quotas("consumer_byte_rate", 100.0), client());
         assert_eq!(quotas.fetch_max_bytes(&client), 1_000);
-        assert_eq!(quotas.fetched(&client, 900, 0), Fetched { throttle_ms: 0, is_withheld: false });
+        assert_eq!(quotas.record_fetch(&client, 900, 0), FetchQuotaDecision { throttle_ms: 0, is_withheld: false });
         for now_ms in [0, 0, 500] {
             // 1,200 bytes take 12 s at this quota, of which 10 s count as elapsed before the first sample.
             let throttle_ms = 2_000 - now_ms as i32;
-            assert_eq!(quotas.fetched(&client, 300, now_ms), Fetched { throttle_ms, is_withheld: true });
+            assert_eq!(
+                quotas.record_fetch(&client, 300, now_ms),
+                FetchQuotaDecision { throttle_ms, is_withheld: true }
+            );
         }
-        assert_eq!(quotas.fetched(&client, 300, 12_000), Fetched { throttle_ms: 0, is_withheld: false });
+        assert_eq!(
+            quotas.record_fetch(&client, 300, 12_000),
+            FetchQuotaDecision { throttle_ms: 0, is_withheld: false }
+        );
     }
 
     #[test]
-    fn a_batch_larger_than_every_window_is_not_withheld_for_ever() {
+    fn batch_larger_than_the_quota_is_not_withheld_forever() {
         let (quotas, client) = (quotas("consumer_byte_rate", 100.0), client());
-        assert_eq!(quotas.fetched(&client, 2_000, 0), Fetched { throttle_ms: 10_000, is_withheld: false });
-        assert!(quotas.fetched(&client, 2_000, 0).is_withheld);
+        assert_eq!(
+            quotas.record_fetch(&client, 2_000, 0),
+            FetchQuotaDecision { throttle_ms: 10_000, is_withheld: false }
+        );
+        assert!(quotas.record_fetch(&client, 2_000, 0).is_withheld);
     }
 
     #[test]
-    fn time_is_throttled_for_one_window_at_most() {
+    fn request_time_throttle_is_capped_at_one_window() {
         let (quotas, client) = (quotas("request_percentage", 1.0), client());
         assert_eq!(quotas.check_time(&client, 0), 0);
         quotas.record_time(&client, Duration::from_millis(100), 0);
@@ -310,11 +319,11 @@ mod tests {
     }
 
     #[test]
-    fn without_quotas_nothing_is_remembered() {
+    fn no_usage_is_tracked_without_quotas() {
         let quotas = Quotas::new(QuotaWindows { clients: WINDOWS, mutations: WINDOWS }, &Image::default());
         assert!(!quotas.is_active());
-        assert_eq!(quotas.record(Resource::Produce, &client(), 1e9, 0), 0);
-        assert!(quotas.usage(Resource::Produce, 0).is_empty());
-        assert_eq!(quotas.connected("127.0.0.1".parse().unwrap(), 0), None);
+        assert_eq!(quotas.record(QuotaType::Produce, &client(), 1e9, 0), 0);
+        assert!(quotas.usage(QuotaType::Produce, 0).is_empty());
+        assert_eq!(quotas.record_connection("127.0.0.1".parse().unwrap(), 0), None);
     }
 }

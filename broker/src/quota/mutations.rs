@@ -3,20 +3,20 @@
 use protocol::ErrorCode;
 use state::cluster::ApiError;
 
-use super::Account;
+use super::QuotaAccount;
 
 /// The mutation quota state of one request.
-pub(crate) struct Mutations {
-    account: Option<Account>,
+pub(crate) struct MutationQuota {
+    account: Option<QuotaAccount>,
     /// Whether the client knows to retry a rejected mutation. Older clients are served and throttled afterwards.
     is_strict: bool,
     throttle_ms: i32,
 }
 
-impl Mutations {
+impl MutationQuota {
     /// `is_strict` means that the request's version supports `THROTTLING_QUOTA_EXCEEDED`.
-    pub(crate) fn of(account: Option<Account>, is_strict: bool) -> Mutations {
-        Mutations { account, is_strict, throttle_ms: 0 }
+    pub(crate) fn new(account: Option<QuotaAccount>, is_strict: bool) -> MutationQuota {
+        MutationQuota { account, is_strict, throttle_ms: 0 }
     }
 
     /// Charges `partitions` mutations, which may overdraw the token bucket.

@@ -15,19 +15,19 @@ pub(crate) struct Mute {
 
 impl Mute {
     /// Prevents new requests from starting before `end_ms`.
-    pub(super) fn until(&self, end_ms: u64) {
+    pub(super) fn mute_until(&self, end_ms: u64) {
         self.until_ms.fetch_max(end_ms, Ordering::Relaxed);
     }
 
     /// Returns when the connection will be unmuted, or `None` if it is not muted.
-    pub(crate) fn end(&self, clock: &Clock) -> Option<Instant> {
+    pub(crate) fn muted_until(&self, clock: &Clock) -> Option<Instant> {
         match self.until_ms.load(Ordering::Relaxed) {
             0 => None,
-            until_ms => self.end_seen_at(Instant::now(), clock, until_ms),
+            until_ms => self.muted_until_at(Instant::now(), clock, until_ms),
         }
     }
 
-    fn end_seen_at(&self, now: Instant, clock: &Clock, until_ms: u64) -> Option<Instant> {
+    fn muted_until_at(&self, now: Instant, clock: &Clock, until_ms: u64) -> Option<Instant> {
         let end = clock.instant_at(until_ms);
         if now < end {
             return Some(end);
@@ -43,18 +43,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_is_muted_until_then_and_never_for_less() {
+    fn mute_lasts_until_the_latest_deadline() {
         let (clock, mute) = (Clock::start(), Mute::default());
-        assert_eq!(mute.end(&clock), None);
-        mute.until(500_000);
-        mute.until(200_000);
+        assert_eq!(mute.muted_until(&clock), None);
+        mute.mute_until(500_000);
+        mute.mute_until(200_000);
         let end = clock.instant_at(500_000);
-        assert_eq!(mute.end(&clock), Some(end));
-        assert_eq!(mute.end_seen_at(clock.instant_at(499_999), &clock, 500_000), Some(end));
-        assert_eq!(mute.end_seen_at(end, &clock, 500_000), None);
-        assert_eq!(mute.end(&clock), None, "it is over");
-        mute.until(900_000);
-        assert_eq!(mute.end_seen_at(end, &clock, 500_000), None);
-        assert_eq!(mute.end(&clock), Some(clock.instant_at(900_000)), "it was told anew meanwhile");
+        assert_eq!(mute.muted_until(&clock), Some(end));
+        assert_eq!(mute.muted_until_at(clock.instant_at(499_999), &clock, 500_000), Some(end));
+        assert_eq!(mute.muted_until_at(end, &clock, 500_000), None);
+        assert_eq!(mute.muted_until(&clock), None, "it is over");
+        mute.mute_until(900_000);
+        assert_eq!(mute.muted_until_at(end, &clock, 500_000), None);
+        assert_eq!(mute.muted_until(&clock), Some(clock.instant_at(900_000)), "it was told anew meanwhile");
     }
 }

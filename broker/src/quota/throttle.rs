@@ -11,58 +11,58 @@ use protocol::messages::{
     WriteTxnMarkersRequest,
 };
 
-use super::Account;
-use super::limits::Resource;
+use super::QuotaAccount;
+use super::limits::QuotaType;
 
 /// The throttling state of a request. Exists only while quotas are configured.
-pub(crate) struct Throttle {
-    account: Account,
+pub(crate) struct RequestThrottle {
+    account: QuotaAccount,
     api_key: i16,
     /// The throttle time from the produce quota.
     produce_ms: i32,
 }
 
-impl Throttle {
+impl RequestThrottle {
     /// Charges the size of a produce request.
     ///
     /// The request is charged and the connection muted before the request is handled. Otherwise pipelined requests
     /// would already be in progress by the time the response is sent.
-    pub(crate) fn of<R: Request>(account: Account, request_bytes: usize) -> Box<Throttle> {
+    pub(crate) fn new<R: Request>(account: QuotaAccount, request_bytes: usize) -> Box<RequestThrottle> {
         let mut produce_ms = 0;
         if R::KEY == ProduceRequest::KEY {
             let (bytes, now_ms) = (request_bytes as f64, account.now_ms());
-            produce_ms = account.quotas.record(Resource::Produce, &account.client, bytes, now_ms);
-            account.silence(Resource::Produce, produce_ms);
+            produce_ms = account.quotas.record(QuotaType::Produce, &account.client, bytes, now_ms);
+            account.mute_for(QuotaType::Produce, produce_ms);
         }
-        Box::new(Throttle { account, api_key: R::KEY, produce_ms })
+        Box::new(RequestThrottle { account, api_key: R::KEY, produce_ms })
     }
 
     /// Sets the response's throttle time and mutes the connection, taking into account any throttle time that the
     /// handler set.
-    pub(crate) fn tell(&self, response: &mut impl Message) {
+    pub(crate) fn apply(&self, response: &mut impl Message) {
         let account = &self.account;
         let request_ms = match self.api_key {
             WriteTxnMarkersRequest::KEY => 0,
             _ => account.quotas.check_time(&account.client, account.now_ms()),
         };
         let mut ignored = 0;
-        let told_ms = response.throttle_time_ms().unwrap_or(&mut ignored);
-        if request_ms > self.produce_ms.max(*told_ms) {
-            *told_ms = request_ms;
-            account.silence(Resource::Request, request_ms);
+        let throttle_ms = response.throttle_time_ms().unwrap_or(&mut ignored);
+        if request_ms > self.produce_ms.max(*throttle_ms) {
+            *throttle_ms = request_ms;
+            account.mute_for(QuotaType::Request, request_ms);
         } else if self.produce_ms > 0 {
-            *told_ms = self.produce_ms;
+            *throttle_ms = self.produce_ms;
         } else if let Some(resource) = self.resource() {
-            account.silence(resource, *told_ms);
+            account.mute_for(resource, *throttle_ms);
         }
     }
 
     /// The resource that this API's handler charges.
-    fn resource(&self) -> Option<Resource> {
+    fn resource(&self) -> Option<QuotaType> {
         match self.api_key {
-            FetchRequest::KEY => Some(Resource::Fetch),
+            FetchRequest::KEY => Some(QuotaType::Fetch),
             CreateTopicsRequest::KEY | DeleteTopicsRequest::KEY | CreatePartitionsRequest::KEY => {
-                Some(Resource::ControllerMutation)
+                Some(QuotaType::ControllerMutation)
             }
             _ => None,
         }
@@ -70,23 +70,23 @@ impl Throttle {
 }
 
 /// Accumulates the CPU time of a request and charges it on drop.
-pub(crate) struct Meter {
-    account: Account,
+pub(crate) struct CpuMeter {
+    account: QuotaAccount,
     spent: Duration,
 }
 
-impl Meter {
+impl CpuMeter {
     /// Returns `None` if no request time quota is configured.
-    pub(crate) fn of(account: Account) -> Option<Meter> {
-        let is_limited = account.quotas.limits.load().has(Resource::Request);
-        is_limited.then(|| Meter { account, spent: Duration::ZERO })
+    pub(crate) fn if_limited(account: QuotaAccount) -> Option<CpuMeter> {
+        let is_limited = account.quotas.limits.load().has(QuotaType::Request);
+        is_limited.then(|| CpuMeter { account, spent: Duration::ZERO })
     }
 
     pub(crate) fn time<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        let begun = Instant::now();
-        let done = work();
-        self.spent += begun.elapsed();
-        done
+        let started = Instant::now();
+        let result = work();
+        self.spent += started.elapsed();
+        result
     }
 
     /// Runs `future`, charging only the time spent polling it.
@@ -95,9 +95,9 @@ impl Meter {
     }
 }
 
-impl Drop for Meter {
+impl Drop for CpuMeter {
     fn drop(&mut self) {
-        let Account { quotas, client, .. } = &self.account;
+        let QuotaAccount { quotas, client, .. } = &self.account;
         quotas.record_time(client, self.spent, self.account.now_ms());
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::config::Windows;
+use crate::config::SampleWindows;
 
 struct Sample {
-    began_ms: u64,
+    start_ms: u64,
     last_ms: u64,
     sum: f64,
     count: u64,
@@ -19,10 +19,10 @@ pub(super) struct Rate {
 }
 
 impl Rate {
-    pub(super) fn record(&mut self, windows: Windows, amount: f64, now_ms: u64) {
-        let is_over = |sample: &Sample| now_ms.saturating_sub(sample.began_ms) >= windows.window_ms;
-        if self.samples.back().is_none_or(is_over) {
-            self.samples.push_back(Sample { began_ms: now_ms, last_ms: now_ms, sum: 0.0, count: 0 });
+    pub(super) fn record(&mut self, windows: SampleWindows, amount: f64, now_ms: u64) {
+        let is_complete = |sample: &Sample| now_ms.saturating_sub(sample.start_ms) >= windows.window_ms;
+        if self.samples.back().is_none_or(is_complete) {
+            self.samples.push_back(Sample { start_ms: now_ms, last_ms: now_ms, sum: 0.0, count: 0 });
             if self.samples.len() as u64 > windows.samples + 1 {
                 self.samples.pop_front();
             }
@@ -34,25 +34,25 @@ impl Rate {
         }
     }
 
-    pub(super) fn sum(&mut self, windows: Windows, now_ms: u64) -> f64 {
-        self.forget(windows, now_ms);
+    pub(super) fn sum(&mut self, windows: SampleWindows, now_ms: u64) -> f64 {
+        self.purge_expired(windows, now_ms);
         self.samples.iter().map(|sample| sample.sum).sum()
     }
 
     /// The mean of the recorded amounts, or 0 if there are none.
-    pub(super) fn mean(&mut self, windows: Windows, now_ms: u64) -> f64 {
+    pub(super) fn mean(&mut self, windows: SampleWindows, now_ms: u64) -> f64 {
         let sum = self.sum(windows, now_ms);
         let count: u64 = self.samples.iter().map(|sample| sample.count).sum();
         if count == 0 { 0.0 } else { sum / count as f64 }
     }
 
-    pub(super) fn per_second(&mut self, windows: Windows, now_ms: u64) -> f64 {
+    pub(super) fn per_second(&mut self, windows: SampleWindows, now_ms: u64) -> f64 {
         let sum = self.sum(windows, now_ms);
         sum * 1000.0 / self.span_ms(windows, now_ms) as f64
     }
 
     /// Returns the idle time after which the rate falls to `limit` per second, or 0 if it is already within the limit.
-    pub(super) fn throttle_ms(&mut self, windows: Windows, limit: f64, now_ms: u64) -> i32 {
+    pub(super) fn throttle_ms(&mut self, windows: SampleWindows, limit: f64, now_ms: u64) -> i32 {
         let rate = self.per_second(windows, now_ms);
         if rate <= limit {
             return 0;
@@ -62,14 +62,14 @@ impl Rate {
     }
 
     /// The time span that the sum is divided by. A new client is treated as having been idle in the earlier windows.
-    fn span_ms(&self, windows: Windows, now_ms: u64) -> u64 {
-        let elapsed_ms = self.samples.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.began_ms));
+    fn span_ms(&self, windows: SampleWindows, now_ms: u64) -> u64 {
+        let elapsed_ms = self.samples.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.start_ms));
         let missing = (windows.samples - 1).saturating_sub(elapsed_ms / windows.window_ms);
         (elapsed_ms + missing * windows.window_ms).max(1)
     }
 
-    fn forget(&mut self, windows: Windows, now_ms: u64) {
-        while self.samples.front().is_some_and(|oldest| now_ms.saturating_sub(oldest.last_ms) >= windows.all_ms()) {
+    fn purge_expired(&mut self, windows: SampleWindows, now_ms: u64) {
+        while self.samples.front().is_some_and(|oldest| now_ms.saturating_sub(oldest.last_ms) >= windows.total_ms()) {
             self.samples.pop_front();
         }
     }
@@ -82,13 +82,13 @@ pub(super) struct TokenBucket {
 }
 
 impl TokenBucket {
-    pub(super) fn full(windows: Windows, limit: f64, now_ms: u64) -> TokenBucket {
+    pub(super) fn full(windows: SampleWindows, limit: f64, now_ms: u64) -> TokenBucket {
         TokenBucket { tokens: burst(windows, limit), filled_ms: now_ms }
     }
 
-    pub(super) fn tokens(&mut self, windows: Windows, limit: f64, now_ms: u64) -> f64 {
-        let came = limit * now_ms.saturating_sub(self.filled_ms) as f64 / 1000.0;
-        self.tokens = burst(windows, limit).min(self.tokens + came);
+    pub(super) fn tokens(&mut self, windows: SampleWindows, limit: f64, now_ms: u64) -> f64 {
+        let refill = limit * now_ms.saturating_sub(self.filled_ms) as f64 / 1000.0;
+        self.tokens = burst(windows, limit).min(self.tokens + refill);
         self.filled_ms = now_ms;
         self.tokens
     }
@@ -99,88 +99,88 @@ impl TokenBucket {
     }
 
     /// Returns the time until the balance is no longer negative.
-    pub(super) fn throttle_ms(&mut self, windows: Windows, limit: f64, now_ms: u64) -> i32 {
+    pub(super) fn throttle_ms(&mut self, windows: SampleWindows, limit: f64, now_ms: u64) -> i32 {
         let tokens = self.tokens(windows, limit, now_ms);
         if tokens >= 0.0 { 0 } else { (-tokens / limit * 1000.0).round() as i32 }
     }
 }
 
-fn burst(windows: Windows, limit: f64) -> f64 {
-    limit * windows.all_ms() as f64 / 1000.0
+fn burst(windows: SampleWindows, limit: f64) -> f64 {
+    limit * windows.total_ms() as f64 / 1000.0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const KAFKAS: Windows = Windows { samples: 11, window_ms: 1000 };
+    const KAFKA_WINDOWS: SampleWindows = SampleWindows { samples: 11, window_ms: 1000 };
 
     #[test]
     fn the_delay_brings_the_rate_back_to_the_limit() {
         let mut rate = Rate::default();
-        rate.record(KAFKAS, 1000.0, 5_000);
+        rate.record(KAFKA_WINDOWS, 1000.0, 5_000);
         // Ten idle windows are assumed before the first amount.
-        assert_eq!(rate.per_second(KAFKAS, 5_000), 100.0);
-        assert_eq!(rate.throttle_ms(KAFKAS, 100.0, 5_000), 0);
-        rate.record(KAFKAS, 500.0, 5_000);
-        assert_eq!(rate.throttle_ms(KAFKAS, 100.0, 5_000), 5_000);
+        assert_eq!(rate.per_second(KAFKA_WINDOWS, 5_000), 100.0);
+        assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 0);
+        rate.record(KAFKA_WINDOWS, 500.0, 5_000);
+        assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 5_000);
         // 1500 over 10 s plus a 5 s delay is 100 per second.
-        assert_eq!(rate.throttle_ms(KAFKAS, 150.0, 5_000), 0);
+        assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 150.0, 5_000), 0);
     }
 
     #[test]
-    fn what_is_long_ago_is_forgotten_and_memory_is_bounded() {
+    fn old_samples_expire_and_memory_is_bounded() {
         let mut rate = Rate::default();
         for second in 0..100 {
-            rate.record(KAFKAS, 10.0, second * 1000);
+            rate.record(KAFKA_WINDOWS, 10.0, second * 1000);
             assert!(rate.samples.len() <= 12);
         }
-        assert_eq!(rate.sum(KAFKAS, 99_000), 110.0);
-        assert_eq!(rate.per_second(KAFKAS, 99_000), 11.0);
-        assert_eq!(rate.sum(KAFKAS, 99_000 + 11_000), 0.0);
-        assert_eq!(rate.throttle_ms(KAFKAS, 0.001, 200_000), 0);
+        assert_eq!(rate.sum(KAFKA_WINDOWS, 99_000), 110.0);
+        assert_eq!(rate.per_second(KAFKA_WINDOWS, 99_000), 11.0);
+        assert_eq!(rate.sum(KAFKA_WINDOWS, 99_000 + 11_000), 0.0);
+        assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 0.001, 200_000), 0);
     }
 
     #[test]
-    fn what_was_taken_back_never_was() {
+    fn negative_amount_cancels_a_recorded_one() {
         let mut rate = Rate::default();
-        rate.record(KAFKAS, 300.0, 0);
-        rate.record(KAFKAS, 9000.0, 10);
-        rate.record(KAFKAS, -9000.0, 10);
-        assert_eq!(rate.sum(KAFKAS, 20), 300.0);
+        rate.record(KAFKA_WINDOWS, 300.0, 0);
+        rate.record(KAFKA_WINDOWS, 9000.0, 10);
+        rate.record(KAFKA_WINDOWS, -9000.0, 10);
+        assert_eq!(rate.sum(KAFKA_WINDOWS, 20), 300.0);
     }
 
     #[test]
-    fn one_window_is_enough() {
-        let windows = Windows { samples: 1, window_ms: 1000 };
+    fn rate_works_with_a_single_window() {
+        let windows = SampleWindows { samples: 1, window_ms: 1000 };
         let mut rate = Rate::default();
         rate.record(windows, 100.0, 0);
         assert_eq!(rate.per_second(windows, 0), 100_000.0, "in the first millisecond");
         assert_eq!(rate.per_second(windows, 500), 200.0);
-        assert_eq!(windows.most(10.0), 0.0);
+        assert_eq!(windows.max_burst(10.0), 0.0);
     }
 
     #[test]
-    fn a_bucket_holds_what_all_windows_hold_and_fills_again() {
-        let mut bucket = TokenBucket::full(KAFKAS, 2.0, 0);
-        assert_eq!(bucket.tokens(KAFKAS, 2.0, 0), 22.0);
+    fn token_bucket_refills_up_to_the_burst_size() {
+        let mut bucket = TokenBucket::full(KAFKA_WINDOWS, 2.0, 0);
+        assert_eq!(bucket.tokens(KAFKA_WINDOWS, 2.0, 0), 22.0);
         bucket.take(32.0);
-        assert_eq!(bucket.throttle_ms(KAFKAS, 2.0, 0), 5_000);
-        assert_eq!(bucket.throttle_ms(KAFKAS, 2.0, 4_000), 1_000);
-        assert_eq!(bucket.throttle_ms(KAFKAS, 2.0, 5_000), 0);
-        assert_eq!(bucket.tokens(KAFKAS, 2.0, 1_000_000), 22.0);
+        assert_eq!(bucket.throttle_ms(KAFKA_WINDOWS, 2.0, 0), 5_000);
+        assert_eq!(bucket.throttle_ms(KAFKA_WINDOWS, 2.0, 4_000), 1_000);
+        assert_eq!(bucket.throttle_ms(KAFKA_WINDOWS, 2.0, 5_000), 0);
+        assert_eq!(bucket.tokens(KAFKA_WINDOWS, 2.0, 1_000_000), 22.0);
     }
 
     /// A client that honors throttle times gets its quota. As in Kafka, only a client that sends the allowance of all
     /// windows in one burst gets more, because its samples expire while it is throttled.
     #[test]
-    fn whoever_obeys_keeps_the_rate() {
+    fn client_that_honors_throttle_times_gets_its_quota() {
         for (limit, amount) in [(1000.0, 10.0), (1000.0, 4_000.0), (7.5, 5.0)] {
             let (mut rate, mut now_ms, mut sent) = (Rate::default(), 0, 0.0);
             while now_ms < 3_600_000 {
-                rate.record(KAFKAS, amount, now_ms);
+                rate.record(KAFKA_WINDOWS, amount, now_ms);
                 sent += amount;
-                now_ms += 1 + rate.throttle_ms(KAFKAS, limit, now_ms) as u64;
+                now_ms += 1 + rate.throttle_ms(KAFKA_WINDOWS, limit, now_ms) as u64;
             }
             let allowed = limit * (now_ms as f64 / 1000.0 + 11.0) + amount;
             assert!(sent <= allowed, "{sent} of {allowed} at {limit} per second");

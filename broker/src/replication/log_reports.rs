@@ -11,9 +11,9 @@ use state::cluster::{
 use tokio::time::Instant;
 use tracing::error;
 
-use super::repair::{id_of, on_disk, send};
+use super::repair::{partition_id, run_disk_work, send_reports};
 use crate::cluster::Cluster;
-use crate::partition::{Offline, PartitionKey, Partitions, flush_all};
+use crate::partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
 /// A replica that may have lost unflushed records waits this many session timeouts for the others; any other waits one.
 const POWER_LOSS_SESSIONS: u32 = 5;
@@ -27,8 +27,8 @@ pub(super) struct LogReporter {
 }
 
 /// Problems found in this broker's replicas.
-struct Findings {
-    offline: BTreeMap<PartitionKey, Offline>,
+struct ReplicaProblems {
+    offline: BTreeMap<PartitionKey, RepairStage>,
     /// The offsets from which the ends of open logs are implausible.
     implausible: BTreeMap<PartitionKey, i64>,
 }
@@ -42,7 +42,7 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
     let check_all = move |partitions: &Partitions| {
         let mut found = BTreeMap::new();
         for (topic, index, state) in leaderless(&image, node_id) {
-            let Some(partition) = partitions.open_by_id(topic.id, index) else { continue };
+            let Some(partition) = partitions.get_open(topic.id, index) else { continue };
             // The scrubber reports a log that cannot be read.
             let Ok(Some(offset)) = partition.log().first_implausible_offset(state.leader_epoch) else { continue };
             // If a leader was elected meanwhile, the log has changed during the check.
@@ -54,7 +54,7 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         }
         found
     };
-    on_disk(cluster, check_all).await.unwrap_or_default()
+    run_disk_work(cluster, check_all).await.unwrap_or_default()
 }
 
 /// The partitions without a leader of which `node_id` has a replica.
@@ -83,22 +83,25 @@ impl LogReporter {
             self.active_since.get_or_insert_with(Instant::now);
         }
         // The next leader may be elected for records that only this log has, so they must be durable.
-        let open = leaderless(&image, node_id)
-            .filter_map(|(topic, index, _)| cluster.partitions().open_by_id(topic.id, index));
-        flush_all(&open.filter(|partition| !partition.is_kept() && !partition.is_offline()).collect::<Vec<_>>()).await;
+        let open =
+            leaderless(&image, node_id).filter_map(|(topic, index, _)| cluster.partitions().get_open(topic.id, index));
+        flush_all(
+            &open.filter(|partition| !partition.meets_durability() && !partition.is_offline()).collect::<Vec<_>>(),
+        )
+        .await;
 
         let implausible = find_implausible(cluster, Arc::clone(&image)).await;
-        let findings = Findings { offline: cluster.partitions().offline_replicas(), implausible };
-        let (mut reports, mut logged, mut is_any) = (Vec::new(), BTreeMap::new(), false);
+        let problems = ReplicaProblems { offline: cluster.partitions().offline_replicas(), implausible };
+        let (mut reports, mut logged, mut any_leaderless) = (Vec::new(), BTreeMap::new(), false);
         for (topic, index, state) in leaderless(&image, node_id) {
             let key = (topic.id, index);
-            is_any = true;
-            let Some(report) = self.report_of(cluster, key, state, &findings) else { continue };
+            any_leaderless = true;
+            let Some(report) = self.build_report(cluster, key, state, &problems) else { continue };
             if state.log_election.report_of(node_id) != Some(&report) {
                 let finding = Finding::Log { leader_epoch: state.leader_epoch, report };
-                reports.push(ReplicaReport { partition: id_of(key), finding });
+                reports.push(ReplicaReport { partition: partition_id(key), finding });
             } else if let Some(reason) =
-                image.leaderless_reason(state).filter(|why| *why != LeaderlessReason::Collecting)
+                image.leaderless_reason(state).filter(|reason| *reason != LeaderlessReason::Collecting)
             {
                 if self.logged.get(&key) != Some(&reason) {
                     log_reason(&format!("{}-{index}", topic.name), &reason);
@@ -107,32 +110,32 @@ impl LogReporter {
             }
         }
         self.logged = logged;
-        send(cluster, &reports).await;
-        is_any
+        send_reports(cluster, &reports).await;
+        any_leaderless
     }
 
     /// `None` while the replica's state is not final.
-    fn report_of(
+    fn build_report(
         &self,
         cluster: &Cluster,
         key: PartitionKey,
         state: &PartitionState,
-        findings: &Findings,
+        problems: &ReplicaProblems,
     ) -> Option<LogReport> {
-        let (log, is_damaged) =
-            match (findings.offline.get(&key).copied(), cluster.partitions().open_by_id(key.0, key.1)) {
-                (Some(Offline::Unreadable { end_offset, .. }), _) => {
-                    (LogSummary { end: end_offset, ..LogSummary::default() }, true)
-                }
-                (Some(Offline::Unreported), _) if state.replicas.len() > 1 => return None,
-                (Some(Offline::Unreported), _) => (LogSummary::default(), true),
-                (None, Some(partition)) => {
-                    let log = partition.summary_in(state.leader_epoch, findings.implausible.get(&key).copied())?;
-                    (log, partition.is_offline() || !partition.is_kept())
-                }
-                // A sole replica without files is opened only when it leads.
-                (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
-            };
+        let (log, is_damaged) = match (problems.offline.get(&key).copied(), cluster.partitions().get_open(key.0, key.1))
+        {
+            (Some(RepairStage::Unreadable { end_offset, .. }), _) => {
+                (LogSummary { end: end_offset, ..LogSummary::default() }, true)
+            }
+            (Some(RepairStage::Unreported), _) if state.replicas.len() > 1 => return None,
+            (Some(RepairStage::Unreported), _) => (LogSummary::default(), true),
+            (None, Some(partition)) => {
+                let log = partition.log_summary(state.leader_epoch, problems.implausible.get(&key).copied())?;
+                (log, partition.is_offline() || !partition.meets_durability())
+            }
+            // A sole replica without files is opened only when it leads.
+            (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
+        };
         let broker_id = cluster.node_id();
         let lost_power = state.log_election.loss_of(broker_id) == Some(Loss::Unflushed);
         let wait = Duration::from_millis(cluster.config().session_timeout_ms)

@@ -2,15 +2,15 @@
 //!
 //! The protocol logic is in `state::replica` and is reached through `crate::partition`.
 
-mod failed;
+mod disk_failover;
+mod disk_full;
 mod fetcher;
-mod full;
+mod follower_sessions;
 mod isr;
-mod log_ends;
+mod leader_offsets;
 mod log_reports;
-mod preferred;
+mod preferred_leader;
 mod repair;
-mod sessions;
 mod throttle;
 
 use std::collections::BTreeSet;
@@ -19,37 +19,37 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::cluster::Cluster;
-use fetcher::Fetcher;
+use fetcher::ReplicaFetcher;
 
+pub(crate) use follower_sessions::{FollowerSessionRequest, FollowerSessions, SentOffsets, SessionFetch};
 pub(crate) use log_reports::pending_election;
 pub(crate) use repair::REPORTS_PER_COMMAND;
-pub(crate) use sessions::{FollowerFetching, FollowerRequest, FollowerSessions, Told};
-pub(crate) use throttle::{End, Throttled};
+pub(crate) use throttle::{ReplicaThrottle, ReplicationSide};
 
 /// Starts the replication tasks. They run until `stop` changes and are idle while every partition has a single
 /// replica.
 pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
-    tokio::spawn(isr::keep_isrs(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(failed::give_up(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(repair::keep_repairing(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(full::step_down(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(preferred::give_back(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(follow_all(cluster, stop));
+    tokio::spawn(isr::run_isr_updates(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(disk_failover::run_disk_failover(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(repair::run_repairs(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(disk_full::step_down_when_full(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(preferred_leader::run_leader_rebalance(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(spawn_fetchers(cluster, stop));
 }
 
 /// Starts a fetcher for each broker that leads a locally followed partition.
-async fn follow_all(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let replicas = cluster.partitions().replicas();
-    let (mut moves, mut fetched) = (replicas.moves(), BTreeSet::new());
+async fn spawn_fetchers(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let queues = cluster.partitions().replicas();
+    let (mut leader_changes, mut started) = (queues.subscribe_leader_changes(), BTreeSet::new());
     loop {
-        for source in replicas.sources() {
-            if fetched.insert(source) {
-                tokio::spawn(Fetcher::new(Arc::clone(&cluster), source).run(stop.clone()));
+        for source in queues.pending_leaders() {
+            if started.insert(source) {
+                tokio::spawn(ReplicaFetcher::new(Arc::clone(&cluster), source).run(stop.clone()));
             }
         }
         tokio::select! {
             // Cannot fail: the sender lives as long as the partitions.
-            _ = moves.changed() => {}
+            _ = leader_changes.changed() => {}
             _ = stop.changed() => return,
         }
     }

@@ -11,11 +11,11 @@ use state::cluster::{
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::failed::leave_to_others;
+use super::disk_failover::resign_partitions;
 use super::log_reports::LogReporter;
 use crate::cluster::Cluster;
-use crate::disk_work::{self, Writers};
-use crate::partition::{HandingOver, Offline, PartitionKey, Partitions};
+use crate::disk_pool::{self, WriterClass};
+use crate::partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};
 
 /// Bounds the size of a command.
 pub(crate) const REPORTS_PER_COMMAND: usize = 200;
@@ -23,8 +23,8 @@ pub(crate) const REPORTS_PER_COMMAND: usize = 200;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until `stop` changes. Sleeps while every partition of this broker is intact and has a leader.
-pub(super) async fn keep_repairing(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let (mut images, partitions) = (cluster.followed(), cluster.partitions());
+pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let (mut images, partitions) = (cluster.applied_images(), cluster.partitions());
     let mut reporter = LogReporter::default();
     loop {
         images.mark_unchanged();
@@ -46,19 +46,19 @@ pub(super) async fn keep_repairing(cluster: Arc<Cluster>, mut stop: watch::Recei
     }
 }
 
-pub(super) fn id_of((topic_id, partition): PartitionKey) -> PartitionId {
+pub(super) fn partition_id((topic_id, partition): PartitionKey) -> PartitionId {
     PartitionId { topic_id, partition }
 }
 
-fn state_of(image: &Image, key: PartitionKey) -> Option<&PartitionState> {
+fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> {
     image.topic_by_id(key.0)?.partition(key.1)
 }
 
 /// Proposes the reports and returns the partitions whose report was accepted. The caller retries the others.
-pub(super) async fn send(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
+pub(super) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
     let mut accepted = Vec::new();
     for reports in reports.chunks(REPORTS_PER_COMMAND) {
-        let command = Command::ReportReplicas { replica: cluster.run(), reports: reports.to_vec() };
+        let command = Command::ReportReplicas { replica: cluster.incarnation(), reports: reports.to_vec() };
         let Ok(applied) = cluster.propose(command).await else { break };
         let outcomes = reports.iter().zip(applied.into_items()).filter(|(_, outcome)| outcome.is_ok());
         accepted.extend(outcomes.map(|(report, _)| (report.partition.topic_id, report.partition.partition)));
@@ -66,13 +66,13 @@ pub(super) async fn send(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> V
     accepted
 }
 
-pub(super) async fn on_disk<T: Send + 'static>(
+pub(super) async fn run_disk_work<T: Send + 'static>(
     cluster: &Cluster,
     work: impl FnOnce(&Partitions) -> T + Send + 'static,
 ) -> Option<T> {
     let partitions = Arc::clone(cluster.partitions());
     // The panic hook has reported a panic.
-    disk_work::run(Writers::Followers, move || work(&partitions)).await.ok()
+    disk_pool::run(WriterClass::Followers, move || work(&partitions)).await.ok()
 }
 
 /// Takes corrupt replicas offline if their partition can spare them. The last in-sync replica keeps serving.
@@ -80,7 +80,8 @@ async fn close_corrupt(cluster: &Arc<Cluster>) {
     let node_id = cluster.node_id();
     for key in cluster.partitions().corrupt_replicas() {
         let image = cluster.image();
-        let Some(state) = state_of(&image, key).filter(|_| image.metadata_version() >= MetadataVersion::V2) else {
+        let Some(state) = partition_state(&image, key).filter(|_| image.metadata_version() >= MetadataVersion::V2)
+        else {
             continue;
         };
         let is_released = match state.isr.contains(&node_id) {
@@ -88,7 +89,7 @@ async fn close_corrupt(cluster: &Arc<Cluster>) {
             false => state.leader != NO_LEADER,
         };
         if is_released {
-            on_disk(cluster, move |partitions| partitions.take_offline(key)).await;
+            run_disk_work(cluster, move |partitions| partitions.take_offline(key)).await;
         }
     }
 }
@@ -101,49 +102,49 @@ fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
         && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
 }
 
-/// The controller refuses if no other replica is in sync, so replicas that are all corrupt cannot all leave.
+/// The controller rejects this if no other replica is in sync, so replicas that are all corrupt cannot all leave.
 async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, ErrorCode> {
-    let led = cluster.partitions().open_by_id(key.0, key.1).filter(|partition| partition.is_led());
+    let led = cluster.partitions().get_open(key.0, key.1).filter(|partition| partition.is_leader());
     // Followers get the records written with acks=1 first, unless the damage prevents it.
-    let _handing_over = HandingOver::begin(led.into_iter().collect()).await;
-    leave_to_others(cluster, &[id_of(key)]).await
+    let _transfer = LeadershipTransfer::start(led.into_iter().collect()).await;
+    resign_partitions(cluster, &[partition_id(key)]).await
 }
 
 /// Reports new losses to the controller, and repairs the replicas whose loss it has recorded.
 async fn repair_offline(cluster: &Arc<Cluster>) {
     let (image, node_id) = (cluster.image(), cluster.node_id());
-    let (mut unreported, mut known) = (Vec::new(), Vec::new());
+    let (mut unreported, mut reported) = (Vec::new(), Vec::new());
     for (key, stage) in cluster.partitions().offline_replicas() {
-        let Some(state) = state_of(&image, key).filter(|state| state.replicas.len() > 1) else { continue };
+        let Some(state) = partition_state(&image, key).filter(|state| state.replicas.len() > 1) else { continue };
         let is_excluded = state.leader != NO_LEADER && !state.isr.contains(&node_id) && !state.elr.contains(&node_id);
         match stage {
-            Offline::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
+            RepairStage::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
             // Metadata version 1 has no command for a loss. The controller must have excluded the replica for another reason.
-            Offline::Unreported if !is_excluded => {}
-            Offline::Unreported | Offline::Unreadable { .. } => known.push(key),
+            RepairStage::Unreported if !is_excluded => {}
+            RepairStage::Unreported | RepairStage::Unreadable { .. } => reported.push(key),
         }
     }
     if !unreported.is_empty() {
         let assess = move |partitions: &Partitions| {
             let report = |key: PartitionKey| {
-                let loss: Loss = partitions.loss_of(image.topic_by_id(key.0)?, key.1);
-                Some(ReplicaReport { partition: id_of(key), finding: Finding::Loss(loss) })
+                let loss: Loss = partitions.assess_loss(image.topic_by_id(key.0)?, key.1);
+                Some(ReplicaReport { partition: partition_id(key), finding: Finding::Loss(loss) })
             };
             unreported.into_iter().filter_map(report).collect::<Vec<_>>()
         };
-        known.extend(send(cluster, &on_disk(cluster, assess).await.unwrap_or_default()).await);
+        reported.extend(send_reports(cluster, &run_disk_work(cluster, assess).await.unwrap_or_default()).await);
     }
-    for key in known {
-        on_disk(cluster, move |partitions| partitions.repair(key)).await;
+    for key in reported {
+        run_disk_work(cluster, move |partitions| partitions.repair(key)).await;
     }
 }
 
 /// A follower raises its dispute again with every fetch, so a lost one needs no retry here.
 async fn dispute_leaders(cluster: &Arc<Cluster>) {
     let report = |(key, leader_epoch)| ReplicaReport {
-        partition: id_of(key),
+        partition: partition_id(key),
         finding: Finding::LeaderLacksRecords { leader_epoch },
     };
     let reports: Vec<_> = cluster.partitions().replicas().take_disputes().into_iter().map(report).collect();
-    send(cluster, &reports).await;
+    send_reports(cluster, &reports).await;
 }

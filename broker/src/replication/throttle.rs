@@ -9,40 +9,44 @@ use state::cluster::Image;
 
 use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
-use crate::quota::Copies;
+use crate::quota::ReplicationQuota;
 
 /// This broker's side of the replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ReplicationSide {
     Leader,
     Follower,
 }
 
 /// The throttle that applies to one replica.
-pub(crate) struct Throttled<'a> {
-    copies: &'a Copies,
+pub(crate) struct ReplicaThrottle<'a> {
+    quota: &'a ReplicationQuota,
     limit: u64,
     is_in_sync: bool,
     now_ms: u64,
 }
 
-impl Throttled<'_> {
+impl ReplicaThrottle<'_> {
     /// Returns the throttle, if any, on this side of `follower`'s replication of a partition.
     pub(crate) fn find<'a>(
         cluster: &'a Cluster,
-        end: End,
+        side: ReplicationSide,
         partition: PartitionKey,
         follower: i32,
-    ) -> Option<Throttled<'a>> {
+    ) -> Option<ReplicaThrottle<'a>> {
         let (config, quotas) = (cluster.config(), cluster.quotas());
-        let (limit, copies, key) = match end {
-            End::Leader => (config.leader_throttle, &quotas.copied_out, "leader.replication.throttled.replicas"),
-            End::Follower => (config.follower_throttle, &quotas.copied_in, "follower.replication.throttled.replicas"),
+        let (limit, quota, key) = match side {
+            ReplicationSide::Leader => {
+                (config.leader_throttle, &quotas.replication_out, "leader.replication.throttled.replicas")
+            }
+            ReplicationSide::Follower => {
+                (config.follower_throttle, &quotas.replication_in, "follower.replication.throttled.replicas")
+            }
         };
         let (limit, image) = (limit?, cluster.image());
-        let replicas = replicas_of(&image, key, partition)?;
-        has(&replicas, partition.1, cluster.node_id()).then(|| Throttled {
-            copies,
+        let replicas = throttled_replicas(&image, key, partition)?;
+        contains_replica(&replicas, partition.1, cluster.node_id()).then(|| ReplicaThrottle {
+            quota,
             limit,
             is_in_sync: is_in_sync(&image, partition, follower),
             now_ms: cluster.partitions().clock().monotonic_ms(),
@@ -50,17 +54,17 @@ impl Throttled<'_> {
     }
 
     /// Records replicated bytes.
-    pub(crate) fn copied(&self, bytes: usize) {
-        self.copies.add(bytes, self.now_ms);
+    pub(crate) fn record(&self, bytes: usize) {
+        self.quota.record(bytes, self.now_ms);
     }
 
     /// How long replication must pause, if at all.
-    pub(crate) fn wait(&self) -> Option<Duration> {
-        if self.is_in_sync { None } else { self.copies.wait(self.limit, self.now_ms) }
+    pub(crate) fn delay(&self) -> Option<Duration> {
+        if self.is_in_sync { None } else { self.quota.delay(self.limit, self.now_ms) }
     }
 }
 
-fn replicas_of(image: &Image, key: &str, (topic, _): PartitionKey) -> Option<String> {
+fn throttled_replicas(image: &Image, key: &str, (topic, _): PartitionKey) -> Option<String> {
     image.topic_configs(&image.topic_by_id(topic)?.name)?.get(key).cloned()
 }
 
@@ -70,14 +74,14 @@ fn is_in_sync(image: &Image, (topic, index): PartitionKey, replica: i32) -> bool
 }
 
 /// Whether a list such as `0:1,0:2,1:1` includes this partition and broker. `*` matches all.
-fn has(replicas: &str, partition: i32, broker: i32) -> bool {
-    let is_it = |replica: &str| {
+fn contains_replica(replicas: &str, partition: i32, broker: i32) -> bool {
+    let is_match = |replica: &str| {
         replica == "*"
             || replica
                 .split_once(':')
                 .is_some_and(|(index, id)| index.parse() == Ok(partition) && id.parse() == Ok(broker))
     };
-    replicas.split(',').map(str::trim).any(is_it)
+    replicas.split(',').map(str::trim).any(is_match)
 }
 
 #[cfg(test)]
@@ -85,11 +89,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replicas_are_named_one_by_one_or_all_at_once() {
+    fn throttled_replicas_match_by_list_or_wildcard() {
         for (replicas, expected) in
             [("0:1,1:2", true), ("*", true), ("0:1, 1:2", true), ("", false), ("1:1,2:2", false), ("11:2", false)]
         {
-            assert_eq!(has(replicas, 1, 2), expected, "{replicas}");
+            assert_eq!(contains_replica(replicas, 1, 2), expected, "{replicas}");
         }
     }
 }

@@ -19,27 +19,27 @@ const UNCHECKED_BODY_BYTES: usize = 64 << 10;
 /// The estimated size of the index entries for one record of `_schemas`.
 const RECORD_OVERHEAD_BYTES: usize = 512;
 
-/// Handles a request within the state budget, and logs a write that is refused for lack of it.
+/// Handles a request within the state budget, and logs a write that is rejected for lack of it.
 pub(super) fn handle(
     registry: &Registry,
     request: &Request<'_>,
-    leads: bool,
+    can_write: bool,
     account: &StateAccount,
     memory: &Memory,
 ) -> Outcome {
     let needed_bytes = PARSED_FACTOR * request.body.len().min(schemas::TEXT_MAX_BYTES);
     memory.will_allocate(needed_bytes);
-    if request.body.len() > UNCHECKED_BODY_BYTES && !memory.has_room(needed_bytes) {
+    if request.body.len() > UNCHECKED_BODY_BYTES && !memory.has_capacity(needed_bytes) {
         warn!(needed_bytes, "request refused: no memory for more schemas of this size; raise ottla.memory.limit");
         let message = "The broker has too little free memory to parse a schema of this size; raise ottla.memory.limit";
         return Outcome::Respond(Response::error(422, 42290, message));
     }
     let limits = MemoryLimits { growth_bytes: account.headroom().new_bytes, list_bytes: memory.list_max_bytes() };
-    let outcome = registry.handle_with_limits(request, leads, limits);
+    let outcome = registry.handle_with_limits(request, can_write, limits);
     if let Outcome::Respond(response) = &outcome {
         memory.will_allocate(response.body.len());
         if response.is_over_memory_limit() {
-            account.log_refusal();
+            account.log_rejection();
         }
     }
     outcome
@@ -56,7 +56,7 @@ impl SchemaRegistry {
         if !memory.is_limited() {
             return Ok(());
         }
-        let _permit = self.unpacking.acquire().await;
+        let _permit = self.decompression_permits.acquire().await;
         let schemas = self.schemas().await.ok_or(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
         let batch = batch.clone();
         let growth_bytes = crate::panics::spawn_blocking(move || growth_bytes(&batch, &memory)).await;
@@ -64,7 +64,7 @@ impl SchemaRegistry {
         if growth_bytes.flatten().is_none_or(|bytes| bytes <= schemas.0.account.headroom().new_bytes) {
             return Ok(());
         }
-        schemas.0.account.log_refusal();
+        schemas.0.account.log_rejection();
         let message = "no memory for more schemas; delete unused ones, or raise ottla.memory.limit";
         Err(AppendFailure::new(ErrorCode::POLICY_VIOLATION, message))
     }

@@ -7,48 +7,53 @@ use registry::{Outcome, Response};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
-use super::Asked;
-use super::known::Known;
+use super::RawRequest;
+use super::loaded_state::LoadedState;
 use crate::mutex::lock;
 use crate::panics::{self, Panicked};
 
-/// A request with a larger body or response counts as bulky.
+/// A request with a larger body or response counts as large.
 const SMALL_BODY_MAX_BYTES: usize = 64 << 10;
-const BULKY_PATHS_MAX: usize = 1024;
+const LARGE_RESPONSE_PATHS_MAX: usize = 1024;
 
 /// One queue per kind of request, so that a cheap request never waits behind an expensive kind.
-pub(super) struct Workers {
+pub(super) struct WorkQueues {
     reads: Semaphore,
     /// Registrations, lookups and compatibility checks of ordinary schemas.
     submissions: Semaphore,
     /// Large schemas, and listings of all schemas.
-    bulky: Semaphore,
+    large: Semaphore,
     /// Hashes of the paths that have had a large response, which is the only way to know of one in advance.
-    bulky_paths: Mutex<HashSet<u32>>,
+    large_response_paths: Mutex<HashSet<u32>>,
 }
 
-impl Workers {
-    pub(super) fn new() -> Workers {
-        Workers {
+impl WorkQueues {
+    pub(super) fn new() -> WorkQueues {
+        WorkQueues {
             reads: Semaphore::new(2),
             submissions: Semaphore::new(2),
-            bulky: Semaphore::new(1),
-            bulky_paths: Mutex::default(),
+            large: Semaphore::new(1),
+            large_response_paths: Mutex::default(),
         }
     }
 
     pub(super) fn has_large_response(&self, path: &str) -> bool {
         path.trim_end_matches('/').ends_with("/schemas")
-            || lock(&self.bulky_paths).contains(&crc32c::crc32c(path.as_bytes()))
+            || lock(&self.large_response_paths).contains(&crc32c::crc32c(path.as_bytes()))
     }
 
-    /// Runs `work`, which answers `asked` from `known`. A panic in it becomes a 500 response.
-    pub(super) async fn run(&self, known: &Known, asked: &Asked, work: impl FnOnce() -> Outcome) -> Outcome {
-        let is_bulky = asked.body.len() > SMALL_BODY_MAX_BYTES || self.has_large_response(&asked.path);
-        let queue = match asked.method.as_str() {
-            _ if is_bulky => Some(&self.bulky),
+    /// Runs `work`, which answers `request` from `loaded`. A panic in it becomes a 500 response.
+    pub(super) async fn run(
+        &self,
+        loaded: &LoadedState,
+        request: &RawRequest,
+        work: impl FnOnce() -> Outcome,
+    ) -> Outcome {
+        let is_large = request.body.len() > SMALL_BODY_MAX_BYTES || self.has_large_response(&request.path);
+        let queue = match request.method.as_str() {
+            _ if is_large => Some(&self.large),
             // The consumers' hot path copies one short text, which costs less than a thread handoff.
-            "GET" if asked.is_about_an_id() && !asked.query.contains("format") && known.is_readable() => None,
+            "GET" if request.is_id_lookup() && !request.query.contains("format") && loaded.is_readable() => None,
             "GET" => Some(&self.reads),
             _ => Some(&self.submissions),
         };
@@ -60,14 +65,14 @@ impl Workers {
             }
         };
         if matches!(&outcome, Ok(Outcome::Respond(response)) if response.body.len() > SMALL_BODY_MAX_BYTES) {
-            let mut paths = lock(&self.bulky_paths);
-            if paths.len() >= BULKY_PATHS_MAX {
+            let mut paths = lock(&self.large_response_paths);
+            if paths.len() >= LARGE_RESPONSE_PATHS_MAX {
                 paths.clear();
             }
-            paths.insert(crc32c::crc32c(asked.path.as_bytes()));
+            paths.insert(crc32c::crc32c(request.path.as_bytes()));
         }
         // A broken state may have produced a wrong answer, such as an id that is already taken.
-        outcome.ok().filter(|_| !known.is_broken()).unwrap_or_else(|| Outcome::Respond(internal_error()))
+        outcome.ok().filter(|_| !loaded.is_poisoned()).unwrap_or_else(|| Outcome::Respond(internal_error()))
     }
 }
 

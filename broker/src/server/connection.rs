@@ -20,26 +20,26 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
-use super::answers::{Answers, Slot};
-use super::at_hand::at_hand;
-use super::frame_reader::{FrameReader, ReadError, Source};
-use super::send::{CountedSocket, Sink};
-use super::sniff::{Stranger, sniff};
+use super::frame_reader::{FrameReader, ReadError, ReadHalf};
+use super::poll_once::now_or_never;
+use super::protocol_mismatch::{ProtocolMismatch, sniff};
+use super::response_queue::{QueuedResponse, ResponseQueue};
+use super::socket_writer::{CountedSocket, WriteHalf};
 use super::tls_halves::split;
-use super::tls_handshake::{Refused, Shaken, shake_hands};
+use super::tls_handshake::{AcceptedTls, HandshakeFailure, accept_tls};
 use super::traffic::TRAFFIC;
+use crate::authn::Authenticator;
 use crate::broker::Broker;
 use crate::context::ConnectionInfo;
-use crate::dispatch::{self, Step};
-use crate::login::Door;
+use crate::dispatch::{self, EncodedOutcome};
 use crate::memory::Frame;
 
 /// The combined timeout for the TLS handshake and SASL. Otherwise an unused connection would stay open for minutes.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+const AUTHN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to keep sending responses after the peer has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait after a final response before closing, unless the client closes first.
-const PARTING_TIME: Duration = Duration::from_millis(100);
+const LINGER: Duration = Duration::from_millis(100);
 /// The size of a request's length prefix.
 const LENGTH_BYTES: u64 = 4;
 
@@ -48,16 +48,16 @@ pub(crate) async fn serve(
     broker: Arc<Broker>,
     stream: TcpStream,
     peer: SocketAddr,
-    door: Arc<Door>,
+    authenticator: Arc<Authenticator>,
     stop: watch::Receiver<bool>,
 ) {
     let Ok(local) = stream.local_addr() else { return };
     // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = stream.set_nodelay(true);
-    let info = Arc::new(ConnectionInfo::new(peer, local, &door));
-    let deadline = Instant::now() + LOGIN_TIMEOUT;
-    match door.tls() {
-        None => converse(broker, info, stream.into_split(), deadline, stop).await,
+    let info = Arc::new(ConnectionInfo::new(peer, local, &authenticator));
+    let deadline = Instant::now() + AUTHN_TIMEOUT;
+    match authenticator.tls() {
+        None => serve_stream(broker, info, stream.into_split(), deadline, stop).await,
         // Boxed, so that the TLS state does not enlarge every connection's future.
         Some(tls) => Box::pin(serve_tls(broker, info, (tls, stream), deadline, stop)).await,
     }
@@ -71,41 +71,41 @@ async fn serve_tls(
     deadline: Instant,
     mut stop: watch::Receiver<bool>,
 ) {
-    let shaken = tokio::select! {
-        shaken = timeout_at(deadline, shake_hands(&tls, stream)) => shaken,
+    let handshake = tokio::select! {
+        handshake = timeout_at(deadline, accept_tls(&tls, stream)) => handshake,
         _ = stop.changed() => return,
     };
-    let (door, peer) = (&info.door, info.peer);
-    let Shaken { stream, server_name, certificate } = match shaken {
-        Ok(Ok(shaken)) => shaken,
-        Ok(Err(Refused::Stranger(stranger, mut stream))) => {
-            let _ = stream.write_all(turned_away(&broker, &info, stranger)).await;
+    let (authenticator, peer) = (&info.authenticator, info.peer);
+    let AcceptedTls { stream, server_name, certificate } = match handshake {
+        Ok(Ok(handshake)) => handshake,
+        Ok(Err(HandshakeFailure::WrongProtocol(mismatch, mut stream))) => {
+            let _ = stream.write_all(report_mismatch(&broker, &info, mismatch)).await;
             return;
         }
-        Ok(Err(Refused::Failed(reason))) => return door.refuse(peer, &reason),
-        Ok(Err(Refused::Gone(error))) => {
+        Ok(Err(HandshakeFailure::Failed(reason))) => return authenticator.reject(peer, &reason),
+        Ok(Err(HandshakeFailure::Disconnected(error))) => {
             debug!(client = %peer, listener = info.listener.name, %error, "connection lost during the TLS handshake");
             return;
         }
-        Err(_) => return door.refuse(peer, "the TLS handshake timed out after 10 s"),
+        Err(_) => return authenticator.reject(peer, "the TLS handshake timed out after 10 s"),
     };
     if let Some(name) = server_name {
-        info.came_to(&name);
+        info.set_sni_name(&name);
     }
     // With SASL, the principal comes from SASL and not from the client certificate.
     if info.session.is_none() {
-        match door.principal_of(certificate.as_deref()) {
-            Ok(principal) => info.is_of(principal),
-            Err(reason) => return door.refuse(peer, &reason),
+        match authenticator.principal_of(certificate.as_deref()) {
+            Ok(principal) => info.set_principal(principal),
+            Err(reason) => return authenticator.reject(peer, &reason),
         }
-        door.count_entry();
+        authenticator.count_success();
     }
     drop(tls);
-    converse(broker, info, split(stream), deadline, stop).await;
+    serve_stream(broker, info, split(stream), deadline, stop).await;
 }
 
 /// Serves requests from `reader` until it ends or `stop` changes.
-async fn converse<R: Source, W: Sink + Send>(
+async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
     (reader, writer): (R, W),
@@ -114,31 +114,31 @@ async fn converse<R: Source, W: Sink + Send>(
 ) {
     let idle = broker.config().connections_max_idle;
     let (budget, limit) = match info.session.as_ref() {
-        Some(session) => (broker.stranger_budget(), session.receive_max_bytes()),
+        Some(session) => (broker.unauthenticated_budget(), session.receive_max_bytes()),
         None => (broker.request_budget(), broker.config().socket_request_max_bytes),
     };
     let mut frames = FrameReader::new(reader, Arc::clone(budget), limit);
-    let socket = CountedSocket { socket: writer, traffic: Arc::clone(info.counted.listener()) };
-    let mut answers = Answers::new(socket, idle);
+    let socket = CountedSocket { socket: writer, traffic: Arc::clone(info.metrics.listener()) };
+    let mut responses = ResponseQueue::new(socket, idle);
     let served = tokio::select! {
         served = async {
-            if !Box::pin(begin(&broker, &info, &mut frames, &mut answers, deadline)).await? {
+            if !Box::pin(admit(&broker, &info, &mut frames, &mut responses, deadline)).await? {
                 return Ok(());
             }
             frames.admit(broker.memory(), broker.config().socket_request_max_bytes);
-            serve_requests(&broker, &info, &mut frames, &mut answers).await
+            serve_requests(&broker, &info, &mut frames, &mut responses).await
         } => served,
         _ = stop.changed() => Ok(()),
     };
     let drained = match served {
-        Ok(()) => timeout(DRAIN_TIMEOUT, answers.drive()).await.unwrap_or(Ok(())),
+        Ok(()) => timeout(DRAIN_TIMEOUT, responses.drive()).await.unwrap_or(Ok(())),
         failed => failed,
     };
     if let Some(id) = info.client_instance_id() {
-        broker.telemetry().disconnected(id);
+        broker.telemetry().remove_instance(id);
     }
     match drained {
-        Ok(()) => answers.finish().await,
+        Ok(()) => responses.finish().await,
         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
             warn!(
                 client = %info.peer, listener = %info.listener.name,
@@ -151,70 +151,70 @@ async fn converse<R: Source, W: Sink + Send>(
 
 /// Checks that the client speaks the Kafka protocol and, if required, serves it until it has authenticated. Returns
 /// whether the connection may continue.
-async fn begin<R: Source, W: Sink + Send>(
+async fn admit<R: ReadHalf, W: WriteHalf + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
     frames: &mut FrameReader<R>,
-    answers: &mut Answers<CountedSocket<W>>,
+    responses: &mut ResponseQueue<CountedSocket<W>>,
     deadline: Instant,
 ) -> io::Result<bool> {
     let idle = broker.config().connections_max_idle;
-    let logging_in = async {
+    let authenticating = async {
         match frames.peek_first(idle).await.map(sniff) {
             Ok(None) => {}
-            Ok(Some(stranger)) => {
-                let farewell = turned_away(broker, info, stranger);
-                answers.push(Slot::Ready(vec![Bytes::from_static(farewell)]));
+            Ok(Some(mismatch)) => {
+                let reply = report_mismatch(broker, info, mismatch);
+                responses.push(QueuedResponse::Ready(vec![Bytes::from_static(reply)]));
                 return Ok(false);
             }
             Err(error) => {
-                log_end(info, &error);
+                log_close(info, &error);
                 return Ok(false);
             }
         }
-        if info.is_stranger() {
-            serve_requests(broker, info, frames, answers).await?;
+        if info.is_unauthenticated() {
+            serve_requests(broker, info, frames, responses).await?;
         }
-        Ok(!info.is_stranger())
+        Ok(!info.is_unauthenticated())
     };
-    if !info.is_stranger() {
-        return logging_in.await;
+    if !info.is_unauthenticated() {
+        return authenticating.await;
     }
     // An idle unauthenticated client occupies a connection slot.
-    timeout_at(deadline, logging_in).await.unwrap_or_else(|_| {
-        info.door.refuse(info.peer, "the client did not authenticate within 10 s");
+    timeout_at(deadline, authenticating).await.unwrap_or_else(|_| {
+        info.authenticator.reject(info.peer, "the client did not authenticate within 10 s");
         Ok(false)
     })
 }
 
 /// Logs a protocol mismatch and returns the bytes to send before closing.
-fn turned_away(broker: &Broker, info: &ConnectionInfo, stranger: Stranger) -> &'static [u8] {
-    match stranger {
-        Stranger::Tls => TRAFFIC.tls.add(1),
-        Stranger::Http => TRAFFIC.http.add(1),
-        Stranger::Plaintext => TRAFFIC.plaintext.add(1),
+fn report_mismatch(broker: &Broker, info: &ConnectionInfo, mismatch: ProtocolMismatch) -> &'static [u8] {
+    match mismatch {
+        ProtocolMismatch::Tls => TRAFFIC.tls.add(1),
+        ProtocolMismatch::Http => TRAFFIC.http.add(1),
+        ProtocolMismatch::Plaintext => TRAFFIC.plaintext.add(1),
     }
-    if let Some(untold) = info.door.note_stranger(info.peer) {
-        let (cure, untold) = (stranger.cure(&info.listener, &broker.config()), (untold > 0).then_some(untold));
-        warn!(client = %info.peer, listener = %info.listener.name, untold, "connection closed: {cure}");
+    if let Some(untold) = info.authenticator.record_protocol_mismatch(info.peer) {
+        let (remedy, untold) = (mismatch.remedy(&info.listener, &broker.config()), (untold > 0).then_some(untold));
+        warn!(client = %info.peer, listener = %info.listener.name, untold, "connection closed: {remedy}");
     }
-    stranger.farewell()
+    mismatch.reply()
 }
 
 /// Serves requests until the stream ends or the client completes authentication. An error means that no more responses
 /// can be sent.
-async fn serve_requests<R: Source, W: Sink + Send>(
+async fn serve_requests<R: ReadHalf, W: WriteHalf + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
     frames: &mut FrameReader<R>,
-    answers: &mut Answers<CountedSocket<W>>,
+    responses: &mut ResponseQueue<CountedSocket<W>>,
 ) -> io::Result<()> {
     let idle = broker.config().connections_max_idle;
-    let was_stranger = info.is_stranger();
+    let was_unauthenticated = info.is_unauthenticated();
     loop {
-        let muted = info.mute.end(broker.clock());
-        let may_begin = muted.is_none() && answers.has_room();
-        let arrived = if may_begin { frames.arrived() } else { None };
+        let muted = info.throttle.muted_until(broker.clock());
+        let may_start = muted.is_none() && responses.has_capacity();
+        let arrived = if may_start { frames.next_buffered() } else { None };
         let frame = match arrived {
             Some(frame) => {
                 // Let tasks woken by the previous request run before this one starts.
@@ -222,52 +222,52 @@ async fn serve_requests<R: Source, W: Sink + Send>(
                 frame
             }
             None => {
-                let may_gather = may_begin && answers.may_gather();
-                let behind = if may_gather { at_hand(frames.next(idle)).await } else { None };
-                let frame = match behind {
+                let may_coalesce = may_start && responses.may_coalesce();
+                let following = if may_coalesce { now_or_never(frames.next(idle)).await } else { None };
+                let frame = match following {
                     Some(frame) => frame.map(Some),
                     None => tokio::select! {
                         biased;
-                        driven = answers.drive(), if !answers.is_empty() => {
+                        driven = responses.drive(), if !responses.is_empty() => {
                             driven?;
                             continue;
                         }
-                        frame = next(frames, idle, muted), if may_begin || muted.is_some() => frame,
+                        frame = next_frame(frames, idle, muted), if may_start || muted.is_some() => frame,
                     },
                 };
                 match frame {
                     Ok(Some(frame)) => {
-                        if info.mute.end(broker.clock()).is_some() {
-                            Box::pin(hold(broker, info, answers)).await?;
+                        if info.throttle.muted_until(broker.clock()).is_some() {
+                            Box::pin(wait_out_throttle(broker, info, responses)).await?;
                         }
                         frame
                     }
                     Ok(None) => continue,
                     // A client that is waiting for a response is not idle.
-                    Err(ReadError::Idle { inside: false }) if !answers.is_empty() => continue,
+                    Err(ReadError::Idle { mid_frame: false }) if !responses.is_empty() => continue,
                     Err(error) => {
-                        log_end(info, &error);
+                        log_close(info, &error);
                         return Ok(());
                     }
                 }
             }
         };
-        let traffic = info.counted.listener();
+        let traffic = info.metrics.listener();
         traffic.incoming_bytes.add(frame.bytes.len() as u64 + LENGTH_BYTES);
-        answers.asked(frame.bytes.len());
-        let answer = match start(broker, info, frame, answers).await? {
-            Step::Now(answer) => Slot::Ready(answer),
-            Step::Wait(pending) => Slot::Pending(pending),
-            Step::Last(answer) => {
-                answers.push(Slot::Ready(answer));
-                return Box::pin(part(frames, answers)).await;
+        responses.on_request(frame.bytes.len());
+        let response = match start_request(broker, info, frame, responses).await? {
+            EncodedOutcome::Respond(response) => QueuedResponse::Ready(response),
+            EncodedOutcome::Deferred(pending) => QueuedResponse::Pending(pending),
+            EncodedOutcome::RespondAndClose(response) => {
+                responses.push(QueuedResponse::Ready(response));
+                return Box::pin(linger(frames, responses)).await;
             }
-            Step::Silent => continue,
-            Step::Close => return Ok(()),
+            EncodedOutcome::NoResponse => continue,
+            EncodedOutcome::Close => return Ok(()),
         };
         traffic.requests.add(1);
-        answers.push(answer);
-        if was_stranger && !info.is_stranger() {
+        responses.push(response);
+        if was_unauthenticated && !info.is_unauthenticated() {
             return Ok(());
         }
     }
@@ -275,20 +275,20 @@ async fn serve_requests<R: Source, W: Sink + Send>(
 
 /// Gives the client time to read its final response before closing. Some clients that see the response and the close
 /// together ignore the response, and never learn why they were rejected.
-async fn part<R: Source, W: Sink + Send>(
+async fn linger<R: ReadHalf, W: WriteHalf + Send>(
     frames: &mut FrameReader<R>,
-    answers: &mut Answers<CountedSocket<W>>,
+    responses: &mut ResponseQueue<CountedSocket<W>>,
 ) -> io::Result<()> {
-    if let Ok(driven) = timeout(DRAIN_TIMEOUT, answers.drive()).await {
+    if let Ok(driven) = timeout(DRAIN_TIMEOUT, responses.drive()).await {
         driven?;
-        let _ = timeout(PARTING_TIME, frames.next(PARTING_TIME)).await;
+        let _ = timeout(LINGER, frames.next(LINGER)).await;
     }
     Ok(())
 }
 
 /// Reads the next request. While the client is throttled, reads nothing and does not count the time as idle; returns
 /// `None` when the throttle ends.
-async fn next<R: Source>(
+async fn next_frame<R: ReadHalf>(
     frames: &mut FrameReader<R>,
     idle: Duration,
     muted: Option<Instant>,
@@ -300,15 +300,15 @@ async fn next<R: Source>(
 }
 
 /// Waits out a throttle that began after the current request was read, while still sending responses.
-async fn hold<W: Sink + Send>(
+async fn wait_out_throttle<W: WriteHalf + Send>(
     broker: &Broker,
     info: &ConnectionInfo,
-    answers: &mut Answers<CountedSocket<W>>,
+    responses: &mut ResponseQueue<CountedSocket<W>>,
 ) -> io::Result<()> {
-    while let Some(end) = info.mute.end(broker.clock()) {
+    while let Some(end) = info.throttle.muted_until(broker.clock()) {
         tokio::select! {
             biased;
-            driven = answers.drive(), if !answers.is_empty() => driven?,
+            driven = responses.drive(), if !responses.is_empty() => driven?,
             () = sleep_until(end) => {}
         }
     }
@@ -316,37 +316,37 @@ async fn hold<W: Sink + Send>(
 }
 
 /// Starts a request, and keeps sending earlier responses while it does.
-async fn start<W: Sink + Send>(
+async fn start_request<W: WriteHalf + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
     frame: Frame,
-    answers: &mut Answers<CountedSocket<W>>,
-) -> io::Result<Step> {
+    responses: &mut ResponseQueue<CountedSocket<W>>,
+) -> io::Result<EncodedOutcome> {
     let mut starting = pin!(dispatch::start(broker, info, frame));
     loop {
         tokio::select! {
             biased;
             step = &mut starting => return Ok(step),
-            driven = answers.drive(), if !answers.is_empty() => driven?,
+            driven = responses.drive(), if !responses.is_empty() => driven?,
         }
     }
 }
 
-fn log_end(info: &ConnectionInfo, error: &ReadError) {
+fn log_close(info: &ConnectionInfo, error: &ReadError) {
     let client = info.peer;
     let listener = &info.listener.name;
     match error {
         ReadError::Closed => debug!(%client, %listener, "connection closed by the client"),
-        ReadError::Idle { inside: false } => {
+        ReadError::Idle { mid_frame: false } => {
             info!(%client, %listener, "connection closed: idle for connections.max.idle.ms")
         }
-        ReadError::Idle { inside: true } => {
+        ReadError::Idle { mid_frame: true } => {
             warn!(
                 %client, %listener,
                 "connection closed: timed out reading the rest of a request; check the client and the network"
             )
         }
-        ReadError::CutShort { announced, got } => {
+        ReadError::Truncated { announced, got } => {
             warn!(%client, %listener, announced, got, "connection closed by the client in the middle of a request")
         }
         ReadError::NegativeSize(size) => {
@@ -355,7 +355,7 @@ fn log_end(info: &ConnectionInfo, error: &ReadError) {
                 "connection closed: negative request size; the client does not speak the Kafka protocol"
             )
         }
-        ReadError::TooLarge { announced, limit } if info.is_stranger() => {
+        ReadError::TooLarge { announced, limit } if info.is_unauthenticated() => {
             warn!(
                 %client, %listener, announced, limit,
                 "connection closed: an unauthenticated client sent a request larger than \

@@ -30,11 +30,11 @@ const FIRST_STEP_BYTES: usize = 16 * 1024;
 /// The size of the per-thread block, which is every request's first buffer. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
 /// A block with less space left than this is reclaimed or replaced.
-const BLOCK_REST_BYTES: usize = 2 * 1024;
+const BLOCK_MIN_FREE_BYTES: usize = 2 * 1024;
 /// A buffer may grow to this multiple of the bytes received so far.
-const GROWTH: usize = 8;
+const GROWTH_FACTOR: usize = 8;
 /// The next frame is assumed to be as large as the last, up to this size, which avoids copying while the buffer grows.
-const BELIEVED_MAX_BYTES: usize = 1 << 20;
+const MAX_PREDICTED_BYTES: usize = 1 << 20;
 /// How long a partially received frame may stall. It holds budget that other connections need.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -44,7 +44,7 @@ thread_local! {
 }
 
 /// The read half of a connection. Reading and all methods below must be cancel-safe.
-pub(crate) trait Source: AsyncRead + Unpin + Send {
+pub(crate) trait ReadHalf: AsyncRead + Unpin + Send {
     /// Waits until the stream is readable or has ended. May wake spuriously.
     fn readable(&mut self) -> impl Future<Output = io::Result<()>> + Send;
 
@@ -52,7 +52,7 @@ pub(crate) trait Source: AsyncRead + Unpin + Send {
     fn has_more(&mut self) -> impl Future<Output = io::Result<bool>> + Send;
 }
 
-impl Source for OwnedReadHalf {
+impl ReadHalf for OwnedReadHalf {
     async fn readable(&mut self) -> io::Result<()> {
         OwnedReadHalf::readable(self).await
     }
@@ -68,13 +68,13 @@ pub(crate) enum ReadError {
     /// The peer closed between frames.
     Closed,
     /// The peer closed mid-frame, after sending `got` of `announced` bytes.
-    CutShort {
+    Truncated {
         announced: usize,
         got: usize,
     },
-    /// The read timed out, either `inside` a frame or between frames.
+    /// The read timed out, either `mid_frame` a frame or between frames.
     Idle {
-        inside: bool,
+        mid_frame: bool,
     },
     NegativeSize(i32),
     TooLarge {
@@ -104,7 +104,7 @@ pub(crate) struct FrameReader<S> {
     spilled: Option<Box<SpilledFrame>>,
 }
 
-impl<S: Source> FrameReader<S> {
+impl<S: ReadHalf> FrameReader<S> {
     /// `limit` is the maximum frame size.
     pub(crate) fn new(stream: S, budget: Arc<ByteBudget>, limit: usize) -> FrameReader<S> {
         FrameReader {
@@ -144,20 +144,20 @@ impl<S: Source> FrameReader<S> {
         while self.buffer.len() < 4 {
             self.fill(idle, false).await?;
         }
-        let size = self.announced()?;
+        let size = self.announced_size()?;
         while self.buffer.len() < 4 + size {
             if self.buffer.capacity() == self.buffer.len() {
-                self.make_room(4 + size).await;
+                self.grow_buffer(4 + size).await;
             }
             if self.spilled.is_some() {
                 return Box::pin(self.finish_spilled()).await;
             }
             self.fill(STALL_TIMEOUT, true).await.map_err(|error| match error {
-                ReadError::Closed => ReadError::CutShort { announced: size, got: self.buffer.len().saturating_sub(4) },
+                ReadError::Closed => ReadError::Truncated { announced: size, got: self.buffer.len().saturating_sub(4) },
                 other => other,
             })?;
         }
-        Ok(self.cut(size))
+        Ok(self.split_frame(size))
     }
 
     /// Suspends reading until `end`. Fails early if the peer closes with nothing left to read.
@@ -173,25 +173,25 @@ impl<S: Source> FrameReader<S> {
     }
 
     /// Returns the next frame if it is already fully buffered.
-    pub(crate) fn arrived(&mut self) -> Option<Frame> {
+    pub(crate) fn next_buffered(&mut self) -> Option<Frame> {
         if self.buffer.len() < 4 {
             return None;
         }
-        let size = self.announced().ok()?;
-        (self.buffer.len() >= 4 + size).then(|| self.cut(size))
+        let size = self.announced_size().ok()?;
+        (self.buffer.len() >= 4 + size).then(|| self.split_frame(size))
     }
 
-    fn cut(&mut self, size: usize) -> Frame {
+    fn split_frame(&mut self, size: usize) -> Frame {
         self.last_bytes = 4 + size;
         self.buffer.advance(4);
         let (bytes, buffer_bytes) = (self.buffer.split_to(size).freeze(), self.buffer_bytes);
         if self.buffer.is_empty() {
-            self.let_go();
+            self.release_buffer();
         }
         Frame { bytes, buffer_bytes, permit: self.permit.take() }
     }
 
-    fn announced(&self) -> Result<usize, ReadError> {
+    fn announced_size(&self) -> Result<usize, ReadError> {
         let announced = i32::from_be_bytes([self.buffer[0], self.buffer[1], self.buffer[2], self.buffer[3]]);
         let size = usize::try_from(announced).map_err(|_| ReadError::NegativeSize(announced))?;
         if size > self.limit {
@@ -201,27 +201,28 @@ impl<S: Source> FrameReader<S> {
     }
 
     /// Grows the full buffer toward `frame_bytes`, or moves the frame to a spill file.
-    async fn make_room(&mut self, frame_bytes: usize) {
-        let believed = (self.buffer.len() * GROWTH).max(FIRST_STEP_BYTES).max(self.last_bytes.min(BELIEVED_MAX_BYTES));
-        let target = frame_bytes.min(believed);
+    async fn grow_buffer(&mut self, frame_bytes: usize) {
+        let predicted =
+            (self.buffer.len() * GROWTH_FACTOR).max(FIRST_STEP_BYTES).max(self.last_bytes.min(MAX_PREDICTED_BYTES));
+        let target = frame_bytes.min(predicted);
         let free_bytes = if self.memory.is_some() { BLOCK_BYTES } else { FIRST_STEP_BYTES };
         if target <= free_bytes {
-            return self.hold(target);
+            return self.allocate(target);
         }
         let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
         if let Some(memory) = &self.memory {
             if Box::pin(memory.grow_request(permit, target, frame_bytes)).await {
-                return self.hold(target);
+                return self.allocate(target);
             }
-            if let Ok(spilled) = Box::pin(SpilledFrame::begin(memory, &self.buffer[4..], frame_bytes - 4)).await {
+            if let Ok(spilled) = Box::pin(SpilledFrame::create(memory, &self.buffer[4..], frame_bytes - 4)).await {
                 (self.spilled, self.permit, self.last_bytes) = (Some(Box::new(spilled)), None, 0);
                 self.buffer.clear();
-                return self.let_go();
+                return self.release_buffer();
             }
         }
         // Without a spill file, as on a full disk, the request waits for memory.
         permit.grow_to(target).await;
-        self.hold(target);
+        self.allocate(target);
     }
 
     async fn finish_spilled(&mut self) -> Result<Frame, ReadError> {
@@ -231,57 +232,57 @@ impl<S: Source> FrameReader<S> {
         Ok(Frame { bytes: bytes?, buffer_bytes: 0, permit: None })
     }
 
-    fn hold(&mut self, target: usize) {
+    fn allocate(&mut self, target: usize) {
         // Always allocate a dedicated buffer, so that a frame larger than a block can be retained without a copy.
         let mut own = BytesMut::with_capacity(target);
         own.extend_from_slice(&self.buffer);
         self.buffer.clear();
-        self.let_go();
+        self.release_buffer();
         (self.buffer, self.buffer_bytes) = (own, target);
     }
 
-    async fn fill(&mut self, patience: Duration, inside: bool) -> Result<(), ReadError> {
+    async fn fill(&mut self, read_timeout: Duration, mid_frame: bool) -> Result<(), ReadError> {
         if self.buffer.capacity() == self.buffer.len() && self.last_bytes > BLOCK_BYTES {
-            match timeout(patience, self.stream.readable()).await {
-                Err(_) => return Err(ReadError::Idle { inside }),
+            match timeout(read_timeout, self.stream.readable()).await {
+                Err(_) => return Err(ReadError::Idle { mid_frame }),
                 Ok(ready) => ready.map_err(ReadError::Io)?,
             }
-            let target = self.buffer.len() + self.last_bytes.min(BELIEVED_MAX_BYTES);
+            let target = self.buffer.len() + self.last_bytes.min(MAX_PREDICTED_BYTES);
             let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
             let is_granted = match &self.memory {
                 Some(memory) => memory.try_grow(permit, target),
                 None => permit.try_grow_to(target),
             };
             if is_granted {
-                self.hold(target);
+                self.allocate(target);
             }
         }
         // Acquire the buffer only when data arrives, not while waiting for it.
         let read = poll_fn(|context| {
             if self.buffer.capacity() == self.buffer.len() {
-                self.begin_block();
+                self.use_block();
             }
             let polled = pin!(self.stream.read_buf(&mut self.buffer)).poll(context);
             if polled.is_pending() && self.buffer.is_empty() {
-                self.let_go();
+                self.release_buffer();
                 self.permit = None;
             }
             polled
         });
-        match timeout(patience, read).await {
-            Err(_) => Err(ReadError::Idle { inside }),
+        match timeout(read_timeout, read).await {
+            Err(_) => Err(ReadError::Idle { mid_frame }),
             Ok(Err(error)) => Err(ReadError::Io(error)),
-            Ok(Ok(0)) if self.buffer.is_empty() || inside => Err(ReadError::Closed),
-            Ok(Ok(0)) => Err(ReadError::CutShort { announced: 0, got: self.buffer.len() }),
+            Ok(Ok(0)) if self.buffer.is_empty() || mid_frame => Err(ReadError::Closed),
+            Ok(Ok(0)) => Err(ReadError::Truncated { announced: 0, got: self.buffer.len() }),
             Ok(Ok(_)) => Ok(()),
         }
     }
 
     /// Continues in the unused part of the thread's block, or in a new block.
-    fn begin_block(&mut self) {
+    fn use_block(&mut self) {
         let mut block = BLOCK.take();
         // The block can be reused if all frames sliced from it have been dropped.
-        if block.capacity() < BLOCK_REST_BYTES && !block.try_reclaim(BLOCK_BYTES) {
+        if block.capacity() < BLOCK_MIN_FREE_BYTES && !block.try_reclaim(BLOCK_BYTES) {
             block = BytesMut::with_capacity(BLOCK_BYTES);
         }
         block.extend_from_slice(&self.buffer);
@@ -289,7 +290,7 @@ impl<S: Source> FrameReader<S> {
     }
 
     /// Releases the buffer, whose contents must have been consumed.
-    fn let_go(&mut self) {
+    fn release_buffer(&mut self) {
         let rest = std::mem::take(&mut self.buffer);
         if std::mem::take(&mut self.in_block) {
             BLOCK.set(rest);
@@ -304,7 +305,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     /// Sends frames of these sizes, all before reading the first, and reads them back.
     async fn read_back(sizes: &[usize]) -> Vec<Frame> {
@@ -321,7 +322,7 @@ mod tests {
         let mut frames = FrameReader::new(stream.into_split().0, budget, 64 << 20);
         let mut read = Vec::new();
         for size in sizes {
-            let frame = frames.next(PATIENCE).await.unwrap();
+            let frame = frames.next(TIMEOUT).await.unwrap();
             assert_eq!(frame.bytes.len(), *size);
             read.push(frame);
         }
@@ -330,21 +331,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frame_tells_what_it_keeps() {
+    async fn frame_reports_the_size_of_its_retained_buffer() {
         const LARGE: usize = 1 << 20;
         let frames = read_back(&[LARGE, 5_000, LARGE, 100]).await;
         for frame in frames {
             let Frame { bytes, buffer_bytes, .. } = frame;
             assert!(buffer_bytes >= bytes.len());
             // The retained capacity is observable only when the buffer is not shared.
-            if let Ok(alone) = bytes.try_into_mut() {
-                assert!(buffer_bytes >= alone.capacity(), "{buffer_bytes} told, {} kept", alone.capacity());
+            if let Ok(unique) = bytes.try_into_mut() {
+                assert!(buffer_bytes >= unique.capacity(), "{buffer_bytes} told, {} kept", unique.capacity());
             }
         }
     }
 
     #[tokio::test]
-    async fn a_frame_like_the_one_before_has_a_buffer_of_its_own() {
+    async fn frame_sized_like_the_previous_one_gets_a_dedicated_buffer() {
         let frames = read_back(&[60_000; 5]).await;
         for frame in frames.into_iter().skip(1) {
             assert!(frame.buffer_bytes < 2 * 60_000, "{}", frame.buffer_bytes);
@@ -353,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn frames_that_find_no_memory_arrive_whole_through_spill_files() {
+    async fn frames_are_spilled_to_files_when_the_budget_is_exhausted() {
         let dir = tempfile::tempdir().unwrap();
         let memory = Memory::for_tests(1 << 20, dir.path());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -371,7 +372,7 @@ mod tests {
         for expected in sent {
             // The connection cancels `next` whenever it has a response to write.
             let frame = loop {
-                if let Ok(frame) = timeout(Duration::from_millis(40), frames.next(PATIENCE)).await {
+                if let Ok(frame) = timeout(Duration::from_millis(40), frames.next(TIMEOUT)).await {
                     break frame.unwrap();
                 }
             };

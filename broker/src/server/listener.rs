@@ -13,14 +13,14 @@ use tracing::warn;
 
 use super::connection;
 use super::traffic::TRAFFIC;
+use crate::authn::Authenticator;
 use crate::broker::Broker;
 use crate::config::Listener;
-use crate::login::Door;
 
 /// The length of the kernel's accept queue.
 const BACKLOG: i32 = 1024;
 /// The backoff after an accept error such as "too many open files".
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The TCP keepalive time. A dead peer is detected after this plus a few probes.
 const KEEPALIVE: Duration = Duration::from_secs(120);
 
@@ -94,13 +94,23 @@ fn is_family_missing(error: &io::Error) -> bool {
 }
 
 /// Accepts connections at each address of a listener, until `stop` changes.
-pub(crate) fn serve(broker: &Arc<Broker>, bound: BoundListener, door: &Arc<Door>, stop: &watch::Receiver<bool>) {
+pub(crate) fn serve(
+    broker: &Arc<Broker>,
+    bound: BoundListener,
+    authenticator: &Arc<Authenticator>,
+    stop: &watch::Receiver<bool>,
+) {
     for socket in bound.sockets {
-        tokio::spawn(accept(Arc::clone(broker), Arc::clone(door), socket, stop.clone()));
+        tokio::spawn(accept(Arc::clone(broker), Arc::clone(authenticator), socket, stop.clone()));
     }
 }
 
-async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut stop: watch::Receiver<bool>) {
+async fn accept(
+    broker: Arc<Broker>,
+    authenticator: Arc<Authenticator>,
+    socket: TcpListener,
+    mut stop: watch::Receiver<bool>,
+) {
     loop {
         let accepted = tokio::select! {
             accepted = socket.accept() => accepted,
@@ -113,18 +123,18 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
                     %error,
                     "failed to accept a connection; if the cause is too many open files, raise the limit (ulimit -n)"
                 );
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
-        let Some(place) = broker.connections().admit(peer.ip(), &broker.config()) else {
-            TRAFFIC.refused.add(1);
+        let Some(slot) = broker.connections().admit(peer.ip(), &broker.config()) else {
+            TRAFFIC.rejected.add(1);
             warn!(client = %peer, "connection refused: max.connections or max.connections.per.ip reached");
             continue;
         };
-        if let Some(pause) = broker.quotas().connected(peer.ip(), broker.clock().now().monotonic_ms) {
+        if let Some(delay) = broker.quotas().record_connection(peer.ip(), broker.clock().now().monotonic_ms) {
             TRAFFIC.throttled.add(1);
-            let ms = pause.as_millis() as u64;
+            let ms = delay.as_millis() as u64;
             warn!(
                 client = %peer, ms,
                 "connection refused: the client's IP address exceeded its connection_creation_rate quota"
@@ -132,8 +142,8 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
             // Delay the close, or the client would reconnect immediately. The connection keeps its slot meanwhile,
             // which bounds the number of delayed connections.
             tokio::spawn(async move {
-                tokio::time::sleep(pause).await;
-                drop((stream, place));
+                tokio::time::sleep(delay).await;
+                drop((stream, slot));
             });
             continue;
         }
@@ -145,11 +155,11 @@ async fn accept(broker: Arc<Broker>, door: Arc<Door>, socket: TcpListener, mut s
             let _ = socket.set_tcp_notsent_lowat(bytes.saturating_mul(2));
         }
         let broker = Arc::clone(&broker);
-        let door = Arc::clone(&door);
+        let authenticator = Arc::clone(&authenticator);
         let stop = stop.clone();
         tokio::spawn(async move {
-            let _place = place;
-            connection::serve(broker, stream, peer, door, stop).await;
+            let _slot = slot;
+            connection::serve(broker, stream, peer, authenticator, stop).await;
         });
     }
 }

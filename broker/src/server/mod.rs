@@ -1,17 +1,17 @@
 //! The network layer: accepts connections, reads request frames and writes responses in order.
 
-mod answers;
-mod at_hand;
 mod connection;
 mod frame_reader;
-mod lent_room;
 mod listener;
-mod read_ahead;
-mod send;
-mod sniff;
+mod poll_once;
+mod protocol_mismatch;
+mod response_queue;
+mod scratch_buffer;
+mod socket_writer;
 mod spilled_frame;
 mod tls_halves;
 mod tls_handshake;
+mod tls_read_buffer;
 mod tls_stream;
 mod traffic;
 

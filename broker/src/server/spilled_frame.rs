@@ -8,8 +8,8 @@ use storage::spill::SpillFile;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-use super::at_hand::at_hand;
-use super::frame_reader::{ReadError, STALL_TIMEOUT, Source};
+use super::frame_reader::{ReadError, ReadHalf, STALL_TIMEOUT};
+use super::poll_once::now_or_never;
 use crate::memory::{Memory, blocking};
 
 /// How much is copied from the socket to the file at a time.
@@ -29,8 +29,8 @@ impl SpilledFrame {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub(super) async fn begin(memory: &Arc<Memory>, received: &[u8], size_bytes: usize) -> io::Result<SpilledFrame> {
-        let _thread = memory.request_spills.acquire().await;
+    pub(super) async fn create(memory: &Arc<Memory>, received: &[u8], size_bytes: usize) -> io::Result<SpilledFrame> {
+        let _permit = memory.request_spills.acquire().await;
         let file = blocking(|| {
             let mut file = memory.spill_file()?;
             file.write_all(received)?;
@@ -40,18 +40,18 @@ impl SpilledFrame {
     }
 
     /// Receives the rest of the frame, and nothing after it. Cancel-safe.
-    pub(super) async fn receive(&mut self, stream: &mut impl Source) -> Result<Bytes, ReadError> {
+    pub(super) async fn receive(&mut self, stream: &mut impl ReadHalf) -> Result<Bytes, ReadError> {
         loop {
             let readable = timeout(STALL_TIMEOUT, stream.readable()).await;
-            readable.map_err(|_| ReadError::Idle { inside: true })?.map_err(ReadError::Io)?;
-            let _thread = self.memory.request_spills.acquire().await;
+            readable.map_err(|_| ReadError::Idle { mid_frame: true })?.map_err(ReadError::Io)?;
+            let _permit = self.memory.request_spills.acquire().await;
             let wanted_bytes = (self.size_bytes - self.received_bytes).min(PIECE_BYTES);
             let mut piece = Vec::with_capacity(wanted_bytes).limit(wanted_bytes);
             while piece.has_remaining_mut() {
-                match at_hand(stream.read_buf(&mut piece)).await {
+                match now_or_never(stream.read_buf(&mut piece)).await {
                     None => break,
                     Some(Ok(0)) => {
-                        return Err(ReadError::CutShort { announced: self.size_bytes, got: self.received_bytes });
+                        return Err(ReadError::Truncated { announced: self.size_bytes, got: self.received_bytes });
                     }
                     Some(Ok(_)) => {}
                     Some(Err(error)) => return Err(ReadError::Io(error)),

@@ -17,14 +17,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::frame_reader::Source;
-use super::lent_room::{borrow_room, return_room};
-use super::send::{FILE_MIN_BYTES, MAX_SLICES, Sink};
+use super::frame_reader::ReadHalf;
+use super::scratch_buffer::{return_scratch, take_scratch};
+use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf};
 use super::tls_stream::{PIECE_BYTES, TlsStream};
 use crate::mutex::lock;
 
 /// The timeout for sending close_notify, which the peer may never read.
-const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
+const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Shared by both halves. One task drives them, so the lock is never contended.
 type Shared = Arc<Mutex<TlsStream>>;
@@ -36,13 +36,13 @@ pub(super) struct TlsReader(Shared);
 pub(super) struct TlsWriter {
     stream: Shared,
     /// The plaintext size of the piece that is encrypted but not yet fully sent.
-    leaving_bytes: usize,
+    unsent_bytes: usize,
 }
 
 /// Splits a connection after its handshake.
 pub(super) fn split(stream: TlsStream) -> (TlsReader, TlsWriter) {
     let shared = Arc::new(Mutex::new(stream));
-    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, leaving_bytes: 0 })
+    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0 })
 }
 
 impl AsyncRead for TlsReader {
@@ -51,7 +51,7 @@ impl AsyncRead for TlsReader {
     }
 }
 
-impl Source for TlsReader {
+impl ReadHalf for TlsReader {
     async fn readable(&mut self) -> io::Result<()> {
         poll_fn(|context| lock(&self.0).poll_readable(context)).await
     }
@@ -61,60 +61,60 @@ impl Source for TlsReader {
     }
 }
 
-impl Sink for TlsWriter {
+impl WriteHalf for TlsWriter {
     /// Encrypts and sends one piece. After cancellation, the next call resumes the same piece.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
-        if self.leaving_bytes == 0 {
-            self.leaving_bytes = self.encrypt(chunks).await?;
+        if self.unsent_bytes == 0 {
+            self.unsent_bytes = self.encrypt(chunks).await?;
         }
         poll_fn(|context| Pin::new(&mut *lock(&self.stream)).poll_flush(context)).await?;
-        Ok(std::mem::take(&mut self.leaving_bytes))
+        Ok(std::mem::take(&mut self.unsent_bytes))
     }
 
     async fn finish(&mut self) {
-        let goodbye = poll_fn(|context| Pin::new(&mut *lock(&self.stream)).poll_shutdown(context));
-        let _ = timeout(GOODBYE_TIMEOUT, goodbye).await;
+        let close_notify = poll_fn(|context| Pin::new(&mut *lock(&self.stream)).poll_shutdown(context));
+        let _ = timeout(CLOSE_NOTIFY_TIMEOUT, close_notify).await;
     }
 }
 
 impl TlsWriter {
     async fn encrypt(&self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         let mut slices: [&[u8]; MAX_SLICES] = [&[]; MAX_SLICES];
-        let (mut count, mut room, mut behind) = (0, PIECE_BYTES, None);
+        let (mut count, mut remaining, mut file_part) = (0, PIECE_BYTES, None);
         for chunk in chunks.iter().take(MAX_SLICES - 1) {
-            if room > 0 && chunk.len() >= FILE_MIN_BYTES {
-                behind = file_location(chunk).map(|part| (part, chunk.len().min(room)));
+            if remaining > 0 && chunk.len() >= FILE_MIN_BYTES {
+                file_part = file_location(chunk).map(|part| (part, chunk.len().min(remaining)));
             }
-            if room == 0 || behind.is_some() {
+            if remaining == 0 || file_part.is_some() {
                 break;
             }
-            slices[count] = &chunk[..chunk.len().min(room)];
-            room -= slices[count].len();
+            slices[count] = &chunk[..chunk.len().min(remaining)];
+            remaining -= slices[count].len();
             count += 1;
         }
-        let Some((part, length)) = behind else {
+        let Some((part, length)) = file_part else {
             lock(&self.stream).encrypt(&slices[..count])?;
-            return Ok(PIECE_BYTES - room);
+            return Ok(PIECE_BYTES - remaining);
         };
-        let read = read(part, length).await?;
-        slices[count] = &read[..length];
+        let scratch = read_file_part(part, length).await?;
+        slices[count] = &scratch[..length];
         lock(&self.stream).encrypt(&slices[..=count])?;
-        return_room(read);
-        Ok(PIECE_BYTES - room + length)
+        return_scratch(scratch);
+        Ok(PIECE_BYTES - remaining + length)
     }
 }
 
 /// Reads the start of a file part into the scratch buffer. The data is normally still in the page cache; otherwise the
 /// read moves to a blocking thread.
-async fn read(part: FileLocation, length: usize) -> io::Result<Box<[u8]>> {
-    let mut room = borrow_room();
-    let into = &mut [IoSliceMut::new(&mut room[..length])];
+async fn read_file_part(part: FileLocation, length: usize) -> io::Result<Box<[u8]>> {
+    let mut scratch = take_scratch();
+    let into = &mut [IoSliceMut::new(&mut scratch[..length])];
     if preadv2(&*part.file, into, part.position, ReadWriteFlags::NOWAIT) == Ok(length) {
-        return Ok(room);
+        return Ok(scratch);
     }
     let reading = spawn_blocking(move || {
-        let read = part.file.read_exact_at(&mut room[..length], part.position);
-        read.inspect_err(|error| part.report_send_error(error)).map(|()| room)
+        let result = part.file.read_exact_at(&mut scratch[..length], part.position);
+        result.inspect_err(|error| part.report_send_error(error)).map(|()| scratch)
     });
     reading.await.map_err(io::Error::other)?
 }

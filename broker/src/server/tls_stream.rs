@@ -8,28 +8,28 @@ use security::TlsSession;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::read_ahead::ReadAhead;
+use super::tls_read_buffer::TlsReadBuffer;
 
 /// The plaintext encrypted at a time. No more is accepted until it has been sent.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// TLS records per system call: enough for one piece plus control messages.
-const RECORDS: usize = 8;
+const MAX_RECORDS_PER_WRITE: usize = 8;
 
 /// Reads and writes plaintext over a TLS session.
 pub(crate) struct TlsStream {
     socket: TcpStream,
     session: TlsSession,
-    ahead: ReadAhead,
+    read_buffer: TlsReadBuffer,
 }
 
 impl TlsStream {
     pub(super) fn new(socket: TcpStream, session: TlsSession, incoming: Vec<u8>) -> TlsStream {
-        TlsStream { socket, session, ahead: ReadAhead::new(incoming) }
+        TlsStream { socket, session, read_buffer: TlsReadBuffer::new(incoming) }
     }
 
     /// Waits until a read may return data or the end of the stream.
     pub(super) fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.session.has_peer_closed() || self.session.has_failed() || self.ahead.has_data_or_record() {
+        if self.session.has_peer_closed() || self.session.has_failed() || self.read_buffer.has_data_or_record() {
             return Poll::Ready(Ok(()));
         }
         self.socket.poll_read_ready(context)
@@ -38,9 +38,9 @@ impl TlsStream {
     /// Waits for data without consuming it. Returns false at the end of the stream.
     pub(super) fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let polled = loop {
-            match self.ahead.decrypt(&mut self.session) {
+            match self.read_buffer.decrypt(&mut self.session) {
                 Ok(false) if !self.session.has_peer_closed() => {
-                    match self.ahead.poll_read(&mut self.socket, context, 0) {
+                    match self.read_buffer.poll_read(&mut self.socket, context, 0) {
                         Poll::Ready(Ok(())) => {}
                         Poll::Ready(Err(error)) => break Poll::Ready(Err(error)),
                         Poll::Pending => break Poll::Pending,
@@ -49,7 +49,7 @@ impl TlsStream {
                 decrypted => break Poll::Ready(decrypted),
             }
         };
-        self.settle(context);
+        self.finish_read(context);
         polled
     }
 
@@ -61,7 +61,7 @@ impl TlsStream {
     /// Sends the pending TLS records.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.session.wants_to_send() {
-            let mut slices = [IoSlice::new(&[]); RECORDS];
+            let mut slices = [IoSlice::new(&[]); MAX_RECORDS_PER_WRITE];
             let count = self.session.outgoing_slices(&mut slices);
             let sent = ready!(Pin::new(&mut self.socket).poll_write_vectored(context, &slices[..count]))?;
             if sent == 0 {
@@ -73,27 +73,27 @@ impl TlsStream {
     }
 
     /// After a read, releases the scratch buffer and sends any TLS messages that the read produced.
-    fn settle(&mut self, context: &mut Context<'_>) {
-        self.ahead.settle();
+    fn finish_read(&mut self, context: &mut Context<'_>) {
+        self.read_buffer.release_scratch();
         // Unsent messages go out with the next write, which also reports any error.
         let _ = self.poll_send(context);
     }
 }
 
 impl AsyncRead for TlsStream {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, wanted: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let room = wanted.remaining();
+        let capacity = out.remaining();
         let polled = loop {
-            if wanted.remaining() == 0 {
+            if out.remaining() == 0 {
                 break Poll::Ready(Ok(()));
             }
-            match this.ahead.decrypt(&mut this.session) {
-                Ok(true) => this.ahead.take(wanted),
+            match this.read_buffer.decrypt(&mut this.session) {
+                Ok(true) => this.read_buffer.copy_to(out),
                 // Return the data read so far; any error recurs on the next read.
-                _ if wanted.remaining() < room => break Poll::Ready(Ok(())),
+                _ if out.remaining() < capacity => break Poll::Ready(Ok(())),
                 Ok(false) if !this.session.has_peer_closed() => {
-                    match this.ahead.poll_read(&mut this.socket, context, wanted.remaining()) {
+                    match this.read_buffer.poll_read(&mut this.socket, context, out.remaining()) {
                         Poll::Ready(Ok(())) => {}
                         other => break other,
                     }
@@ -101,7 +101,7 @@ impl AsyncRead for TlsStream {
                 decrypted => break Poll::Ready(decrypted.map(drop)),
             }
         };
-        this.settle(context);
+        this.finish_read(context);
         polled
     }
 }
@@ -146,24 +146,24 @@ mod tests {
 
     use super::*;
     use crate::memory::ByteBudget;
-    use crate::server::frame_reader::{FrameReader, ReadError, Source};
-    use crate::server::send::Sink;
-    use crate::server::send::tests::{send_all, windows};
+    use crate::server::frame_reader::{FrameReader, ReadError, ReadHalf};
+    use crate::server::socket_writer::WriteHalf;
+    use crate::server::socket_writer::tests::{file_backed_chunks, send_all};
     use crate::server::tls_halves::split;
-    use crate::server::tls_handshake::shake_hands;
+    use crate::server::tls_handshake::accept_tls;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     async fn pair() -> (ClientStream<TcpStream>, TlsStream) {
-        let authority = CertificateAuthority::create("town", 3).unwrap();
-        let issued = authority.issue("kafka", &["127.0.0.1".to_owned()], 2).unwrap();
+        let ca = CertificateAuthority::create("town", 3).unwrap();
+        let issued = ca.issue("kafka", &["127.0.0.1".to_owned()], 2).unwrap();
         let get = |key: &str| match key {
             "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
             "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
             _ => None,
         };
         let tls = ServerTls::load(&TlsSettings::for_server(&get).unwrap()).unwrap();
-        let get = |key: &str| (key == "ssl.ca.pem").then(|| authority.certificate_pem().to_owned());
+        let get = |key: &str| (key == "ssl.ca.pem").then(|| ca.certificate_pem().to_owned());
         let config = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -171,32 +171,32 @@ mod tests {
             let socket = TcpStream::connect(address).await.unwrap();
             TlsConnector::from(config).connect(address.ip().into(), socket).await.unwrap()
         });
-        let shaken = shake_hands(&tls, listener.accept().await.unwrap().0).await;
-        (connecting.await.unwrap(), shaken.ok().unwrap().stream)
+        let accepted = accept_tls(&tls, listener.accept().await.unwrap().0).await;
+        (connecting.await.unwrap(), accepted.ok().unwrap().stream)
     }
 
     /// A random number with a roughly uniform bit length.
-    fn some(random: &mut fastrand::Rng, bits_max: u8) -> usize {
+    fn random_size(random: &mut fastrand::Rng, bits_max: u8) -> usize {
         let bits = random.u8(1..=bits_max);
         random.usize(1..1 << bits)
     }
 
     fn frame(size: usize) -> Vec<u8> {
         let mut frame = i32::try_from(size).unwrap().to_be_bytes().to_vec();
-        frame.extend((0..size).map(|place| (place % 251) as u8));
+        frame.extend((0..size).map(|index| (index % 251) as u8));
         frame
     }
 
     #[tokio::test]
-    async fn frames_of_all_sizes_arrive_whole_however_they_are_cut() {
+    async fn frames_of_all_sizes_arrive_intact_for_any_fragmentation() {
         let mut random = fastrand::Rng::with_seed(5);
-        let sizes: Vec<usize> = std::iter::repeat_with(|| some(&mut random, 17)).take(600).collect();
+        let sizes: Vec<usize> = std::iter::repeat_with(|| random_size(&mut random, 17)).take(600).collect();
         let (mut client, stream) = pair().await;
-        let said: Vec<u8> = sizes.iter().flat_map(|size| frame(*size)).collect();
-        let saying = tokio::spawn(async move {
-            let mut rest = &said[..];
+        let sent: Vec<u8> = sizes.iter().flat_map(|size| frame(*size)).collect();
+        let sending = tokio::spawn(async move {
+            let mut rest = &sent[..];
             while !rest.is_empty() {
-                let (now, later) = rest.split_at(some(&mut random, 17).min(rest.len()));
+                let (now, later) = rest.split_at(random_size(&mut random, 17).min(rest.len()));
                 client.write_all(now).await.unwrap();
                 client.flush().await.unwrap();
                 rest = later;
@@ -207,24 +207,24 @@ mod tests {
         let (reader, _writer) = split(stream);
         let mut frames = FrameReader::new(reader, ByteBudget::new(64 << 20), 64 << 20);
         for size in sizes {
-            let read = frames.next(PATIENCE).await.unwrap();
+            let read = frames.next(TIMEOUT).await.unwrap();
             assert!(*read.bytes == frame(size)[4..], "{size}");
         }
-        assert!(matches!(frames.next(PATIENCE).await, Err(ReadError::Closed)));
-        saying.await.unwrap();
+        assert!(matches!(frames.next(TIMEOUT).await, Err(ReadError::Closed)));
+        sending.await.unwrap();
     }
 
     #[tokio::test]
-    async fn a_line_that_is_cut_is_no_end() {
+    async fn eof_without_close_notify_is_an_error() {
         let (mut client, mut stream) = pair().await;
         client.write_all(b"half").await.unwrap();
         client.flush().await.unwrap();
         drop(client.into_inner());
-        let mut heard = Vec::new();
-        let error = timeout(PATIENCE, stream.read_to_end(&mut heard)).await.unwrap().unwrap_err();
+        let mut received = Vec::new();
+        let error = timeout(TIMEOUT, stream.read_to_end(&mut received)).await.unwrap().unwrap_err();
         // Unread data at the client makes its kernel reset the connection.
         assert!([io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&error.kind()), "{error}");
-        assert_eq!(heard, b"half");
+        assert_eq!(received, b"half");
     }
 
     #[tokio::test]
@@ -243,39 +243,39 @@ mod tests {
             client.get_mut().0.write_all(record).await.unwrap();
             let (reader, mut writer) = split(stream);
             let mut frames = FrameReader::new(reader, ByteBudget::new(64 << 20), 64 << 20);
-            assert!(matches!(frames.next(PATIENCE).await, Err(ReadError::Io(_))), "{record:?}");
+            assert!(matches!(frames.next(TIMEOUT).await, Err(ReadError::Io(_))), "{record:?}");
             writer.finish().await;
-            let error = timeout(PATIENCE, client.read(&mut [0])).await.unwrap().unwrap_err();
+            let error = timeout(TIMEOUT, client.read(&mut [0])).await.unwrap().unwrap_err();
             let received = error.get_ref().and_then(|error| error.downcast_ref());
             assert_eq!(received, Some(&tokio_rustls::rustls::Error::AlertReceived(alert)), "{record:?}");
         }
     }
 
     #[tokio::test]
-    async fn who_has_said_its_last_word_still_hears_the_answer() {
+    async fn half_closed_client_still_receives_the_response() {
         let (mut client, mut stream) = pair().await;
         client.write_all(b"question").await.unwrap();
         client.shutdown().await.unwrap();
-        let mut heard = Vec::new();
-        timeout(PATIENCE, stream.read_to_end(&mut heard)).await.unwrap().unwrap();
-        assert_eq!(heard, b"question");
-        let answer = vec![7; 3 << 20];
-        let said = answer.clone();
-        let saying = tokio::spawn(async move {
-            stream.write_all(&said).await.unwrap();
+        let mut received = Vec::new();
+        timeout(TIMEOUT, stream.read_to_end(&mut received)).await.unwrap().unwrap();
+        assert_eq!(received, b"question");
+        let response = vec![7; 3 << 20];
+        let sent = response.clone();
+        let sending = tokio::spawn(async move {
+            stream.write_all(&sent).await.unwrap();
             stream.shutdown().await.unwrap();
         });
-        let mut heard = Vec::new();
-        timeout(PATIENCE, client.read_to_end(&mut heard)).await.unwrap().unwrap();
-        assert!(heard == answer);
-        saying.await.unwrap();
+        let mut received = Vec::new();
+        timeout(TIMEOUT, client.read_to_end(&mut received)).await.unwrap().unwrap();
+        assert!(received == response);
+        sending.await.unwrap();
     }
 
     #[tokio::test]
-    async fn what_is_in_files_and_in_memory_arrives_in_order() {
+    async fn file_and_memory_chunks_arrive_in_order() {
         let directory = tempfile::tempdir().unwrap();
         let mut chunks = VecDeque::from([Bytes::from_static(b"first")]);
-        for window in windows(directory.path()) {
+        for window in file_backed_chunks(directory.path()) {
             chunks.extend([window, Bytes::from_static(b"head"), Bytes::from(vec![7; 70_000])]);
         }
         let expected = chunks.make_contiguous().concat();
@@ -286,25 +286,25 @@ mod tests {
             writer.finish().await;
         });
         let mut arrived = Vec::new();
-        timeout(PATIENCE, client.read_to_end(&mut arrived)).await.unwrap().unwrap();
+        timeout(TIMEOUT, client.read_to_end(&mut arrived)).await.unwrap().unwrap();
         assert!(arrived == expected);
         sending.await.unwrap();
     }
 
     #[tokio::test]
-    async fn what_waits_is_seen_and_not_taken() {
+    async fn has_more_does_not_consume_data() {
         let (mut client, stream) = pair().await;
         client.write_all(b"first").await.unwrap();
         client.flush().await.unwrap();
         let (mut reader, _writer) = split(stream);
         for _ in 0..3 {
-            assert!(timeout(PATIENCE, reader.has_more()).await.unwrap().unwrap());
-            timeout(PATIENCE, reader.readable()).await.unwrap().unwrap();
+            assert!(timeout(TIMEOUT, reader.has_more()).await.unwrap().unwrap());
+            timeout(TIMEOUT, reader.readable()).await.unwrap().unwrap();
         }
-        let mut heard = [0; 5];
-        timeout(PATIENCE, reader.read_exact(&mut heard)).await.unwrap().unwrap();
-        assert_eq!(&heard, b"first");
+        let mut received = [0; 5];
+        timeout(TIMEOUT, reader.read_exact(&mut received)).await.unwrap().unwrap();
+        assert_eq!(&received, b"first");
         client.shutdown().await.unwrap();
-        assert!(!timeout(PATIENCE, reader.has_more()).await.unwrap().unwrap());
+        assert!(!timeout(TIMEOUT, reader.has_more()).await.unwrap().unwrap());
     }
 }

@@ -5,7 +5,7 @@ use crate::instruments::Counter;
 /// Counts incoming connections by outcome.
 pub(crate) struct ConnectionTraffic {
     pub(crate) accepted: Counter,
-    pub(crate) refused: Counter,
+    pub(crate) rejected: Counter,
     /// Connections that exceeded their IP address's creation rate quota.
     pub(crate) throttled: Counter,
     /// TLS connections to a plaintext listener.
@@ -18,7 +18,7 @@ pub(crate) struct ConnectionTraffic {
 
 pub(crate) static TRAFFIC: ConnectionTraffic = ConnectionTraffic {
     accepted: Counter::new(),
-    refused: Counter::new(),
+    rejected: Counter::new(),
     throttled: Counter::new(),
     tls: Counter::new(),
     http: Counter::new(),

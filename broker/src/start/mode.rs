@@ -12,13 +12,13 @@ use tracing::{info, warn};
 
 use super::ports::bind_controllers;
 use super::{BrokerError, prepare_certificates};
-use crate::config::{BrokerConfig, ConfigSource, Layout, Roles};
+use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
 /// Exists in the data directory of an only voter once another node has asked to join it.
 const JOINED_FILE: &str = "ottla-joined";
 
 /// The settings that a node starts with.
-pub(super) struct Chosen {
+pub(super) struct StartupMode {
     pub(super) source: ConfigSource,
     pub(super) config: BrokerConfig,
     /// Whether it starts standalone, and other nodes may join it later.
@@ -26,7 +26,7 @@ pub(super) struct Chosen {
 }
 
 /// Reads the metadata log only if the node has one role, names another node, or has been joined.
-pub(super) async fn choose(source: ConfigSource) -> Result<Chosen, BrokerError> {
+pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     let config = resolve(&source)?;
     let (source, config, layout) = blocking(move || {
         let layout = source.layout(&config);
@@ -34,12 +34,12 @@ pub(super) async fn choose(source: ConfigSource) -> Result<Chosen, BrokerError> 
     })
     .await?;
     let source = match layout {
-        Layout::Single => return Ok(Chosen { source, config, is_joinable: false }),
-        Layout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
-            return Ok(Chosen { source, config, is_joinable: true });
+        ClusterLayout::Single => return Ok(StartupMode { source, config, is_joinable: false }),
+        ClusterLayout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
+            return Ok(StartupMode { source, config, is_joinable: true });
         }
-        Layout::Listed => find_itself(source).await?,
-        Layout::OnlyVoter | Layout::Dependent => reconcile(source, &config, layout).await?,
+        ClusterLayout::Listed => identify_local_node(source).await?,
+        ClusterLayout::OnlyVoter | ClusterLayout::Dependent => reconcile(source, &config, layout).await?,
     };
     let loaded = config;
     let config = resolve(&source)?;
@@ -49,14 +49,18 @@ pub(super) async fn choose(source: ConfigSource) -> Result<Chosen, BrokerError> 
         config.warnings().iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
     }
     if config.roles() == Roles::Controller {
-        refuse_partitions(config.data_dir())?;
+        reject_partitions_on_controller(config.data_dir())?;
     }
     let mut source = source;
     source.checks_node_addresses = config.peer_check() == PeerCheck::Address;
-    Ok(Chosen { source, config, is_joinable: false })
+    Ok(StartupMode { source, config, is_joinable: false })
 }
 
-async fn reconcile(source: ConfigSource, config: &BrokerConfig, layout: Layout) -> Result<ConfigSource, BrokerError> {
+async fn reconcile(
+    source: ConfigSource,
+    config: &BrokerConfig,
+    layout: ClusterLayout,
+) -> Result<ConfigSource, BrokerError> {
     let mut quorum = config.quorum(None);
     quorum.node_id = config.configured_or_stored_node_id();
     let node_id = quorum.node_id;
@@ -66,16 +70,16 @@ async fn reconcile(source: ConfigSource, config: &BrokerConfig, layout: Layout) 
         stored => stored?,
     };
     // The only voter takes its standalone log into the cluster.
-    let stored = stored.filter(|stored| !(stored.is_standalone && layout == Layout::OnlyVoter));
+    let stored = stored.filter(|stored| !(stored.is_standalone && layout == ClusterLayout::OnlyVoter));
     let (source, warning) = source.reconcile(node_id, stored.as_ref()).map_err(BrokerError::Config)?;
     if let Some(warning) = warning {
         warn!("{warning}");
     }
-    if source.is_alone() { Ok(source) } else { find_itself(source).await }
+    if source.is_standalone() { Ok(source) } else { identify_local_node(source).await }
 }
 
 /// Partitions on a controller-only node would never be served or deleted.
-fn refuse_partitions(path: &Path) -> Result<(), BrokerError> {
+fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
     let Some(partition) = LogDir::any_partition(&OsDisk, path)? else { return Ok(()) };
     Err(BrokerError::Config(format!(
         "process.roles is controller, but the data directory {} holds partitions, such as {partition}: start with \
@@ -86,7 +90,7 @@ fn refuse_partitions(path: &Path) -> Result<(), BrokerError> {
 
 /// Resolves when another node has asked to join this standalone node and that is recorded, so that the next start is as a
 /// member. If the node cannot be joined, this logs why and never resolves: it must keep serving in any case.
-pub(super) async fn until_joined(source: ConfigSource, has_observers: bool) {
+pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: bool) {
     match listen_for_joiner(source, has_observers).await {
         Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
         Err(reason) => {
@@ -97,7 +101,7 @@ pub(super) async fn until_joined(source: ConfigSource, has_observers: bool) {
 }
 
 async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<(), BrokerError> {
-    let config = resolve(&find_itself(source.into_member()).await?)?;
+    let config = resolve(&identify_local_node(source.into_member()).await?)?;
     if let Some(membership) = config.membership.as_deref().filter(|_| !has_observers) {
         if config.peer_check() == PeerCheck::Address {
             return Err(BrokerError::Config(
@@ -119,8 +123,8 @@ fn resolve(source: &ConfigSource) -> Result<BrokerConfig, BrokerError> {
     source.resolve(&Image::default(), -1).map_err(BrokerError::Config)
 }
 
-async fn find_itself(source: ConfigSource) -> Result<ConfigSource, BrokerError> {
-    blocking(|| source.find_itself()).await?.map_err(BrokerError::Config)
+async fn identify_local_node(source: ConfigSource) -> Result<ConfigSource, BrokerError> {
+    blocking(|| source.resolve_identity()).await?.map_err(BrokerError::Config)
 }
 
 /// For work that may wait for the resolver or the disk.

@@ -7,9 +7,9 @@ use std::task::Poll;
 use raft::{MemberTls, MultiNodeConfig};
 
 use super::BrokerError;
-use crate::cluster::PeerKeys;
+use crate::authn::ListenerCertificates;
+use crate::cluster::PeerCredentials;
 use crate::config::{BrokerConfig, Listener, Membership};
-use crate::login::Certificates;
 use crate::server::{self, BoundListener};
 
 /// Binds the client listeners.
@@ -31,9 +31,9 @@ pub(super) fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, Brok
 pub(super) fn bind_controllers(
     config: &BrokerConfig,
     membership: &Membership,
-    certificates: &[Arc<Certificates>],
+    certificates: &[Arc<ListenerCertificates>],
 ) -> Result<MultiNodeConfig, BrokerError> {
-    let (mut sockets, mut reached) = (Vec::new(), None);
+    let (mut sockets, mut first_endpoint) = (Vec::new(), None);
     for mut listener in membership.listeners() {
         if listener.port != 0 && config.listeners.iter().any(|other| other.port == listener.port) {
             let port = listener.port;
@@ -43,34 +43,38 @@ pub(super) fn bind_controllers(
             )));
         }
         let mut bound = server::bind_tcp(&listener);
-        if membership.own.is_none() && !membership.has_listeners() && bound.is_err() {
+        if membership.own_node.is_none() && !membership.has_listeners() && bound.is_err() {
             // No node expects this port, so use any free one and advertise it.
             listener.port = 0;
             bound = server::bind_tcp(&listener);
         }
-        let (address, of_listener) =
+        let (address, listener_sockets) =
             bound.map_err(|source| BrokerError::Listen { address: listener.to_string(), source })?;
-        for socket in of_listener {
+        for socket in listener_sockets {
             sockets.push(socket.into_std()?);
         }
         let host = || membership.quorum_host().to_owned();
-        reached.get_or_insert_with(|| listener.advertised.unwrap_or_else(|| (host(), address.port())));
+        first_endpoint.get_or_insert_with(|| listener.advertised.unwrap_or_else(|| (host(), address.port())));
     }
-    let own = membership.own.as_ref().map(|own| (own.host.clone(), own.port));
+    let own = membership.own_node.as_ref().map(|own| (own.host.clone(), own.port));
     let advertised =
-        own.or(reached).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
+        own.or(first_endpoint).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
     let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
     Ok(MultiNodeConfig { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
 }
 
 /// The TLS configuration between controllers, if their listener uses TLS.
-fn member_tls(membership: &Membership, certificates: &[Arc<Certificates>]) -> Result<Option<MemberTls>, String> {
+fn member_tls(
+    membership: &Membership,
+    certificates: &[Arc<ListenerCertificates>],
+) -> Result<Option<MemberTls>, String> {
     let listeners = membership.listeners();
-    let is_theirs = |known: &&Arc<Certificates>| listeners.iter().any(|listener| listener.name == known.listener());
-    let Some(certificates) = certificates.iter().find(is_theirs).map(Arc::clone) else { return Ok(None) };
-    let keys = PeerKeys::load(&membership.security, None)?;
-    let tls = |keys: &PeerKeys| keys.look().tls.as_ref().map(|tls| tls.config());
+    let is_controller_listener =
+        |candidate: &&Arc<ListenerCertificates>| listeners.iter().any(|listener| listener.name == candidate.listener());
+    let Some(certificates) = certificates.iter().find(is_controller_listener).map(Arc::clone) else { return Ok(None) };
+    let keys = PeerCredentials::load(&membership.security, None)?;
+    let tls = |keys: &PeerCredentials| keys.get_blocking().tls.as_ref().map(|tls| tls.config());
     let first = tls(&keys).ok_or_else(|| {
         format!(
             "listener {} uses TLS, but connections to other nodes are not configured for TLS",
@@ -84,7 +88,7 @@ fn member_tls(membership: &Membership, certificates: &[Arc<Certificates>]) -> Re
 }
 
 /// Accepts and closes client connections while it is polled, so that clients try another node instead of waiting.
-pub(super) async fn turn_away(listeners: &[BoundListener]) {
+pub(super) async fn reject_connections(listeners: &[BoundListener]) {
     poll_fn(|context| {
         for socket in listeners.iter().flat_map(|bound| &bound.sockets) {
             while let Poll::Ready(Ok(_)) = socket.poll_accept(context) {}

@@ -18,10 +18,10 @@ use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
 
 /// Attempts before repeated registration conflicts are taken to mean a duplicate `node.id`.
-const TRIES: usize = 5;
+const ATTEMPTS_MAX: usize = 5;
 
 /// The maximum number of stored incarnation ids. Every start that ends before registering adds one.
-const RUNS_MAX: usize = 64;
+const INCARNATIONS_MAX: usize = 64;
 
 /// Registers this broker's endpoints and returns its broker epoch. A cluster member starts fenced, so other brokers
 /// lead its partitions until its logs are open.
@@ -37,26 +37,26 @@ pub(super) async fn register(
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
     // No other replica depends on a single node's records.
-    let is_counted_on = config.membership.is_some();
-    let runs = if is_counted_on { log_dir.incarnations()? } else { Vec::new() };
-    if is_counted_on {
+    let is_cluster_member = config.membership.is_some();
+    let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
+    if is_cluster_member {
         // Store the incarnation id before registering, because the process may die before it learns the outcome. The
         // first stored id is the last one known to have registered.
-        let (registered, others) = runs.split_at(runs.len().min(1));
-        let others = &others[others.len().saturating_sub(RUNS_MAX - 2)..];
+        let (registered, others) = incarnations.split_at(incarnations.len().min(1));
+        let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
         log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
     }
-    let mut refused = String::new();
-    for _ in 0..TRIES {
+    let mut conflict = String::new();
+    for _ in 0..ATTEMPTS_MAX {
         let image = quorum.image();
         let last = image.broker(config.node_id);
         let replaces_epoch = last.map_or(-1, |last| last.epoch);
-        let is_older = is_counted_on
+        let is_stale = is_cluster_member
             && last.is_some_and(|last| {
                 last.directory_id == quorum.directory_id()
-                    && (quorum.was_restored() || is_older_copy(last, &runs, log_dir))
+                    && (quorum.was_restored() || is_stale_data_dir(last, &incarnations, log_dir))
             });
-        let lost_power = is_counted_on && log_dir.lost_page_cache();
+        let lost_power = is_cluster_member && log_dir.lost_page_cache();
         let reports_by_partition = image.metadata_version() >= MetadataVersion::V2;
         let command = Command::RegisterBroker(RegisterBroker {
             broker_id: config.node_id,
@@ -66,12 +66,12 @@ pub(super) async fn register(
             rack: config.rack.clone(),
             fenced: config.membership.is_some(),
             replaces_epoch,
-            lost_records: lost_power && !reports_by_partition || is_older,
+            lost_records: lost_power && !reports_by_partition || is_stale,
         });
         let applied = quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
         match applied.into_broker_epoch() {
             Ok(epoch) => {
-                if is_older {
+                if is_stale {
                     warn!(
                         "the data directory is an older copy, or the broker was killed during shutdown; missing \
                          records will be fetched from other brokers"
@@ -85,17 +85,19 @@ pub(super) async fn register(
                     )
                     .await?;
                 }
-                if is_counted_on {
+                if is_cluster_member {
                     log_dir.record_incarnations(&[incarnation_id])?;
                     quorum.clear_restored_flag().await?;
                 }
                 return Ok(epoch);
             }
-            Err(refusal) if refusal.error == ErrorCode::DUPLICATE_BROKER_REGISTRATION => refused = refusal.message,
-            Err(refusal) => return Err(BrokerError::Refused(refusal.message)),
+            Err(rejection) if rejection.error == ErrorCode::DUPLICATE_BROKER_REGISTRATION => {
+                conflict = rejection.message
+            }
+            Err(rejection) => return Err(BrokerError::Rejected(rejection.message)),
         }
     }
-    Err(BrokerError::Refused(format!("{refused} Give each node a unique node.id.")))
+    Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
 }
 
 /// Reports the replicas that acknowledge records before flushing them. The others have lost nothing that was committed.
@@ -105,10 +107,10 @@ async fn report_power_loss(
     replica: BrokerIncarnation,
 ) -> Result<(), BrokerError> {
     let (image, mut reports) = (quorum.image(), Vec::new());
-    for topic in image.topics().filter(|topic| !config.of_topic(image.topic_configs(&topic.name)).fsync) {
+    for topic in image.topics().filter(|topic| !config.topic_config(image.topic_configs(&topic.name)).fsync) {
         let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| !state.is_sole_replica(replica.broker_id));
-        let held = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
-        reports.extend(held.map(|(partition, _)| ReplicaReport {
+        let local = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
+        reports.extend(local.map(|(partition, _)| ReplicaReport {
             partition: PartitionId { topic_id: topic.id, partition },
             finding: Finding::Loss(Loss::Unflushed),
         }));
@@ -121,8 +123,8 @@ async fn report_power_loss(
 }
 
 /// Whether the data directory is older than the broker's last registered incarnation.
-fn is_older_copy(last: &BrokerRegistration, runs: &[Uuid], log_dir: &LogDir) -> bool {
-    let is_unknown = !runs.is_empty() && !runs.contains(&last.incarnation_id);
+fn is_stale_data_dir(last: &BrokerRegistration, incarnations: &[Uuid], log_dir: &LogDir) -> bool {
+    let is_unknown = !incarnations.is_empty() && !incarnations.contains(&last.incarnation_id);
     // A copy taken while the broker was running lacks the clean shutdown marker.
     is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
 }

@@ -8,9 +8,9 @@ use protocol::{ErrorCode, Uuid};
 /// as new if it returns.
 pub(super) const INSTANCES_MAX: usize = 16_384;
 /// An instance expires after this many idle push intervals.
-const INTERVALS_REMEMBERED: u64 = 3;
+const EXPIRY_INTERVALS: u64 = 3;
 /// The minimum idle time before an instance expires.
-const REMEMBERED_MIN_MS: u64 = 60_000;
+const EXPIRY_MIN_MS: u64 = 60_000;
 
 /// The subscription and request times of one client instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,13 +19,13 @@ pub(super) struct Instance {
     pub(super) interval_ms: u32,
     /// The version of the subscriptions from which this state was derived.
     version: u64,
-    asked_ms: Option<u64>,
-    pushed_ms: Option<u64>,
+    last_get_ms: Option<u64>,
+    last_push_ms: Option<u64>,
     /// The client has announced its last push.
     is_terminating: bool,
     /// The client has to fetch its subscription again and may do so immediately.
-    must_ask: bool,
-    seen_ms: u64,
+    needs_refresh: bool,
+    last_seen_ms: u64,
 }
 
 impl Instance {
@@ -34,11 +34,11 @@ impl Instance {
             subscription_id,
             interval_ms,
             version,
-            asked_ms: None,
-            pushed_ms: None,
+            last_get_ms: None,
+            last_push_ms: None,
             is_terminating: false,
-            must_ask: false,
-            seen_ms: now_ms,
+            needs_refresh: false,
+            last_seen_ms: now_ms,
         }
     }
 
@@ -47,11 +47,13 @@ impl Instance {
     ///
     /// # Errors
     /// `THROTTLING_QUOTA_EXCEEDED` if the request is too early.
-    pub(super) fn ask(&mut self, now_ms: u64) -> Result<(), ErrorCode> {
-        if !std::mem::take(&mut self.must_ask) && !self.is_over(self.asked_ms.max(self.pushed_ms), now_ms) {
+    pub(super) fn admit_get(&mut self, now_ms: u64) -> Result<(), ErrorCode> {
+        if !std::mem::take(&mut self.needs_refresh)
+            && !self.has_interval_elapsed(self.last_get_ms.max(self.last_push_ms), now_ms)
+        {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
-        self.asked_ms = Some(now_ms);
+        self.last_get_ms = Some(now_ms);
         Ok(())
     }
 
@@ -60,12 +62,12 @@ impl Instance {
     ///
     /// # Errors
     /// `INVALID_REQUEST` after a terminating push; `THROTTLING_QUOTA_EXCEEDED` if the push is too early.
-    pub(super) fn push(&mut self, is_terminating: bool, now_ms: u64) -> Result<(), ErrorCode> {
+    pub(super) fn admit_push(&mut self, is_terminating: bool, now_ms: u64) -> Result<(), ErrorCode> {
         if std::mem::replace(&mut self.is_terminating, is_terminating) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if self.asked_ms > self.pushed_ms || self.is_over(self.pushed_ms, now_ms) {
-            self.pushed_ms = Some(now_ms);
+        if self.last_get_ms > self.last_push_ms || self.has_interval_elapsed(self.last_push_ms, now_ms) {
+            self.last_push_ms = Some(now_ms);
         } else if !is_terminating {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
@@ -73,76 +75,83 @@ impl Instance {
     }
 
     /// Notes that a push did not match the subscription, so the client must fetch it again.
-    pub(super) fn has_to_ask(&mut self) {
-        self.must_ask = true;
+    pub(super) fn require_refresh(&mut self) {
+        self.needs_refresh = true;
     }
 
     /// The idle time after which the instance expires.
-    pub(super) fn remembered_ms(&self) -> u64 {
-        (u64::from(self.interval_ms) * INTERVALS_REMEMBERED).max(REMEMBERED_MIN_MS)
+    pub(super) fn idle_timeout_ms(&self) -> u64 {
+        (u64::from(self.interval_ms) * EXPIRY_INTERVALS).max(EXPIRY_MIN_MS)
     }
 
-    fn is_over(&self, since_ms: Option<u64>, now_ms: u64) -> bool {
+    fn has_interval_elapsed(&self, since_ms: Option<u64>, now_ms: u64) -> bool {
         since_ms.is_none_or(|since_ms| now_ms.saturating_sub(since_ms) >= u64::from(self.interval_ms))
     }
 
     fn is_expired(&self, now_ms: u64) -> bool {
-        now_ms.saturating_sub(self.seen_ms) >= self.remembered_ms()
+        now_ms.saturating_sub(self.last_seen_ms) >= self.idle_timeout_ms()
     }
 }
 
 /// All tracked client instances.
 #[derive(Debug, Default)]
 pub(super) struct Instances {
-    known: HashMap<Uuid, Instance>,
+    by_id: HashMap<Uuid, Instance>,
     /// Ordered by last-seen time, for eviction.
-    seen: BTreeSet<(u64, Uuid)>,
+    by_last_seen: BTreeSet<(u64, Uuid)>,
 }
 
 impl Instances {
-    /// Returns the instance `id`. Creates it with `meet` if it is unknown, expired or from another subscription
+    /// Returns the instance `id`. Creates it with `create` if it is unknown, expired or from another subscription
     /// `version`.
-    pub(super) fn of(&mut self, id: Uuid, version: u64, now_ms: u64, meet: impl FnOnce() -> Instance) -> &mut Instance {
-        let is_known = self.known.get(&id).is_some_and(|known| known.version == version && !known.is_expired(now_ms));
+    pub(super) fn get_or_create(
+        &mut self,
+        id: Uuid,
+        version: u64,
+        now_ms: u64,
+        create: impl FnOnce() -> Instance,
+    ) -> &mut Instance {
+        let is_known =
+            self.by_id.get(&id).is_some_and(|instance| instance.version == version && !instance.is_expired(now_ms));
         if !is_known {
-            self.forget(id);
-            if self.known.len() >= INSTANCES_MAX
-                && let Some((_, oldest)) = self.seen.first().copied()
+            self.remove(id);
+            if self.by_id.len() >= INSTANCES_MAX
+                && let Some((_, oldest)) = self.by_last_seen.first().copied()
             {
-                self.forget(oldest);
+                self.remove(oldest);
             }
         }
-        let instance = self.known.entry(id).or_insert_with(meet);
-        self.seen.remove(&(instance.seen_ms, id));
-        self.seen.insert((now_ms, id));
-        instance.seen_ms = now_ms;
+        let instance = self.by_id.entry(id).or_insert_with(create);
+        self.by_last_seen.remove(&(instance.last_seen_ms, id));
+        self.by_last_seen.insert((now_ms, id));
+        instance.last_seen_ms = now_ms;
         instance
     }
 
     #[cfg(test)]
     fn contains(&self, id: Uuid) -> bool {
-        self.known.contains_key(&id)
+        self.by_id.contains_key(&id)
     }
 
     pub(super) fn len(&self) -> usize {
-        self.known.len()
+        self.by_id.len()
     }
 
-    pub(super) fn forget(&mut self, id: Uuid) {
-        if let Some(instance) = self.known.remove(&id) {
-            self.seen.remove(&(instance.seen_ms, id));
+    pub(super) fn remove(&mut self, id: Uuid) {
+        if let Some(instance) = self.by_id.remove(&id) {
+            self.by_last_seen.remove(&(instance.last_seen_ms, id));
         }
     }
 
     /// Removes expired instances.
     pub(super) fn expire(&mut self, now_ms: u64) {
-        let seen = &mut self.seen;
-        self.known.retain(|id, instance| {
-            let stays = !instance.is_expired(now_ms);
-            if !stays {
-                seen.remove(&(instance.seen_ms, *id));
+        let by_last_seen = &mut self.by_last_seen;
+        self.by_id.retain(|id, instance| {
+            let keep = !instance.is_expired(now_ms);
+            if !keep {
+                by_last_seen.remove(&(instance.last_seen_ms, *id));
             }
-            stays
+            keep
         });
     }
 }
@@ -158,52 +167,59 @@ mod tests {
     }
 
     #[test]
-    fn a_client_comes_once_in_an_interval() {
+    fn requests_within_the_push_interval_are_throttled() {
         let mut client = Instance::new(1, 1, 1000, 0);
-        assert_eq!(client.ask(0), Ok(()));
-        assert_eq!(client.ask(999), TOO_EARLY);
-        assert_eq!(client.push(false, 500), Ok(()), "the first comes at any time after it asked");
-        assert_eq!(client.push(false, 1499), TOO_EARLY);
-        assert_eq!(client.ask(1499), TOO_EARLY);
-        assert_eq!(client.push(false, 1500), Ok(()));
-        assert_eq!(client.ask(2500), Ok(()));
-        assert_eq!(client.push(false, 2501), Ok(()));
+        assert_eq!(client.admit_get(0), Ok(()));
+        assert_eq!(client.admit_get(999), TOO_EARLY);
+        assert_eq!(client.admit_push(false, 500), Ok(()), "the first comes at any time after it asked");
+        assert_eq!(client.admit_push(false, 1499), TOO_EARLY);
+        assert_eq!(client.admit_get(1499), TOO_EARLY);
+        assert_eq!(client.admit_push(false, 1500), Ok(()));
+        assert_eq!(client.admit_get(2500), Ok(()));
+        assert_eq!(client.admit_push(false, 2501), Ok(()));
     }
 
     #[test]
-    fn good_bye_is_said_at_any_time_and_once() {
+    fn terminating_push_is_allowed_once_at_any_time() {
         let mut client = Instance::new(1, 1, 1000, 0);
-        assert_eq!(client.push(false, 0), Ok(()), "nobody has to ask");
-        assert_eq!(client.push(true, 1), Ok(()));
-        assert_eq!(client.push(true, 5000), Err(ErrorCode::INVALID_REQUEST));
-        assert_eq!(client.push(false, 9000), Err(ErrorCode::INVALID_REQUEST));
+        assert_eq!(client.admit_push(false, 0), Ok(()), "nobody has to ask");
+        assert_eq!(client.admit_push(true, 1), Ok(()));
+        assert_eq!(client.admit_push(true, 5000), Err(ErrorCode::INVALID_REQUEST));
+        assert_eq!(client.admit_push(false, 9000), Err(ErrorCode::INVALID_REQUEST));
         assert_eq!(
-            client.push(false, 10_000),
+            client.admit_push(false, 10_000),
             Ok(()),
             "he who was refused and does not say so again is back, as in Kafka"
         );
     }
 
     #[test]
-    fn who_is_silent_for_long_is_forgotten_and_so_is_what_follows_from_old_subscriptions() {
+    fn instances_expire_when_idle_or_when_subscriptions_change() {
         let mut instances = Instances::default();
-        let meet = |version, interval_ms, now_ms| move || Instance::new(version, 1, interval_ms, now_ms);
-        instances.of(id(1), 1, 0, meet(1, 100, 0)).ask(0).unwrap();
-        instances.of(id(2), 1, 0, meet(1, 30_000, 0)).ask(0).unwrap();
-        assert_eq!(instances.of(id(1), 1, 59, meet(1, 100, 59)).ask(59), TOO_EARLY);
+        let create = |version, interval_ms, now_ms| move || Instance::new(version, 1, interval_ms, now_ms);
+        instances.get_or_create(id(1), 1, 0, create(1, 100, 0)).admit_get(0).unwrap();
+        instances.get_or_create(id(2), 1, 0, create(1, 30_000, 0)).admit_get(0).unwrap();
+        assert_eq!(instances.get_or_create(id(1), 1, 59, create(1, 100, 59)).admit_get(59), TOO_EARLY);
         instances.expire(60_058);
         assert_eq!(instances.len(), 2);
         instances.expire(60_059);
         assert!(!instances.contains(id(1)) && instances.contains(id(2)), "three intervals, or a minute");
-        assert_eq!(instances.of(id(2), 1, 89_999, meet(1, 30_000, 89_999)).push(false, 89_999), Ok(()));
-        assert_eq!(instances.of(id(2), 2, 90_000, meet(2, 30_000, 90_000)).ask(90_000), Ok(()), "other subscriptions");
+        assert_eq!(
+            instances.get_or_create(id(2), 1, 89_999, create(1, 30_000, 89_999)).admit_push(false, 89_999),
+            Ok(())
+        );
+        assert_eq!(
+            instances.get_or_create(id(2), 2, 90_000, create(2, 30_000, 90_000)).admit_get(90_000),
+            Ok(()),
+            "other subscriptions"
+        );
     }
 
     #[test]
-    fn there_are_never_too_many() {
+    fn instance_count_is_bounded() {
         let mut instances = Instances::default();
         for number in 0..INSTANCES_MAX + 2 {
-            instances.of(id(number), 1, number as u64, || Instance::new(1, 1, 100, 0));
+            instances.get_or_create(id(number), 1, number as u64, || Instance::new(1, 1, 100, 0));
         }
         assert_eq!(instances.len(), INSTANCES_MAX);
         assert!(!instances.contains(id(1)) && instances.contains(id(2)));

@@ -26,14 +26,14 @@ use crate::instruments::Counter;
 use crate::mutex::lock;
 use instances::{Instance, Instances};
 use otlp::{Point, Sink};
-use series::Series;
-use subscription::Wanted;
+use series::SeriesStore;
+use subscription::EffectiveSubscription;
 
 pub(crate) use series::{Dropped, Family};
 pub(crate) use subscription::{Client, Subscription};
 
 /// How long a terminating client's last push stays exported, so that a scrape can see it.
-const GOOD_BYE_MS: u64 = 120_000;
+const TERMINATING_RETENTION_MS: u64 = 120_000;
 /// Kafka reserves IDs whose first 15 bytes are zero and whose last byte is below this value.
 const RESERVED_IDS: u8 = 100;
 /// A push with more data points is rejected. At most a fifth of this number of series is stored per client.
@@ -43,7 +43,7 @@ pub(crate) const ACCEPTED_CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::
 
 /// The subscription returned to a client.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Granted {
+pub(crate) struct GrantedSubscription {
     pub(crate) client_instance_id: Uuid,
     pub(crate) subscription_id: i32,
     pub(crate) push_interval_ms: u32,
@@ -52,7 +52,7 @@ pub(crate) struct Granted {
 
 /// An admitted push that has not been decoded yet.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedPush {
     client_instance_id: Uuid,
     codec: Codec,
     payload: Bytes,
@@ -89,13 +89,13 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Telemetry {
     state: Mutex<State>,
-    series: Mutex<Series>,
+    series: Mutex<SeriesStore>,
     /// Pushes with an unknown or outdated subscription ID.
     pub(crate) unknown_subscriptions: Counter,
     /// Requests rejected for arriving too early.
     pub(crate) throttled: Counter,
     /// Subscriptions in the metadata that this release cannot parse.
-    pub(crate) not_in_force: Counter,
+    pub(crate) invalid_subscriptions: Counter,
 }
 
 impl Telemetry {
@@ -103,31 +103,31 @@ impl Telemetry {
     pub(crate) fn new(series_bytes: usize, image: &Image) -> Telemetry {
         let telemetry = Telemetry {
             state: Mutex::default(),
-            series: Mutex::new(Series::new(series_bytes)),
+            series: Mutex::new(SeriesStore::new(series_bytes)),
             unknown_subscriptions: Counter::new(),
             throttled: Counter::new(),
-            not_in_force: Counter::new(),
+            invalid_subscriptions: Counter::new(),
         };
-        telemetry.follow(image);
+        telemetry.apply_image(image);
         telemetry
     }
 
     /// Applies the subscriptions of `image`.
-    pub(crate) fn follow(&self, image: &Image) {
+    pub(crate) fn apply_image(&self, image: &Image) {
         let subscriptions = &mut lock(&self.state).subscriptions;
         let same = |(name, configs): &(String, Configs), (other, others): (&str, &Configs)| {
             name == other && (Arc::ptr_eq(configs, others) || configs == others)
         };
-        let mut followed = subscriptions.configs.iter();
-        let is_same = image.client_metrics().all(|is| followed.next().is_some_and(|was| same(was, is)));
-        if is_same && followed.next().is_none() {
+        let mut applied = subscriptions.configs.iter();
+        let is_same = image.client_metrics().all(|new| applied.next().is_some_and(|old| same(old, new)));
+        if is_same && applied.next().is_none() {
             return;
         }
-        let parse = |(name, configs): (&str, &Configs)| match Subscription::of(configs) {
+        let parse = |(name, configs): (&str, &Configs)| match Subscription::parse(configs) {
             Ok(parsed) => Some(parsed),
-            Err(refusal) => {
-                self.not_in_force.add(1);
-                warn!(name, %refusal, "ignoring an invalid client metrics subscription; alter or delete it");
+            Err(rejection) => {
+                self.invalid_subscriptions.add(1);
+                warn!(name, refusal = %rejection, "ignoring an invalid client metrics subscription; alter or delete it");
                 None
             }
         };
@@ -142,13 +142,18 @@ impl Telemetry {
     ///
     /// # Errors
     /// `THROTTLING_QUOTA_EXCEEDED` if the request is too early.
-    pub(crate) fn ask(&self, client: &Client<'_>, id: Uuid, now_ms: u64) -> Result<Granted, ErrorCode> {
+    pub(crate) fn get_subscription(
+        &self,
+        client: &Client<'_>,
+        id: Uuid,
+        now_ms: u64,
+    ) -> Result<GrantedSubscription, ErrorCode> {
         let mut state = lock(&self.state);
         let instance = state.instance(client, id, now_ms);
-        instance.ask(now_ms).inspect_err(|_| self.throttled.add(1))?;
+        instance.admit_get(now_ms).inspect_err(|_| self.throttled.add(1))?;
         let (subscription_id, push_interval_ms) = (instance.subscription_id, instance.interval_ms);
-        let metrics = Wanted::of(&state.subscriptions.parsed, client, id).metrics;
-        Ok(Granted { client_instance_id: id, subscription_id, push_interval_ms, metrics })
+        let metrics = EffectiveSubscription::for_client(&state.subscriptions.parsed, client, id).metrics;
+        Ok(GrantedSubscription { client_instance_id: id, subscription_id, push_interval_ms, metrics })
     }
 
     /// Validates a push of at most `max_bytes`, without decoding its payload.
@@ -162,28 +167,28 @@ impl Telemetry {
         push: PushTelemetryRequest,
         max_bytes: usize,
         now_ms: u64,
-    ) -> Result<Admitted, ErrorCode> {
+    ) -> Result<AdmittedPush, ErrorCode> {
         let id = push.client_instance_id;
         if is_reserved(id) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         let mut state = lock(&self.state);
         let instance = state.instance(client, id, now_ms);
-        instance.push(push.terminating, now_ms).inspect_err(|error| {
+        instance.admit_push(push.terminating, now_ms).inspect_err(|error| {
             self.throttled.add(u64::from(*error == ErrorCode::THROTTLING_QUOTA_EXCEEDED));
         })?;
         if push.subscription_id != instance.subscription_id {
             self.unknown_subscriptions.add(1);
-            instance.has_to_ask();
+            instance.require_refresh();
             return Err(ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
         }
         let codec = u8::try_from(push.compression_type).ok().and_then(Codec::from_id);
-        let codec = codec.ok_or(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE).inspect_err(|_| instance.has_to_ask())?;
+        let codec = codec.ok_or(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE).inspect_err(|_| instance.require_refresh())?;
         if push.metrics.len() > max_bytes {
             return Err(ErrorCode::TELEMETRY_TOO_LARGE);
         }
-        let told_ms = if push.terminating { GOOD_BYE_MS } else { instance.remembered_ms() };
-        Ok(Admitted { client_instance_id: id, codec, payload: push.metrics, expires_ms: now_ms + told_ms })
+        let retention_ms = if push.terminating { TERMINATING_RETENTION_MS } else { instance.idle_timeout_ms() };
+        Ok(AdmittedPush { client_instance_id: id, codec, payload: push.metrics, expires_ms: now_ms + retention_ms })
     }
 
     /// Decompresses an admitted push to at most `max_bytes`, decodes it and stores it. An invalid push stores nothing.
@@ -191,15 +196,15 @@ impl Telemetry {
     /// # Errors
     /// `TELEMETRY_TOO_LARGE` if the payload is larger or has too many data points; `INVALID_RECORD` if it is
     /// malformed.
-    pub(crate) fn keep(
+    pub(crate) fn store(
         &self,
-        push: &Admitted,
+        push: &AdmittedPush,
         client_id: &str,
         max_bytes: usize,
         now_ms: u64,
     ) -> Result<(), ErrorCode> {
         if push.payload.is_empty() {
-            lock(&self.series).seen(push.client_instance_id, now_ms, push.expires_ms);
+            lock(&self.series).touch(push.client_instance_id, now_ms, push.expires_ms);
             return Ok(());
         }
         let decompressed;
@@ -213,19 +218,19 @@ impl Telemetry {
                 &decompressed[..]
             }
         };
-        let mut points = Points(0);
+        let mut points = PointCounter(0);
         otlp::read(metrics, &mut points).map_err(|_| ErrorCode::INVALID_RECORD)?;
         if points.0 > POINTS_MAX {
             return Err(ErrorCode::TELEMETRY_TOO_LARGE);
         }
         let mut series = lock(&self.series);
-        let mut sink = series.of(push.client_instance_id, client_id, now_ms, push.expires_ms);
+        let mut sink = series.sink(push.client_instance_id, client_id, now_ms, push.expires_ms);
         otlp::read(metrics, &mut sink).map_err(|_| ErrorCode::INVALID_RECORD)
     }
 
     /// Removes the instance when its connection closes. The client is treated as new on its next connection.
-    pub(crate) fn disconnected(&self, id: Uuid) {
-        lock(&self.state).instances.forget(id);
+    pub(crate) fn remove_instance(&self, id: Uuid) {
+        lock(&self.state).instances.remove(id);
     }
 
     /// Removes expired instances and series.
@@ -251,22 +256,22 @@ impl State {
     /// Returns the client's instance under the current subscriptions.
     fn instance(&mut self, client: &Client<'_>, id: Uuid, now_ms: u64) -> &mut Instance {
         let Subscriptions { version, parsed, .. } = &self.subscriptions;
-        let meet = || {
-            let wanted = Wanted::of(parsed, client, id);
-            Instance::new(*version, wanted.id(id), wanted.interval_ms, now_ms)
+        let create = || {
+            let effective = EffectiveSubscription::for_client(parsed, client, id);
+            Instance::new(*version, effective.id(id), effective.interval_ms, now_ms)
         };
-        self.instances.of(id, *version, now_ms, meet)
+        self.instances.get_or_create(id, *version, now_ms, create)
     }
 }
 
 /// A sink that only counts data points.
-struct Points(usize);
+struct PointCounter(usize);
 
-impl Sink for Points {
+impl Sink for PointCounter {
     fn point(&mut self, _: &Point<'_>) {
         self.0 += 1;
     }
-    fn unread(&mut self) {}
+    fn unsupported_metric(&mut self) {}
 }
 
 fn is_reserved(id: Uuid) -> bool {

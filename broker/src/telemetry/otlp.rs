@@ -4,8 +4,8 @@
 //! for the fields that its data points share, and once for the points. Unknown fields are skipped. The decoder does
 //! not recurse and buffers only one point's attributes.
 
-use super::protobuf::Content::{Bytes, Fixed64, Varint};
-use super::protobuf::{Content, Fields, Malformed};
+use super::protobuf::FieldValue::{Bytes, Fixed64, Varint};
+use super::protobuf::{FieldValue, Fields, Malformed};
 
 /// Maximum attributes of a data point, including resource attributes. A point with more is malformed.
 const ATTRIBUTES_MAX: usize = 64;
@@ -18,7 +18,7 @@ const NO_VALUE: u64 = 1;
 pub(super) struct Point<'a> {
     /// The name of the metric, such as `org.apache.kafka.producer.record.send.total`.
     pub(super) metric: &'a str,
-    pub(super) measure: Measure,
+    pub(super) kind: ValueKind,
     pub(super) value: f64,
     /// The resource (client) attributes, followed by the point's own.
     pub(super) attributes: &'a [(&'a str, Attribute<'a>)],
@@ -26,7 +26,7 @@ pub(super) struct Point<'a> {
 
 /// The semantics of a data point's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Measure {
+pub(super) struct ValueKind {
     /// The value never decreases.
     pub(super) is_monotonic: bool,
     /// The value is the change since the previous push.
@@ -46,7 +46,7 @@ pub(super) enum Attribute<'a> {
 pub(super) trait Sink {
     fn point(&mut self, point: &Point<'_>);
     /// Reports an unsupported metric type: a histogram or a summary.
-    fn unread(&mut self);
+    fn unsupported_metric(&mut self);
 }
 
 /// Decodes a payload into `sink`.
@@ -71,7 +71,7 @@ pub(super) fn read(payload: &[u8], sink: &mut impl Sink) -> Result<(), Malformed
 
 /// Iterates over the embedded messages with field number `number`.
 fn messages(message: &[u8], number: u64) -> impl Iterator<Item = Result<&[u8], Malformed>> {
-    Fields::of(message).filter_map(move |field| match field {
+    Fields::new(message).filter_map(move |field| match field {
         Ok((found, Bytes(bytes))) if found == number => Some(Ok(bytes)),
         Ok(_) => None,
         Err(malformed) => Some(Err(malformed)),
@@ -84,50 +84,50 @@ fn read_metric<'a>(
     sink: &mut impl Sink,
 ) -> Result<(), Malformed> {
     let (mut name, mut data) = ("", None);
-    for field in Fields::of(metric) {
+    for field in Fields::new(metric) {
         match field? {
             (1, Bytes(bytes)) => name = text(bytes)?,
             (number @ (5 | 7 | 9 | 10 | 11), Bytes(bytes)) => data = Some((number, bytes)),
             _ => {}
         }
     }
-    let (data, measure) = match data {
-        Some((5, gauge)) => (gauge, Measure { is_monotonic: false, is_delta: false }),
-        Some((7, sum)) => (sum, measure_of_sum(sum)?),
+    let (data, kind) = match data {
+        Some((5, gauge)) => (gauge, ValueKind { is_monotonic: false, is_delta: false }),
+        Some((7, sum)) => (sum, sum_value_kind(sum)?),
         Some(_) => {
-            sink.unread();
+            sink.unsupported_metric();
             return Ok(());
         }
         None => return Ok(()),
     };
-    let of_resource = attributes.len();
+    let resource_attribute_count = attributes.len();
     for point in messages(data, 1) {
         let point = point?;
         read_attributes(point, 7, attributes)?;
         if let Some(value) = value(point)? {
-            sink.point(&Point { metric: name, measure, value, attributes });
+            sink.point(&Point { metric: name, kind, value, attributes });
         }
-        attributes.truncate(of_resource);
+        attributes.truncate(resource_attribute_count);
     }
     Ok(())
 }
 
-fn measure_of_sum(sum: &[u8]) -> Result<Measure, Malformed> {
-    let mut measure = Measure { is_monotonic: false, is_delta: false };
-    for field in Fields::of(sum) {
+fn sum_value_kind(sum: &[u8]) -> Result<ValueKind, Malformed> {
+    let mut kind = ValueKind { is_monotonic: false, is_delta: false };
+    for field in Fields::new(sum) {
         match field? {
-            (2, Varint(temporality)) => measure.is_delta = temporality == DELTA,
-            (3, Varint(flag)) => measure.is_monotonic = flag != 0,
+            (2, Varint(temporality)) => kind.is_delta = temporality == DELTA,
+            (3, Varint(flag)) => kind.is_monotonic = flag != 0,
             _ => {}
         }
     }
-    Ok(measure)
+    Ok(kind)
 }
 
 /// Returns the value of a data point, if it has one.
 fn value(point: &[u8]) -> Result<Option<f64>, Malformed> {
     let mut value = None;
-    for field in Fields::of(point) {
+    for field in Fields::new(point) {
         match field? {
             (4, Fixed64(bits)) => value = Some(f64::from_bits(bits)),
             (6, Fixed64(bits)) => value = Some(bits.cast_signed() as f64),
@@ -146,7 +146,7 @@ fn read_attributes<'a>(
 ) -> Result<(), Malformed> {
     for pair in messages(message, number) {
         let (mut key, mut value) = ("", None);
-        for field in Fields::of(pair?) {
+        for field in Fields::new(pair?) {
             match field? {
                 (1, Bytes(bytes)) => key = text(bytes)?,
                 (2, Bytes(bytes)) => value = attribute(bytes)?,
@@ -164,8 +164,8 @@ fn read_attributes<'a>(
 /// Decodes a scalar attribute value. Returns `None` for arrays, maps and bytes.
 fn attribute(value: &[u8]) -> Result<Option<Attribute<'_>>, Malformed> {
     let mut found = None;
-    for field in Fields::of(value) {
-        let (number, content): (u64, Content<'_>) = field?;
+    for field in Fields::new(value) {
+        let (number, content): (u64, FieldValue<'_>) = field?;
         found = match (number, content) {
             (1, Bytes(bytes)) => Some(Attribute::Text(text(bytes)?)),
             (2, Varint(flag)) => Some(Attribute::Boolean(flag != 0)),

@@ -8,7 +8,7 @@ pub(super) struct Malformed;
 
 /// A field's value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Content<'a> {
+pub(super) enum FieldValue<'a> {
     Varint(u64),
     Fixed64(u64),
     Fixed32(u32),
@@ -21,28 +21,28 @@ pub(super) enum Content<'a> {
 pub(super) struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    pub(super) fn of(message: &'a [u8]) -> Fields<'a> {
+    pub(super) fn new(message: &'a [u8]) -> Fields<'a> {
         Fields(message)
     }
 
-    fn field(&mut self) -> Result<(u64, Content<'a>), Malformed> {
+    fn field(&mut self) -> Result<(u64, FieldValue<'a>), Malformed> {
         let tag = self.varint()?;
         let number = tag >> 3;
         if number == 0 {
             return Err(Malformed);
         }
-        let content = match tag & 7 {
-            0 => Content::Varint(self.varint()?),
-            1 => Content::Fixed64(u64::from_le_bytes(self.array()?)),
+        let value = match tag & 7 {
+            0 => FieldValue::Varint(self.varint()?),
+            1 => FieldValue::Fixed64(u64::from_le_bytes(self.array()?)),
             2 => {
                 let length = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
-                Content::Bytes(self.take(length)?)
+                FieldValue::Bytes(self.take(length)?)
             }
-            5 => Content::Fixed32(u32::from_le_bytes(self.array()?)),
+            5 => FieldValue::Fixed32(u32::from_le_bytes(self.array()?)),
             // The deprecated group wire types are not supported.
             _ => return Err(Malformed),
         };
-        Ok((number, content))
+        Ok((number, value))
     }
 
     fn varint(&mut self) -> Result<u64, Malformed> {
@@ -72,7 +72,7 @@ impl<'a> Fields<'a> {
 
 impl<'a> Iterator for Fields<'a> {
     /// The field number and value.
-    type Item = Result<(u64, Content<'a>), Malformed>;
+    type Item = Result<(u64, FieldValue<'a>), Malformed>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_of_every_kind_are_read() {
+    fn every_wire_type_is_decoded() {
         let message = [
             &[0x08, 0x96, 0x01][..],
             &[0x12, 2, b'h', b'i'],
@@ -100,19 +100,19 @@ mod tests {
             &[0x28, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
         ];
         let message = message.concat();
-        let fields: Vec<_> = Fields::of(&message).map(Result::unwrap).collect();
+        let fields: Vec<_> = Fields::new(&message).map(Result::unwrap).collect();
         let expected = [
-            (1, Content::Varint(150)),
-            (2, Content::Bytes(b"hi")),
-            (3, Content::Fixed64(1)),
-            (4, Content::Fixed32(2)),
-            (5, Content::Varint(u64::MAX)),
+            (1, FieldValue::Varint(150)),
+            (2, FieldValue::Bytes(b"hi")),
+            (3, FieldValue::Fixed64(1)),
+            (4, FieldValue::Fixed32(2)),
+            (5, FieldValue::Varint(u64::MAX)),
         ];
         assert_eq!(fields, expected);
     }
 
     #[test]
-    fn what_is_no_message_ends_with_one_error() {
+    fn malformed_message_yields_one_error() {
         let bad: [&[u8]; 7] = [
             &[0x00],
             &[0x08],
@@ -123,7 +123,7 @@ mod tests {
             &[0x12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
         ];
         for message in bad {
-            let fields: Vec<_> = Fields::of(message).collect();
+            let fields: Vec<_> = Fields::new(message).collect();
             assert_eq!(fields, [Err(Malformed)], "{message:?}");
         }
     }

@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use protocol::Uuid;
 
-use super::otlp::{Attribute, Measure, Point, Sink};
+use super::otlp::{Attribute, Point, Sink, ValueKind};
 
 /// Maximum series per client; further series are dropped.
 const SERIES_PER_CLIENT_MAX: usize = 2_000;
 /// Metrics with longer names are dropped.
 const NAME_BYTES_MAX: usize = 128;
 /// One client may use at most `1 / SHARES` of the budget, so that it cannot evict all other clients' series.
-const SHARES: usize = 4;
+const CLIENT_BUDGET_DIVISOR: usize = 4;
 /// Attributes with longer names are dropped.
 const LABEL_NAME_BYTES_MAX: usize = 64;
 /// Longer label values are truncated.
@@ -30,11 +30,11 @@ const SERIES_BYTES: usize = 128;
 const FAMILY_BYTES: usize = 512;
 const CLIENT_BYTES: usize = 256;
 /// The prefix of client metric names, which is replaced by `PREFIX` on export.
-const KAFKAS_PREFIX: &str = "org.apache.kafka.";
+const KAFKA_PREFIX: &str = "org.apache.kafka.";
 const PREFIX: &str = "ottla_client_";
 const TOTAL: &str = "_total";
 /// The labels that identify the client.
-const OWN_LABELS: [&str; 2] = ["client_id", "client_instance_id"];
+const CLIENT_LABELS: [&str; 2] = ["client_id", "client_instance_id"];
 
 /// Counts of dropped points and evicted series, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub(crate) struct Family {
 
 /// The stored series of one metric name.
 #[derive(Debug)]
-struct Known {
+struct StoredFamily {
     is_counter: bool,
     series: BTreeMap<(Uuid, Box<str>), Sample>,
 }
@@ -72,7 +72,7 @@ struct Sample {
 }
 
 #[derive(Debug)]
-struct Pusher {
+struct PushingClient {
     labels: Arc<str>,
     series: usize,
     /// The memory used by the client's series.
@@ -81,26 +81,26 @@ struct Pusher {
     expires_ms: u64,
 }
 
-impl Pusher {
+impl PushingClient {
     /// Whether a sample pushed at `pushed_ms` has expired.
-    fn has_outlived(&self, pushed_ms: u64, now_ms: u64) -> bool {
+    fn is_sample_expired(&self, pushed_ms: u64, now_ms: u64) -> bool {
         pushed_ms.saturating_add(self.expires_ms.saturating_sub(self.pushed_ms)) <= now_ms
     }
 }
 
 /// The store of all pushed series.
 #[derive(Debug)]
-pub(super) struct Series {
-    families: BTreeMap<Arc<str>, Known>,
-    clients: HashMap<Uuid, Pusher>,
+pub(super) struct SeriesStore {
+    families: BTreeMap<Arc<str>, StoredFamily>,
+    clients: HashMap<Uuid, PushingClient>,
     used_bytes: usize,
     max_bytes: usize,
     dropped: Dropped,
 }
 
-impl Series {
-    pub(super) fn new(max_bytes: usize) -> Series {
-        Series {
+impl SeriesStore {
+    pub(super) fn new(max_bytes: usize) -> SeriesStore {
+        SeriesStore {
             families: BTreeMap::new(),
             clients: HashMap::new(),
             used_bytes: 0,
@@ -110,23 +110,30 @@ impl Series {
     }
 
     /// Returns a sink for one push. The client's series expire at `expires_ms` unless it pushes again.
-    pub(super) fn of<'s>(&'s mut self, id: Uuid, client_id: &str, now_ms: u64, expires_ms: u64) -> impl Sink + use<'s> {
+    pub(super) fn sink<'s>(
+        &'s mut self,
+        id: Uuid,
+        client_id: &str,
+        now_ms: u64,
+        expires_ms: u64,
+    ) -> impl Sink + use<'s> {
         if !self.clients.contains_key(&id) {
-            let id_label = (OWN_LABELS[1], Attribute::Text(&id.to_string()));
-            let labels = Arc::from(label_text(&[(OWN_LABELS[0], Attribute::Text(client_id)), id_label], &[]));
+            let id_label = (CLIENT_LABELS[1], Attribute::Text(&id.to_string()));
+            let labels = Arc::from(label_text(&[(CLIENT_LABELS[0], Attribute::Text(client_id)), id_label], &[]));
             let bytes = CLIENT_BYTES + str::len(&labels);
             // If the client entry does not fit, its points are dropped too.
-            if self.make_room(bytes, id) {
+            if self.evict_to_fit(bytes, id) {
                 self.used_bytes += bytes;
-                self.clients.insert(id, Pusher { labels, series: 0, series_bytes: 0, pushed_ms: now_ms, expires_ms });
+                self.clients
+                    .insert(id, PushingClient { labels, series: 0, series_bytes: 0, pushed_ms: now_ms, expires_ms });
             }
         }
-        self.seen(id, now_ms, expires_ms);
-        Pushed { series: self, id, now_ms }
+        self.touch(id, now_ms, expires_ms);
+        PushSink { series: self, id, now_ms }
     }
 
     /// Extends the client's expiry after a push, which may be empty.
-    pub(super) fn seen(&mut self, id: Uuid, now_ms: u64, expires_ms: u64) {
+    pub(super) fn touch(&mut self, id: Uuid, now_ms: u64, expires_ms: u64) {
         if let Some(client) = self.clients.get_mut(&id) {
             (client.pushed_ms, client.expires_ms) = (now_ms, expires_ms);
         }
@@ -134,26 +141,26 @@ impl Series {
 
     /// Removes expired clients and gauges that are no longer pushed. These do not count as evictions.
     pub(super) fn expire(&mut self, now_ms: u64) {
-        let expired = |(id, client): (&Uuid, &Pusher)| (client.expires_ms <= now_ms).then_some(*id);
+        let expired = |(id, client): (&Uuid, &PushingClient)| (client.expires_ms <= now_ms).then_some(*id);
         let expired: Vec<_> = self.clients.iter().filter_map(expired).collect();
         expired.into_iter().for_each(|id| {
             self.remove(id);
         });
         let (clients, mut freed) = (&mut self.clients, 0);
-        self.families.retain(|name, known| {
-            let is_counter = known.is_counter;
-            known.series.retain(|(id, labels), sample| {
+        self.families.retain(|name, family| {
+            let is_counter = family.is_counter;
+            family.series.retain(|(id, labels), sample| {
                 let Some(client) = clients.get_mut(id) else { return true };
-                let stays = is_counter || !client.has_outlived(sample.pushed_ms, now_ms);
-                if !stays {
+                let keep = is_counter || !client.is_sample_expired(sample.pushed_ms, now_ms);
+                if !keep {
                     let bytes = SERIES_BYTES + labels.len();
                     client.series -= 1;
                     client.series_bytes -= bytes;
                     freed += bytes;
                 }
-                stays
+                keep
             });
-            let is_empty = known.series.is_empty();
+            let is_empty = family.series.is_empty();
             freed += if is_empty { FAMILY_BYTES + name.len() } else { 0 };
             !is_empty
         });
@@ -163,12 +170,12 @@ impl Series {
     /// Returns the family that follows `name` in ascending name order.
     pub(super) fn family_after(&self, name: Option<&str>) -> Option<Family> {
         let from = name.map_or(Bound::Unbounded, Bound::Excluded);
-        let (name, known) = self.families.range::<str, _>((from, Bound::Unbounded)).next()?;
+        let (name, family) = self.families.range::<str, _>((from, Bound::Unbounded)).next()?;
         let sample = |((id, labels), sample): (&(Uuid, Box<str>), &Sample)| {
             Some((Arc::clone(&self.clients.get(id)?.labels), labels.clone(), sample.value))
         };
-        let samples = known.series.iter().filter_map(sample).collect();
-        Some(Family { name: Arc::clone(name), is_counter: known.is_counter, samples })
+        let samples = family.series.iter().filter_map(sample).collect();
+        Some(Family { name: Arc::clone(name), is_counter: family.is_counter, samples })
     }
 
     pub(super) fn used_bytes(&self) -> usize {
@@ -185,25 +192,25 @@ impl Series {
     }
 
     fn record(&mut self, id: Uuid, point: &Point<'_>, now_ms: u64) {
-        let Measure { is_monotonic, is_delta } = point.measure;
+        let ValueKind { is_monotonic, is_delta } = point.kind;
         if is_delta && !point.value.is_finite() {
             // A non-finite delta would corrupt the running sum permanently.
             self.dropped.kind += 1;
             return;
         }
-        let Some(name) = name_of(point.metric, is_monotonic) else {
+        let Some(name) = exported_name(point.metric, is_monotonic) else {
             self.dropped.name += 1;
             return;
         };
-        let known = self.families.get_mut(name.as_str());
-        if known.as_ref().is_some_and(|known| known.is_counter != is_monotonic) {
+        let family = self.families.get_mut(name.as_str());
+        if family.as_ref().is_some_and(|family| family.is_counter != is_monotonic) {
             self.dropped.name += 1;
             return;
         }
-        let key = (id, label_text(point.attributes, &OWN_LABELS));
+        let key = (id, label_text(point.attributes, &CLIENT_LABELS));
         // Ignore a negative delta of a counter, which is a client error.
         let value = if is_delta && is_monotonic { point.value.max(0.0) } else { point.value };
-        if let Some(sample) = known.and_then(|known| known.series.get_mut(&key)) {
+        if let Some(sample) = family.and_then(|family| family.series.get_mut(&key)) {
             sample.value = if is_delta { sample.value + value } else { value };
             sample.pushed_ms = now_ms;
             return;
@@ -216,22 +223,22 @@ impl Series {
         let id = key.0;
         let family_bytes = if self.families.contains_key(name) { 0 } else { FAMILY_BYTES + name.len() };
         let bytes = SERIES_BYTES + key.1.len();
-        let share_bytes = self.max_bytes / SHARES;
-        let has_share = self
+        let share_bytes = self.max_bytes / CLIENT_BUDGET_DIVISOR;
+        let is_within_client_limit = self
             .clients
             .get(&id)
             .is_some_and(|client| client.series < SERIES_PER_CLIENT_MAX && client.series_bytes + bytes <= share_bytes);
-        if !has_share || !self.make_room(bytes + family_bytes, id) {
+        if !is_within_client_limit || !self.evict_to_fit(bytes + family_bytes, id) {
             self.dropped.limit += 1;
             return;
         }
         // The eviction may have removed the family.
         if !self.families.contains_key(name) {
-            self.families.insert(Arc::from(name), Known { is_counter, series: BTreeMap::new() });
+            self.families.insert(Arc::from(name), StoredFamily { is_counter, series: BTreeMap::new() });
             self.used_bytes += FAMILY_BYTES + name.len();
         }
-        if let (Some(known), Some(client)) = (self.families.get_mut(name), self.clients.get_mut(&id)) {
-            known.series.insert(key, sample);
+        if let (Some(family), Some(client)) = (self.families.get_mut(name), self.clients.get_mut(&id)) {
+            family.series.insert(key, sample);
             client.series += 1;
             client.series_bytes += bytes;
             self.used_bytes += bytes;
@@ -239,7 +246,7 @@ impl Series {
     }
 
     /// Evicts the least recently active clients other than `id` until `bytes` fit. Returns whether they fit.
-    fn make_room(&mut self, bytes: usize, id: Uuid) -> bool {
+    fn evict_to_fit(&mut self, bytes: usize, id: Uuid) -> bool {
         // Leave headroom for a family that is evicted with its last series and then has to be recreated.
         while self.used_bytes + bytes + FAMILY_BYTES + NAME_BYTES_MAX > self.max_bytes {
             let others = self.clients.iter().filter(|(other, _)| **other != id);
@@ -254,11 +261,11 @@ impl Series {
         let Some(client) = self.clients.remove(&id) else { return 0 };
         let mut freed = CLIENT_BYTES + client.labels.len();
         let next = u128::from_be_bytes(id.0).checked_add(1).map(|next| Uuid(next.to_be_bytes()));
-        self.families.retain(|name, known| {
+        self.families.retain(|name, family| {
             let end = next.map_or(Bound::Unbounded, |next| Bound::Excluded((next, Box::default())));
-            let of_client = known.series.extract_if((Bound::Included((id, Box::default())), end), |_, _| true);
-            freed += of_client.map(|((_, labels), _)| SERIES_BYTES + labels.len()).sum::<usize>();
-            let is_empty = known.series.is_empty();
+            let removed = family.series.extract_if((Bound::Included((id, Box::default())), end), |_, _| true);
+            freed += removed.map(|((_, labels), _)| SERIES_BYTES + labels.len()).sum::<usize>();
+            let is_empty = family.series.is_empty();
             freed += if is_empty { FAMILY_BYTES + name.len() } else { 0 };
             !is_empty
         });
@@ -268,31 +275,31 @@ impl Series {
 }
 
 /// The sink for a push in progress.
-struct Pushed<'a> {
-    series: &'a mut Series,
+struct PushSink<'a> {
+    series: &'a mut SeriesStore,
     id: Uuid,
     now_ms: u64,
 }
 
-impl Sink for Pushed<'_> {
+impl Sink for PushSink<'_> {
     fn point(&mut self, point: &Point<'_>) {
         self.series.record(self.id, point, self.now_ms);
     }
 
-    fn unread(&mut self) {
+    fn unsupported_metric(&mut self) {
         self.series.dropped.kind += 1;
     }
 }
 
 /// Returns the exported name of a metric: `org.apache.kafka.producer.record.send.total` becomes
 /// `ottla_client_producer_record_send_total`. Counters get Prometheus's `_total` suffix.
-fn name_of(metric: &str, is_counter: bool) -> Option<String> {
-    let metric = metric.strip_prefix(KAFKAS_PREFIX).unwrap_or(metric);
+fn exported_name(metric: &str, is_counter: bool) -> Option<String> {
+    let metric = metric.strip_prefix(KAFKA_PREFIX).unwrap_or(metric);
     if metric.is_empty() || metric.len() > NAME_BYTES_MAX - PREFIX.len() - TOTAL.len() {
         return None;
     }
     let mut name = String::from(PREFIX);
-    name.extend(metric.chars().map(plain));
+    name.extend(metric.chars().map(sanitize_char));
     if is_counter && !name.ends_with(TOTAL) {
         name.push_str(TOTAL);
     }
@@ -300,24 +307,24 @@ fn name_of(metric: &str, is_counter: bool) -> Option<String> {
 }
 
 /// Replaces a character that is invalid in Prometheus names with `_`.
-fn plain(c: char) -> char {
+fn sanitize_char(c: char) -> char {
     if c.is_ascii_alphanumeric() { c } else { '_' }
 }
 
-/// Formats attributes as labels: sorted by name, deduplicated, and excluding the `taken` names.
-fn label_text(attributes: &[(&str, Attribute<'_>)], taken: &[&str]) -> Box<str> {
+/// Formats attributes as labels: sorted by name, deduplicated, and excluding the `reserved` names.
+fn label_text(attributes: &[(&str, Attribute<'_>)], reserved: &[&str]) -> Box<str> {
     let mut labels = BTreeMap::new();
     for (name, value) in attributes {
         // Check the length before allocating. Prometheus treats an empty value as an absent label.
         if !(1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) || matches!(value, Attribute::Text("")) {
             continue;
         }
-        let mut label: String = name.chars().map(plain).collect();
+        let mut label: String = name.chars().map(sanitize_char).collect();
         if label.starts_with(|c: char| c.is_ascii_digit()) {
             label.insert(0, '_');
         }
         // Prometheus reserves label names that start with `__`.
-        if labels.len() < LABELS_MAX && !label.starts_with("__") && !taken.contains(&&*label) {
+        if labels.len() < LABELS_MAX && !label.starts_with("__") && !reserved.contains(&&*label) {
             labels.insert(label, *value);
         }
     }

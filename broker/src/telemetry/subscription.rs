@@ -85,7 +85,7 @@ impl Subscription {
     ///
     /// # Errors
     /// Invalid settings are reported with Kafka's error codes and messages.
-    pub(crate) fn of(configs: &BTreeMap<String, String>) -> Result<Subscription, ApiError> {
+    pub(crate) fn parse(configs: &BTreeMap<String, String>) -> Result<Subscription, ApiError> {
         let values = validate_client_metrics(configs)?;
         let mut patterns = BTreeMap::new();
         for entry in &values.matches {
@@ -97,7 +97,7 @@ impl Subscription {
         Ok(Subscription { metrics: values.metrics, interval_ms: values.interval_ms, patterns })
     }
 
-    fn is_about(&self, client: &Client<'_>, instance_id: Uuid) -> bool {
+    fn matches_client(&self, client: &Client<'_>, instance_id: Uuid) -> bool {
         self.patterns.iter().all(|(selector, pattern)| client.is_matched(*selector, pattern, instance_id))
     }
 }
@@ -117,24 +117,29 @@ fn parse_match(entry: &str) -> Option<(Selector, Regex)> {
 
 /// The effective subscription of one client.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct EffectiveSubscription {
     /// Metric name prefixes; a lone `*` means all metrics.
     pub(super) metrics: BTreeSet<String>,
     pub(super) interval_ms: u32,
 }
 
-impl Wanted {
+impl EffectiveSubscription {
     /// Merges all subscriptions that match the client: the union of their metrics and the shortest interval.
-    pub(super) fn of(subscriptions: &[Subscription], client: &Client<'_>, instance_id: Uuid) -> Wanted {
-        let mut wanted = Wanted { metrics: BTreeSet::new(), interval_ms: DEFAULT_INTERVAL_MS };
-        for subscription in subscriptions.iter().filter(|subscription| subscription.is_about(client, instance_id)) {
-            wanted.metrics.extend(subscription.metrics.iter().cloned());
-            wanted.interval_ms = wanted.interval_ms.min(subscription.interval_ms);
+    pub(super) fn for_client(
+        subscriptions: &[Subscription],
+        client: &Client<'_>,
+        instance_id: Uuid,
+    ) -> EffectiveSubscription {
+        let mut effective = EffectiveSubscription { metrics: BTreeSet::new(), interval_ms: DEFAULT_INTERVAL_MS };
+        for subscription in subscriptions.iter().filter(|subscription| subscription.matches_client(client, instance_id))
+        {
+            effective.metrics.extend(subscription.metrics.iter().cloned());
+            effective.interval_ms = effective.interval_ms.min(subscription.interval_ms);
         }
-        if wanted.metrics.contains(ALL_METRICS) {
-            wanted.metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
+        if effective.metrics.contains(ALL_METRICS) {
+            effective.metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
         }
-        wanted
+        effective
     }
 
     /// The subscription ID: a hash of the client instance ID, the metrics and the interval.
@@ -163,13 +168,13 @@ mod tests {
         }
     }
 
-    fn wants(matches: &str) -> bool {
-        let subscription = Subscription::of(&configs(&[("metrics", "a"), ("match", matches)])).unwrap();
-        !Wanted::of(&[subscription], &client(), Uuid([7; 16])).metrics.is_empty()
+    fn is_match(matches: &str) -> bool {
+        let subscription = Subscription::parse(&configs(&[("metrics", "a"), ("match", matches)])).unwrap();
+        !EffectiveSubscription::for_client(&[subscription], &client(), Uuid([7; 16])).metrics.is_empty()
     }
 
     #[test]
-    fn clients_are_matched_by_what_is_known_of_them() {
+    fn subscriptions_match_on_client_attributes() {
         for matches in [
             "",
             "client_id=orders",
@@ -180,7 +185,7 @@ mod tests {
             "client_instance_id=[A-Za-z0-9_-]{22}",
             "client_id=nobody,client_id=orders",
         ] {
-            assert!(wants(matches), "{matches}");
+            assert!(is_match(matches), "{matches}");
         }
         for matches in [
             "client_id=order",
@@ -189,15 +194,17 @@ mod tests {
             "client_source_port=471",
             "client_id=orders,client_id=nobody",
         ] {
-            assert!(!wants(matches), "{matches}");
+            assert!(!is_match(matches), "{matches}");
         }
         let unknown = Client { client_id: "", software: None, ..client() };
-        let about = |matches| Subscription::of(&configs(&[("match", matches)])).unwrap().is_about(&unknown, Uuid::ZERO);
-        assert!(about("client_software_name=unknown") && !about("client_id=.*"));
+        let is_match = |matches| {
+            Subscription::parse(&configs(&[("match", matches)])).unwrap().matches_client(&unknown, Uuid::ZERO)
+        };
+        assert!(is_match("client_software_name=unknown") && !is_match("client_id=.*"));
     }
 
     #[test]
-    fn what_is_no_match_is_refused() {
+    fn invalid_match_pattern_is_rejected() {
         let long = format!("client_id={}", "(a{100}){100}");
         for matches in [
             "client_id",
@@ -210,27 +217,31 @@ mod tests {
             "CLIENT_ID=a",
             &long,
         ] {
-            let refused = Subscription::of(&configs(&[("match", matches)])).unwrap_err();
+            let rejection = Subscription::parse(&configs(&[("match", matches)])).unwrap_err();
             let expected =
                 ApiError::new(ErrorCode::INVALID_CONFIG, format!("Illegal client matching pattern: {matches}"));
-            assert_eq!(refused, expected);
+            assert_eq!(rejection, expected);
         }
     }
 
     #[test]
-    fn subscriptions_add_up() {
-        let of = |pairs: &[(&str, &str)]| Subscription::of(&configs(pairs)).unwrap();
+    fn matching_subscriptions_are_merged() {
+        let parse = |pairs: &[(&str, &str)]| Subscription::parse(&configs(pairs)).unwrap();
         let id = Uuid([7; 16]);
-        let nothing = Wanted::of(&[], &client(), id);
+        let nothing = EffectiveSubscription::for_client(&[], &client(), id);
         assert_eq!((nothing.metrics.len(), nothing.interval_ms), (0, DEFAULT_INTERVAL_MS));
-        let slow = Wanted::of(&[of(&[("metrics", "a"), ("interval.ms", "3600000")])], &client(), id);
+        let slow =
+            EffectiveSubscription::for_client(&[parse(&[("metrics", "a"), ("interval.ms", "3600000")])], &client(), id);
         assert_eq!(slow.interval_ms, DEFAULT_INTERVAL_MS, "as Kafka has it");
-        let two =
-            [of(&[("metrics", "b,a"), ("interval.ms", "5000")]), of(&[("metrics", "c,a"), ("interval.ms", "100")])];
-        let both = Wanted::of(&two, &client(), id);
+        let two = [
+            parse(&[("metrics", "b,a"), ("interval.ms", "5000")]),
+            parse(&[("metrics", "c,a"), ("interval.ms", "100")]),
+        ];
+        let both = EffectiveSubscription::for_client(&two, &client(), id);
         assert_eq!(both.metrics.iter().map(String::as_str).collect::<Vec<_>>(), ["a", "b", "c"]);
         assert_eq!(both.interval_ms, 100);
-        let all = Wanted::of(&[of(&[("metrics", "a")]), of(&[("metrics", "*")])], &client(), id);
+        let all =
+            EffectiveSubscription::for_client(&[parse(&[("metrics", "a")]), parse(&[("metrics", "*")])], &client(), id);
         assert_eq!(all.metrics, BTreeSet::from(["*".to_owned()]));
 
         let mut other = id;
@@ -239,7 +250,8 @@ mod tests {
         assert_eq!(ids.len(), 5);
         assert_eq!(
             both.id(id),
-            Wanted::of(&[of(&[("metrics", "a,b,c"), ("interval.ms", "100")])], &client(), id).id(id)
+            EffectiveSubscription::for_client(&[parse(&[("metrics", "a,b,c"), ("interval.ms", "100")])], &client(), id)
+                .id(id)
         );
     }
 }

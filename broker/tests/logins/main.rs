@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
 mod certificates;
-mod cluster;
-mod decoys;
+mod fixture;
 mod http;
+mod inter_broker;
+mod jwks_rotation;
 mod mechanisms;
-mod renewal;
-mod rig;
-mod strangers;
-mod token_keys;
+mod reauthentication;
+mod unauthenticated;
+mod user_enumeration;

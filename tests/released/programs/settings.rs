@@ -16,7 +16,7 @@ pub(super) fn lines() -> Vec<String> {
         lines.push(setting("broker", &row) + &variable.unwrap_or_default());
     }
     lines.extend(rows(of_topics).map(|row| setting("topic", &row)));
-    for (name, values) in reference::harmless_names() {
+    for (name, values) in reference::ignored_names() {
         let written = |value: &&str| if value.is_empty() { "''".to_owned() } else { value.replace(',', "+") };
         let values: Vec<String> = values.iter().map(written).collect();
         let one_of = if values.is_empty() { String::new() } else { format!(" one-of={}", values.join(",")) };

@@ -125,8 +125,8 @@ fn check_handlers(root: &Path, broken: &mut Vec<String>) -> Result<(), String> {
     let handlers = root.join("broker/src/handlers");
     let Ok(found) = fs::read_dir(&handlers) else { return Ok(()) };
     let mut table = String::new();
-    // Requests that wrap another request are unwrapped in `inside.rs` before dispatch.
-    for file in ["broker/src/dispatch.rs", "broker/src/dispatch/inside.rs"] {
+    // Requests that wrap another request are unwrapped in `internal.rs` before dispatch.
+    for file in ["broker/src/dispatch.rs", "broker/src/dispatch/internal.rs"] {
         table += &fs::read_to_string(root.join(file)).map_err(|e| format!("{file}: {e}"))?;
     }
     for file in found.flatten() {

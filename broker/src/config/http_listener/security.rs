@@ -6,83 +6,93 @@ use std::sync::Arc;
 use security::{Mechanism, PrincipalRules, Secret, TlsSettings};
 use state::cluster::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 
-use super::{HttpAddress, HttpListener, HttpLogin, SCHEMAS};
+use super::{HttpAddress, HttpAuthnLevel, HttpListener, REGISTRY_SERVICE};
 use crate::config::broker_config::BrokerConfig;
-use crate::config::certificates::MadeCertificates;
+use crate::config::generated_certificates::GeneratedCertificates;
 use crate::config::listener_security::{ListenerSecurity, SaslSettings};
 use crate::config::listeners::Listener;
-use crate::config::one_listener::OneListener;
+use crate::config::per_listener::ListenerSettings;
 use crate::config::registry_keys::{self, CorsConfig};
-use crate::config::secured::{Secured, TRUST, has_store};
+use crate::config::security_resolver::{SecurityResolver, TRUSTSTORE_KEYS, has_keystore};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// An HTTP listener whose security settings are not yet resolved.
-pub(in crate::config) struct HttpWish {
+pub(in crate::config) struct UnresolvedHttpListener {
     pub(in crate::config) listener: HttpListener,
     pub(in crate::config) address: HttpAddress,
     /// The authentication level, if configured explicitly.
-    pub(in crate::config) login: Option<HttpLogin>,
+    pub(in crate::config) authn_level: Option<HttpAuthnLevel>,
 }
 
-impl HttpWish {
-    /// Resolves the security settings. `made` provides generated certificates if there is no key store, and `kafka`
+impl UnresolvedHttpListener {
+    /// Resolves the security settings. `generated` provides generated certificates if there is no key store, and `kafka`
     /// lists the Kafka client listeners.
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn secure(
+    pub(in crate::config) fn resolve_security(
         self,
-        secured: &Secured<'_>,
-        made: MadeCertificates,
+        defaults: &SecurityResolver<'_>,
+        generated: GeneratedCertificates,
         kafka: &[Listener],
     ) -> Result<HttpListener, String> {
-        let HttpWish { mut listener, address, login } = self;
-        let mut known_by_certificate: Vec<&Listener> =
-            kafka.iter().filter(|one| secured.asks_certificates(one)).collect();
-        let asks = |one: &Listener| one.security.sasl.is_some() || known_by_certificate.contains(&one);
-        let usual = if kafka.iter().any(asks) { HttpLogin::Pages } else { HttpLogin::Nothing };
-        listener.login = login.unwrap_or(usual);
+        let UnresolvedHttpListener { mut listener, address, authn_level } = self;
+        let mut mtls_listeners: Vec<&Listener> =
+            kafka.iter().filter(|candidate| defaults.uses_client_certificates(candidate)).collect();
+        let authenticates =
+            |candidate: &Listener| candidate.security.sasl.is_some() || mtls_listeners.contains(&candidate);
+        let default_level =
+            if kafka.iter().any(authenticates) { HttpAuthnLevel::Pages } else { HttpAuthnLevel::Disabled };
+        listener.authn_level = authn_level.unwrap_or(default_level);
         let mut security = ListenerSecurity::default();
-        if listener.login != HttpLogin::Nothing {
+        if listener.authn_level != HttpAuthnLevel::Disabled {
             security.sasl = Some(SaslSettings::for_http(kafka.iter()));
         }
-        if listener.service == SCHEMAS {
-            listener.cors = CorsConfig::read(secured.layers);
-            listener.hosts.extend(registry_keys::list(secured.layers, "ottla.registry.hosts"));
+        if listener.service == REGISTRY_SERVICE {
+            listener.cors = CorsConfig::read(defaults.layers);
+            listener.hosts.extend(registry_keys::list(defaults.layers, "ottla.registry.hosts"));
         }
         if address.has_tls {
             // A loopback-only listener's CA must not authenticate remote clients.
-            let is_reachable = |one: &&Listener| !one.is_loopback_only();
-            let has_reachable = known_by_certificate.iter().any(is_reachable);
-            known_by_certificate.retain(|one| !has_reachable || is_reachable(one));
-            let own = OneListener::new(secured.layers, &listener.listener.name);
-            let with_tls = kafka.iter().filter(|one| one.security.tls.is_some());
-            let others = known_by_certificate.iter().copied().chain(with_tls);
-            let lender = others.map(|one| OneListener::new(secured.layers, &one.name)).find(has_store);
-            let store = lender.as_ref().filter(|_| !has_store(&own)).unwrap_or(&own);
-            let with_made = Secured { layers: secured.layers, certificates: Some(&made) };
+            let is_reachable = |candidate: &&Listener| !candidate.is_loopback_only();
+            let has_reachable = mtls_listeners.iter().any(is_reachable);
+            mtls_listeners.retain(|candidate| !has_reachable || is_reachable(candidate));
+            let own = ListenerSettings::new(defaults.layers, &listener.listener.name);
+            let with_tls = kafka.iter().filter(|candidate| candidate.security.tls.is_some());
+            let others = mtls_listeners.iter().copied().chain(with_tls);
+            let keystore_source =
+                others.map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name)).find(has_keystore);
+            let store = keystore_source.as_ref().filter(|_| !has_keystore(&own)).unwrap_or(&own);
+            let with_generated = SecurityResolver { layers: defaults.layers, certificates: Some(&generated) };
             // Use the Kafka listener's trust store so that clients get the same principal there, wherever the server
             // certificate comes from.
-            let judges = || known_by_certificate.iter().map(|one| OneListener::new(secured.layers, &one.name));
-            let judge = judges().find(|one| trust(one) == trust(store)).or_else(|| judges().next());
-            let judge =
-                judge.as_ref().filter(|_| TRUST.iter().all(|key| own.own(None, key).is_none())).unwrap_or(store);
-            let has_own_trust = TRUST.iter().chain(&[CLIENT_AUTH]).any(|key| own.own(None, key).is_some());
+            let trust_sources =
+                || mtls_listeners.iter().map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name));
+            let trust_source = trust_sources()
+                .find(|candidate| truststore_settings(candidate) == truststore_settings(store))
+                .or_else(|| trust_sources().next());
+            let trust_source = trust_source
+                .as_ref()
+                .filter(|_| TRUSTSTORE_KEYS.iter().all(|key| own.get_prefixed(None, key).is_none()))
+                .unwrap_or(store);
+            let has_own_trust =
+                TRUSTSTORE_KEYS.iter().chain(&[CLIENT_AUTH]).any(|key| own.get_prefixed(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
-            let tls = TlsSettings::for_server(&|key| match own.own(None, key) {
+            let tls = TlsSettings::for_server(&|key| match own.get_prefixed(None, key) {
                 // Client certificates are optional: probes have none, and browsers may have one.
-                None if key == CLIENT_AUTH => (!known_by_certificate.is_empty()).then(|| "requested".to_owned()),
-                None if key.starts_with("ssl.truststore.") => with_made.of_tls(judge, key),
-                None => with_made.of_tls(store, key),
-                said => said,
+                None if key == CLIENT_AUTH => (!mtls_listeners.is_empty()).then(|| "requested".to_owned()),
+                None if key.starts_with("ssl.truststore.") => with_generated.tls_setting(trust_source, key),
+                None => with_generated.tls_setting(store, key),
+                configured => configured,
             });
             security.tls = Some(tls.map_err(|problem| format!("listener {}: {problem}", listener.listener.name))?);
-            let rules =
-                own.own(None, "ssl.principal.mapping.rules").or_else(|| judge.get("ssl.principal.mapping.rules"));
+            let rules = own
+                .get_prefixed(None, "ssl.principal.mapping.rules")
+                .or_else(|| trust_source.get("ssl.principal.mapping.rules"));
             security.principal_rules =
                 rules.map(|rules| PrincipalRules::parse(&rules)).transpose()?.unwrap_or_default();
-            listener.certificates = (!has_store(store)).then_some(made);
+            listener.certificates = (!has_keystore(store)).then_some(generated);
         }
         security.protocol = match (security.tls.is_some(), security.sasl.is_some()) {
             (false, false) => Plaintext,
@@ -119,23 +129,23 @@ impl BrokerConfig {
     }
 
     /// Returns the certificates to generate before any listener opens.
-    pub(crate) fn made_certificates(&self) -> Option<&MadeCertificates> {
+    pub(crate) fn generated_certificates(&self) -> Option<&GeneratedCertificates> {
         // Prefer the HTTP listeners' certificates, which cover all host names.
         self.http_listeners().find_map(|http| http.certificates.as_ref()).or(self.certificates.as_ref())
     }
 }
 
-impl Secured<'_> {
+impl SecurityResolver<'_> {
     /// Whether the listener authenticates clients by certificate.
-    fn asks_certificates(&self, listener: &Listener) -> bool {
-        let asked = OneListener::new(self.layers, &listener.name).get(CLIENT_AUTH);
-        listener.security.protocol == Ssl && asked.is_some_and(|asked| asked != "none")
+    fn uses_client_certificates(&self, listener: &Listener) -> bool {
+        let client_auth = ListenerSettings::new(self.layers, &listener.name).get(CLIENT_AUTH);
+        listener.security.protocol == Ssl && client_auth.is_some_and(|client_auth| client_auth != "none")
     }
 }
 
 /// Returns the listener's trust store settings.
-fn trust(listener: &OneListener<'_>) -> [Option<String>; 2] {
-    TRUST.map(|key| listener.get(key))
+fn truststore_settings(listener: &ListenerSettings<'_>) -> [Option<String>; 2] {
+    TRUSTSTORE_KEYS.map(|key| listener.get(key))
 }
 
 impl SaslSettings {
@@ -167,11 +177,11 @@ mod tests {
         let stores = ["ssl.keystore.location=/own.pem", "ssl.truststore.location=/ca.pem"];
         let set = stores.iter().chain(settings).map(|text| (*text).to_owned()).collect();
         let (source, warnings) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        (BrokerConfig::build(Layers::fixed(&source)).unwrap(), warnings)
+        (BrokerConfig::build(Layers::static_config(&source)).unwrap(), warnings)
     }
 
     #[test]
-    fn cleartext_passwords_beside_tls_are_reported_with_the_remedy() {
+    fn cleartext_http_passwords_with_tls_clients_warn_with_a_remedy() {
         let warnings = |settings: &[&str]| {
             let (_, mut warnings) = load(&[settings, &["ottla.users=a:b"]].concat());
             warnings.retain(|warning| warning.contains("clear text"));

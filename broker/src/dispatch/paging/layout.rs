@@ -9,12 +9,12 @@ const ITEM_BYTES: usize = 512;
 /// A listed number, which is usually a partition that gets a result.
 const NUMBER_BYTES: usize = 256;
 /// How often a string is copied. Invalid UTF-8 triples when it is decoded.
-const TEXT_COPIES: usize = 6;
+const STRING_COPIES: usize = 6;
 /// Each item may repeat the strings of the structs around it, such as a group id in the key of each offset.
 const INHERITED_COPIES: usize = 2;
 
 /// The declarations of an API.
-pub(in crate::dispatch) struct Schema {
+pub(in crate::dispatch) struct ApiSchema {
     pub(in crate::dispatch) request: &'static StructInfo,
     pub(in crate::dispatch) response: &'static StructInfo,
     pub(in crate::dispatch) flexible_from: Option<i16>,
@@ -46,7 +46,7 @@ pub(super) enum Shape {
 
 impl Shape {
     /// `paged` names the lists that may be cut. Such a list counts only if every list around it is one too.
-    fn of(kind: &Kind, version: i16, paged: &[&str]) -> Shape {
+    fn from_kind(kind: &Kind, version: i16, paged: &[&str]) -> Shape {
         match kind {
             Kind::Primitive("bool" | "int8") => Shape::Fixed(1),
             Kind::Primitive("int16" | "uint16") => Shape::Fixed(2),
@@ -57,12 +57,12 @@ impl Shape {
             Kind::Primitive("records") => Shape::Records,
             Kind::Primitive(_) => Shape::Bytes,
             Kind::Array(item) => {
-                Shape::List { item: Box::new(Shape::of(item, version, paged)), is_paged: !paged.is_empty() }
+                Shape::List { item: Box::new(Shape::from_kind(item, version, paged)), is_paged: !paged.is_empty() }
             }
             Kind::Struct(info) => {
                 let fields = (info.fields)().into_iter().filter(|field| field.meta.is_plain_in(version)).map(|field| {
                     let paged = if paged.contains(&field.name) { paged } else { &[] };
-                    match Shape::of(&field.kind, version, paged) {
+                    match Shape::from_kind(&field.kind, version, paged) {
                         Shape::Fixed(2) if field.name == "error_code" => Shape::ErrorCode,
                         Shape::Struct { fields, .. } => Shape::Struct {
                             fields,
@@ -84,7 +84,7 @@ impl Shape {
 
 /// The costs that the response adds to a request.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::dispatch) struct Prices {
+pub(in crate::dispatch) struct ResponsePrices {
     /// Once per request.
     pub(in crate::dispatch) request_bytes: usize,
     /// For each item of the innermost paged list.
@@ -124,17 +124,17 @@ pub(in crate::dispatch) enum MeasureError {
 }
 
 impl Layout {
-    pub(in crate::dispatch) fn request(schema: &Schema, version: i16, paged: &[&str]) -> Layout {
-        Layout::of(schema.request, schema, version, paged)
+    pub(in crate::dispatch) fn request(schema: &ApiSchema, version: i16, paged: &[&str]) -> Layout {
+        Layout::new(schema.request, schema, version, paged)
     }
 
-    pub(in crate::dispatch) fn response(schema: &Schema, version: i16, paged: &[&str]) -> Layout {
-        Layout::of(schema.response, schema, version, paged)
+    pub(in crate::dispatch) fn response(schema: &ApiSchema, version: i16, paged: &[&str]) -> Layout {
+        Layout::new(schema.response, schema, version, paged)
     }
 
-    fn of(info: &'static StructInfo, schema: &Schema, version: i16, paged: &[&str]) -> Layout {
+    fn new(info: &'static StructInfo, schema: &ApiSchema, version: i16, paged: &[&str]) -> Layout {
         let is_flexible = schema.flexible_from.is_some_and(|first| version >= first);
-        Layout { root: Shape::of(&Kind::Struct(info), version, paged), is_flexible }
+        Layout { root: Shape::from_kind(&Kind::Struct(info), version, paged), is_flexible }
     }
 
     /// The cost of a request.
@@ -144,7 +144,7 @@ impl Layout {
     pub(in crate::dispatch) fn measure(
         &self,
         body: &[u8],
-        prices: Prices,
+        prices: ResponsePrices,
         limit_bytes: usize,
     ) -> Result<Cost, MeasureError> {
         let mut walker = Walker { limit_bytes, ..Walker::new(self, body, 0, prices) };
@@ -168,7 +168,7 @@ impl Layout {
 }
 
 /// A struct, divided at its paged list.
-pub(super) struct Divided<'a> {
+pub(super) struct SplitStruct<'a> {
     /// The fields before the list.
     pub(super) head: Range<usize>,
     pub(super) item: &'a Shape,
@@ -192,21 +192,21 @@ pub(super) struct Walker<'a> {
     pub(super) position: usize,
     pub(super) cost: Cost,
     is_flexible: bool,
-    prices: Prices,
+    prices: ResponsePrices,
     limit_bytes: usize,
     items: usize,
 }
 
-type Walked<T> = Result<T, MeasureError>;
+type WalkResult<T> = Result<T, MeasureError>;
 
 impl<'a> Walker<'a> {
-    pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, prices: Prices) -> Walker<'a> {
+    pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, prices: ResponsePrices) -> Walker<'a> {
         let (cost, is_flexible) = (Cost::default(), layout.is_flexible);
         Walker { bytes, position, cost, is_flexible, prices, limit_bytes: usize::MAX, items: 0 }
     }
 
     /// Consumes one list item.
-    pub(super) fn item(&mut self, shape: &Shape, is_paged: bool, mut inherited_bytes: usize) -> Walked<()> {
+    pub(super) fn item(&mut self, shape: &Shape, is_paged: bool, mut inherited_bytes: usize) -> WalkResult<()> {
         self.items += 1;
         let own_bytes = if matches!(shape, Shape::Fixed(_)) { NUMBER_BYTES } else { ITEM_BYTES };
         self.charge(own_bytes + INHERITED_COPIES * inherited_bytes);
@@ -219,20 +219,24 @@ impl<'a> Walker<'a> {
 
     /// Consumes a struct and returns the location of its paged list. If there are several, uses the first non-empty
     /// one.
-    pub(super) fn divide<'s>(&mut self, shape: &'s Shape, mut inherited_bytes: usize) -> Walked<Option<Divided<'s>>> {
+    pub(super) fn split_struct<'s>(
+        &mut self,
+        shape: &'s Shape,
+        mut inherited_bytes: usize,
+    ) -> WalkResult<Option<SplitStruct<'s>>> {
         let Shape::Struct { fields, is_nullable: false } = shape else { return Ok(None) };
-        let (start, mut divided, mut has_error) = (self.position, None::<Divided<'s>>, false);
+        let (start, mut split, mut has_error) = (self.position, None::<SplitStruct<'s>>, false);
         for field in fields {
             let field_start = self.position;
             match field {
-                Shape::List { item, is_paged: true } if divided.as_ref().is_none_or(|first| first.count == 0) => {
+                Shape::List { item, is_paged: true } if split.as_ref().is_none_or(|first| first.count == 0) => {
                     let count = self.length(true)?.unwrap_or(0);
                     let mut list = Walker { cost: Cost::default(), items: 0, ..*self };
                     (0..count).try_for_each(|_| list.item(item, true, inherited_bytes))?;
                     let (head, items) = (start..field_start, self.position..list.position);
                     self.position = list.position;
                     let (tail, cost, has_other_items) = (0..0, Cost::default(), false);
-                    divided = Some(Divided {
+                    split = Some(SplitStruct {
                         head,
                         item,
                         count,
@@ -250,7 +254,7 @@ impl<'a> Walker<'a> {
         }
         self.tagged_fields()?;
         let (cost, has_other_items) = (self.cost, self.items > 0);
-        Ok(divided.map(|list| Divided {
+        Ok(split.map(|list| SplitStruct {
             tail: list.items.end..self.position,
             cost,
             has_other_items,
@@ -260,14 +264,14 @@ impl<'a> Walker<'a> {
     }
 
     /// Consumes a value. Adds a string's length to `inherited_bytes` for the lists that follow.
-    fn value(&mut self, shape: &Shape, inherited_bytes: &mut usize) -> Walked<()> {
+    fn value(&mut self, shape: &Shape, inherited_bytes: &mut usize) -> WalkResult<()> {
         match shape {
             Shape::Fixed(bytes) => self.skip(*bytes),
             Shape::ErrorCode => self.skip(2),
             Shape::Text => {
                 let length = self.length(false)?.unwrap_or(0);
                 *inherited_bytes += length;
-                self.charge(TEXT_COPIES * length);
+                self.charge(STRING_COPIES * length);
                 self.skip(length)?;
                 self.check_limit()
             }
@@ -296,7 +300,7 @@ impl<'a> Walker<'a> {
     }
 
     /// The decoder takes at most 8 bytes of memory for each byte of a tagged field.
-    fn tagged_fields(&mut self) -> Walked<()> {
+    fn tagged_fields(&mut self) -> WalkResult<()> {
         for _ in 0..if self.is_flexible { self.varint()? } else { 0 } {
             self.varint()?;
             let length = self.varint()?;
@@ -311,12 +315,12 @@ impl<'a> Walker<'a> {
         self.cost.request_bytes = self.cost.request_bytes.saturating_add(bytes * (1 + self.prices.extra_copies));
     }
 
-    fn check_limit(&self) -> Walked<()> {
+    fn check_limit(&self) -> WalkResult<()> {
         if self.cost.total_bytes() > self.limit_bytes { Err(MeasureError::TooExpensive) } else { Ok(()) }
     }
 
     /// The length of a string, or with `is_wide` that of bytes or a list. `None` is null.
-    fn length(&mut self, is_wide: bool) -> Walked<Option<usize>> {
+    fn length(&mut self, is_wide: bool) -> WalkResult<Option<usize>> {
         let length = match (self.is_flexible, is_wide) {
             (true, _) => self.varint()?.checked_sub(1),
             (false, true) => usize::try_from(i32::from_be_bytes(self.take()?)).ok(),
@@ -325,7 +329,7 @@ impl<'a> Walker<'a> {
         if length > Some(self.bytes.len() - self.position) { Err(MeasureError::Malformed) } else { Ok(length) }
     }
 
-    fn varint(&mut self) -> Walked<usize> {
+    fn varint(&mut self) -> WalkResult<usize> {
         let mut value = 0;
         for shift in [0, 7, 14, 21, 28] {
             let [byte] = self.take()?;
@@ -337,13 +341,13 @@ impl<'a> Walker<'a> {
         Err(MeasureError::Malformed)
     }
 
-    fn take<const N: usize>(&mut self) -> Walked<[u8; N]> {
+    fn take<const N: usize>(&mut self) -> WalkResult<[u8; N]> {
         let bytes = *self.bytes[self.position..].first_chunk().ok_or(MeasureError::Malformed)?;
         self.position += N;
         Ok(bytes)
     }
 
-    fn skip(&mut self, bytes: usize) -> Walked<()> {
+    fn skip(&mut self, bytes: usize) -> WalkResult<()> {
         if bytes > self.bytes.len() - self.position {
             return Err(MeasureError::Malformed);
         }

@@ -7,8 +7,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::layout::{Layout, Prices, Walker};
-use super::split::Position;
+use super::layout::{Layout, ResponsePrices, Walker};
+use super::split::PagePosition;
 use crate::memory::Memory;
 
 /// Items are collected up to this size before they are charged or spilled.
@@ -17,7 +17,7 @@ const LENGTH_BYTES: usize = 4;
 const CORRELATION_ID_BYTES: usize = 4;
 
 /// A struct whose list may get more items.
-struct Open {
+struct OpenStruct {
     /// The index of the chunk reserved for the struct's head and list length.
     chunk: usize,
     head: Vec<u8>,
@@ -27,7 +27,7 @@ struct Open {
 }
 
 /// Builds the merged response incrementally.
-pub(in crate::dispatch) struct Merger<'a> {
+pub(in crate::dispatch) struct ResponseMerger<'a> {
     layout: &'a Layout,
     memory: &'a Memory,
     /// The first chunk is reserved for the frame length and response header.
@@ -35,44 +35,50 @@ pub(in crate::dispatch) struct Merger<'a> {
     header: Vec<u8>,
     buffer: Vec<u8>,
     /// The open structs, outermost first.
-    open: Vec<Open>,
+    open: Vec<OpenStruct>,
 }
 
-impl<'a> Merger<'a> {
-    pub(in crate::dispatch) fn new(layout: &'a Layout, memory: &'a Memory) -> Merger<'a> {
-        Merger { layout, memory, chunks: vec![Bytes::new()], header: Vec::new(), buffer: Vec::new(), open: Vec::new() }
+impl<'a> ResponseMerger<'a> {
+    pub(in crate::dispatch) fn new(layout: &'a Layout, memory: &'a Memory) -> ResponseMerger<'a> {
+        ResponseMerger {
+            layout,
+            memory,
+            chunks: vec![Bytes::new()],
+            header: Vec::new(),
+            buffer: Vec::new(),
+            open: Vec::new(),
+        }
     }
 
     /// Adds the response frame of the next page.
     ///
     /// # Errors
     /// Fails if it fits neither in memory nor in a spill file.
-    pub(in crate::dispatch) fn add(&mut self, page: Position, frame: Vec<Bytes>) -> io::Result<()> {
+    pub(in crate::dispatch) fn add(&mut self, page: PagePosition, frame: Vec<Bytes>) -> io::Result<()> {
         let frame = <[Bytes; 1]>::try_from(frame).map_or_else(|chunks| chunks.concat().into(), |[whole]| whole);
         let mut position = LENGTH_BYTES + CORRELATION_ID_BYTES + usize::from(self.layout.is_flexible);
         self.header = frame[LENGTH_BYTES..position].to_vec();
-        self.close_to(page.continued)?;
+        self.close_to(page.shared_depth)?;
         let mut shape = &self.layout.root;
         for level in 0..page.depth {
-            let divided = Walker::new(self.layout, &frame, position, Prices::default()).divide(shape, 0);
-            let divided =
-                divided.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to merge"))?;
+            let split = Walker::new(self.layout, &frame, position, ResponsePrices::default()).split_struct(shape, 0);
+            let split = split.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to merge"))?;
             if level == self.open.len() {
                 self.open_struct()?;
             }
             let open = &mut self.open[level];
             if !open.has_error {
-                (open.head, open.tail) = (frame[divided.head].to_vec(), frame[divided.tail].to_vec());
-                open.has_error = divided.has_error;
+                (open.head, open.tail) = (frame[split.head].to_vec(), frame[split.tail].to_vec());
+                open.has_error = split.has_error;
             }
-            if level + 1 < page.depth && divided.count == 1 {
-                (shape, position) = (divided.item, divided.items.start);
+            if level + 1 < page.depth && split.count == 1 {
+                (shape, position) = (split.item, split.items.start);
                 continue;
             }
-            if divided.count > 0 {
+            if split.count > 0 {
                 self.close_to(level + 1)?;
-                self.open[level].count += divided.count;
-                self.write(&frame[divided.items])?;
+                self.open[level].count += split.count;
+                self.write(&frame[split.items])?;
             }
             break;
         }
@@ -82,7 +88,7 @@ impl<'a> Merger<'a> {
     /// Returns the whole frame.
     ///
     /// # Errors
-    /// As [`Merger::add`], and when it is larger than the protocol allows.
+    /// As [`ResponseMerger::add`], and when it is larger than the protocol allows.
     pub(in crate::dispatch) fn finish(mut self) -> io::Result<Vec<Bytes>> {
         self.close_to(0)?;
         self.flush()?;
@@ -97,7 +103,7 @@ impl<'a> Merger<'a> {
         if let Some(parent) = self.open.last_mut() {
             parent.count += 1;
         }
-        self.open.push(Open {
+        self.open.push(OpenStruct {
             chunk: self.chunks.len(),
             head: Vec::new(),
             tail: Vec::new(),
@@ -110,11 +116,11 @@ impl<'a> Merger<'a> {
 
     /// Closes all but the outermost `depth` structs.
     fn close_to(&mut self, depth: usize) -> io::Result<()> {
-        for Open { chunk, mut head, tail, count, .. } in
+        for OpenStruct { chunk, mut head, tail, count, .. } in
             self.open.split_off(depth.min(self.open.len())).into_iter().rev()
         {
             self.layout.put_count(&mut head, count);
-            self.chunks[chunk] = self.memory.hold_buffer(head)?;
+            self.chunks[chunk] = self.memory.charge_or_spill_buffer(head)?;
             self.write(&tail)?;
         }
         Ok(())
@@ -127,7 +133,7 @@ impl<'a> Merger<'a> {
 
     fn flush(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
-            self.chunks.push(self.memory.hold_buffer(std::mem::take(&mut self.buffer))?);
+            self.chunks.push(self.memory.charge_or_spill_buffer(std::mem::take(&mut self.buffer))?);
         }
         Ok(())
     }

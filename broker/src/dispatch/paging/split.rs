@@ -7,25 +7,25 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::layout::{Cost, Divided, Layout, Prices, Shape, Walker};
+use super::layout::{Cost, Layout, ResponsePrices, Shape, SplitStruct, Walker};
 
 /// A page's position in the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::dispatch) struct Position {
+pub(in crate::dispatch) struct PagePosition {
     /// The nesting depth of the page's items; 1 for the outermost list.
     pub(super) depth: usize,
     /// The number of enclosing lists shared with the previous page.
-    pub(super) continued: usize,
+    pub(super) shared_depth: usize,
 }
 
 /// A sub-request, held as ranges of the original request.
 pub(in crate::dispatch) struct Page<'a> {
-    pub(in crate::dispatch) position: Position,
+    pub(in crate::dispatch) position: PagePosition,
     pub(in crate::dispatch) cost: Cost,
     layout: &'a Layout,
     request: &'a [u8],
     /// The head and tail of each struct around the items, the outermost first.
-    around: Vec<(Range<usize>, Range<usize>)>,
+    enclosing: Vec<(Range<usize>, Range<usize>)>,
     count: usize,
     items: Range<usize>,
 }
@@ -34,12 +34,12 @@ impl Page<'_> {
     /// The encoded request.
     pub(in crate::dispatch) fn body(&self) -> Bytes {
         let mut body = Vec::with_capacity(self.items.len() + 64);
-        for (depth, (head, _)) in (1..).zip(&self.around) {
+        for (depth, (head, _)) in (1..).zip(&self.enclosing) {
             body.extend_from_slice(&self.request[head.clone()]);
-            self.layout.put_count(&mut body, if depth == self.around.len() { self.count } else { 1 });
+            self.layout.put_count(&mut body, if depth == self.enclosing.len() { self.count } else { 1 });
         }
         body.extend_from_slice(&self.request[self.items.clone()]);
-        self.around.iter().rev().for_each(|(_, tail)| body.extend_from_slice(&self.request[tail.clone()]));
+        self.enclosing.iter().rev().for_each(|(_, tail)| body.extend_from_slice(&self.request[tail.clone()]));
         body.into()
     }
 }
@@ -48,11 +48,11 @@ impl Page<'_> {
 pub(in crate::dispatch) struct Pages<'a> {
     layout: &'a Layout,
     request: &'a [u8],
-    prices: Prices,
+    prices: ResponsePrices,
     page_bytes: usize,
     /// The enclosing structs. Their `count` and `items` describe the remainder of each list.
-    entered: Vec<Divided<'a>>,
-    continued: usize,
+    enclosing: Vec<SplitStruct<'a>>,
+    shared_depth: usize,
 }
 
 impl<'a> Pages<'a> {
@@ -60,24 +60,24 @@ impl<'a> Pages<'a> {
     pub(in crate::dispatch) fn new(
         layout: &'a Layout,
         request: &'a [u8],
-        prices: Prices,
+        prices: ResponsePrices,
         page_bytes: usize,
     ) -> Option<Pages<'a>> {
-        let mut pages = Pages { layout, request, prices, page_bytes, entered: Vec::new(), continued: 0 };
-        let root = pages.divide(&layout.root, 0, 0)?;
-        pages.entered.push(root);
+        let mut pages = Pages { layout, request, prices, page_bytes, enclosing: Vec::new(), shared_depth: 0 };
+        let root = pages.split_struct(&layout.root, 0, 0)?;
+        pages.enclosing.push(root);
         Some(pages)
     }
 
-    fn divide(&self, shape: &'a Shape, position: usize, inherited_bytes: usize) -> Option<Divided<'a>> {
-        let divided = Walker::new(self.layout, self.request, position, self.prices).divide(shape, inherited_bytes);
+    fn split_struct(&self, shape: &'a Shape, position: usize, inherited_bytes: usize) -> Option<SplitStruct<'a>> {
+        let split = Walker::new(self.layout, self.request, position, self.prices).split_struct(shape, inherited_bytes);
         // The items of another list would be handled again with every page.
-        divided.ok().flatten().filter(|divided| divided.count > 0 && !divided.has_other_items)
+        split.ok().flatten().filter(|split| split.count > 0 && !split.has_other_items)
     }
 
     /// Takes as many items of the innermost list as fit, and at least one.
     fn take_items(&mut self, mut cost: Cost) -> Option<(usize, Range<usize>, Cost)> {
-        let list = self.entered.last_mut()?;
+        let list = self.enclosing.last_mut()?;
         let (start, mut count) = (list.items.start, 0);
         while list.count > 0 {
             let mut walker = Walker::new(self.layout, self.request, list.items.start, self.prices);
@@ -97,25 +97,25 @@ impl<'a> Iterator for Pages<'a> {
 
     fn next(&mut self) -> Option<Page<'a>> {
         loop {
-            let list = self.entered.last()?;
+            let list = self.enclosing.last()?;
             if list.count == 0 {
-                self.entered.pop();
-                self.continued = self.continued.min(self.entered.len());
+                self.enclosing.pop();
+                self.shared_depth = self.shared_depth.min(self.enclosing.len());
                 continue;
             }
             let (item, inherited_bytes) = (list.item, list.inherited_bytes);
-            let around_cost = self.entered.iter().fold(Cost::default(), |sum, list| sum.plus(list.cost));
-            let (count, items, cost) = self.take_items(around_cost)?;
+            let enclosing_cost = self.enclosing.iter().fold(Cost::default(), |sum, list| sum.plus(list.cost));
+            let (count, items, cost) = self.take_items(enclosing_cost)?;
             if cost.total_bytes() > self.page_bytes
-                && let Some(inner) = self.divide(item, items.start, inherited_bytes)
+                && let Some(inner) = self.split_struct(item, items.start, inherited_bytes)
             {
-                self.entered.push(inner);
+                self.enclosing.push(inner);
                 continue;
             }
-            let position = Position { depth: self.entered.len(), continued: self.continued };
-            self.continued = self.entered.len();
-            let around = self.entered.iter().map(|list| (list.head.clone(), list.tail.clone())).collect();
-            return Some(Page { position, cost, layout: self.layout, request: self.request, around, count, items });
+            let position = PagePosition { depth: self.enclosing.len(), shared_depth: self.shared_depth };
+            self.shared_depth = self.enclosing.len();
+            let enclosing = self.enclosing.iter().map(|list| (list.head.clone(), list.tail.clone())).collect();
+            return Some(Page { position, cost, layout: self.layout, request: self.request, enclosing, count, items });
         }
     }
 }

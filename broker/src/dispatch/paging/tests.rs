@@ -10,7 +10,7 @@ use super::*;
 use crate::dispatch::{ROUTES, Route};
 use crate::memory::Memory;
 
-fn route_of(key: i16) -> &'static Route {
+fn route_for_key(key: i16) -> &'static Route {
     ROUTES.iter().find(|route| route.key == key).unwrap()
 }
 
@@ -48,17 +48,17 @@ fn the_walker_agrees_with_the_decoder_on_every_version_of_every_request() {
             let mut decoder = Decoder::new(body.clone().into());
             let decoded = (api.recode_request)(&mut decoder, version).map(|_| decoder.remaining());
             assert_eq!(decoded, Ok(0), "{} v{version}", route.name);
-            assert!(layout.measure(&body, Prices::default(), usize::MAX).is_ok(), "{} v{version}", route.name);
+            assert!(layout.measure(&body, ResponsePrices::default(), usize::MAX).is_ok(), "{} v{version}", route.name);
 
             for end in 0..body.len() {
-                let measured = layout.measure(&body[..end], Prices::default(), usize::MAX);
+                let measured = layout.measure(&body[..end], ResponsePrices::default(), usize::MAX);
                 assert_eq!(measured, Err(MeasureError::Malformed), "{} v{version}", route.name);
             }
             for _ in 0..50.min(body.len()) {
-                let mut damaged = body.clone();
-                damaged[random.usize(..body.len())] = random.u8(..);
-                let is_measured = layout.measure(&damaged, Prices::default(), usize::MAX).is_ok();
-                let is_decoded = (api.recode_request)(&mut Decoder::new(damaged.into()), version).is_ok();
+                let mut corrupt = body.clone();
+                corrupt[random.usize(..body.len())] = random.u8(..);
+                let is_measured = layout.measure(&corrupt, ResponsePrices::default(), usize::MAX).is_ok();
+                let is_decoded = (api.recode_request)(&mut Decoder::new(corrupt.into()), version).is_ok();
                 assert!(is_measured || !is_decoded, "{} v{version}", route.name);
             }
         }
@@ -110,14 +110,14 @@ fn handle(request: OffsetFetchRequest) -> OffsetFetchResponse {
 /// The joined response, and the number of pages.
 fn handle_in_pages(request: &OffsetFetchRequest, page_bytes: usize) -> (OffsetFetchResponse, usize) {
     const VERSION: i16 = 9;
-    let (route, dir) = (route_of(OffsetFetchRequest::KEY), tempfile::tempdir().unwrap());
+    let (route, dir) = (route_for_key(OffsetFetchRequest::KEY), tempfile::tempdir().unwrap());
     let memory = Memory::for_tests(8 << 10, dir.path());
     let mut encoder = Encoder::new();
     request.encode(&mut encoder, VERSION);
     let body = encoder.into_bytes();
     let layout = Layout::response(&route.schema, VERSION, route.profile.response_lists);
-    let (mut merger, mut count) = (Merger::new(&layout, &memory), 0);
-    for page in Pages::new(route.request_layout(VERSION), &body, Prices::default(), page_bytes).unwrap() {
+    let (mut merger, mut count) = (ResponseMerger::new(&layout, &memory), 0);
+    for page in Pages::new(route.request_layout(VERSION), &body, ResponsePrices::default(), page_bytes).unwrap() {
         let part = OffsetFetchRequest::decode(&mut Decoder::new(page.body()), VERSION).unwrap();
         assert!(part.require_stable, "every page has the fields after the list");
         merger.add(page.position, encode_response(route.key, VERSION, 5, &handle(part))).unwrap();
@@ -143,42 +143,42 @@ fn group(name: &str, partition_counts: &[i32]) -> OffsetFetchRequestGroup {
 }
 
 #[test]
-fn the_joined_response_equals_the_response_to_the_whole_request() {
+fn merged_response_equals_the_unpaged_response() {
     let mut random = fastrand::Rng::with_seed(2);
-    let mut most_pages = 0;
+    let mut max_pages = 0;
     for _ in 0..100 {
         let groups = (0..random.usize(1..5)).map(|index| {
             let counts: Vec<i32> = (0..random.usize(..4)).map(|_| random.choice([0, 1, 5, 200]).unwrap()).collect();
             group(&format!("group-{index}"), &counts)
         });
         let request = OffsetFetchRequest { groups: groups.collect(), require_stable: true, ..Default::default() };
-        let (joined, pages) = handle_in_pages(&request, random.choice([1, 2_000, 20_000, 1 << 20]).unwrap());
-        assert_eq!(joined, handle(request));
-        most_pages = most_pages.max(pages);
+        let (merged, pages) = handle_in_pages(&request, random.choice([1, 2_000, 20_000, 1 << 20]).unwrap());
+        assert_eq!(merged, handle(request));
+        max_pages = max_pages.max(pages);
     }
-    assert!(most_pages > 200);
+    assert!(max_pages > 200);
 }
 
 #[test]
 fn an_error_on_one_page_marks_the_whole_group() {
     let groups = vec![group("bad", &[50]), group("good", &[50])];
-    let (joined, _) =
+    let (merged, _) =
         handle_in_pages(&OffsetFetchRequest { groups, require_stable: true, ..Default::default() }, 2_000);
-    let errors: Vec<_> = joined.groups.iter().map(|group| group.error_code).collect();
+    let errors: Vec<_> = merged.groups.iter().map(|group| group.error_code).collect();
     assert_eq!(errors, [ErrorCode::NOT_COORDINATOR, ErrorCode::NONE]);
 }
 
 #[test]
 fn a_request_with_two_lists_that_have_items_is_not_paged() {
     use protocol::messages::alter_user_scram_credentials::*;
-    let layout = route_of(AlterUserScramCredentialsRequest::KEY).request_layout(0);
+    let layout = route_for_key(AlterUserScramCredentialsRequest::KEY).request_layout(0);
     let pages = |deletions: usize, upsertions: usize| {
         let (deletions, upsertions) = (vec![Default::default(); deletions], vec![Default::default(); upsertions]);
         let mut encoder = Encoder::new();
         AlterUserScramCredentialsRequest { deletions, upsertions }.encode(&mut encoder, 0);
         let body = encoder.into_bytes();
-        assert!(Walker::new(layout, &body, 0, Prices::default()).divide(&layout.root, 0).is_ok());
-        Pages::new(layout, &body, Prices::default(), 1).map(Iterator::count)
+        assert!(Walker::new(layout, &body, 0, ResponsePrices::default()).split_struct(&layout.root, 0).is_ok());
+        Pages::new(layout, &body, ResponsePrices::default(), 1).map(Iterator::count)
     };
     assert_eq!([pages(3, 0), pages(0, 4), pages(3, 4)], [Some(3), Some(4), None]);
 }

@@ -1,17 +1,17 @@
 //! Authorization tests for every API: the response to a client without permissions, and the permissions that each API
 //! requires.
 
-mod about_groups;
-mod about_the_cluster;
-mod about_topics;
-mod nobody;
-mod rights;
-mod row;
-mod world;
+mod api_case;
+mod cluster_requests;
+mod fixture;
+mod group_requests;
+mod permissions;
+mod topic_requests;
+mod unauthorized;
 
 use super::*;
 
 #[test]
-fn the_table_is_sorted_and_has_no_key_twice() {
+fn routes_are_sorted_by_unique_api_key() {
     assert!(ROUTES.windows(2).all(|pair| pair[0].key < pair[1].key));
 }

@@ -11,16 +11,16 @@ use state::cluster::BrokerIncarnation;
 use state::replica::{FetchDecision, FollowerFetch};
 use tokio::time::{Instant, timeout_at};
 
-use super::{FIRST_ID_VERSION, FIRST_SESSION_VERSION, name_leader, read_within_budget};
+use super::{FIRST_ID_VERSION, FIRST_SESSION_VERSION, add_current_leader, read_within_budget};
 use crate::context::Context;
 use crate::instruments::REPLICATED_OUT_BYTES;
-use crate::partition::{Found, PartitionKey, ReadLimits, TopicKey, Wanted};
-use crate::replication::{End, FollowerFetching, FollowerRequest, Throttled, Told};
+use crate::partition::{FetchTarget, PartitionKey, PartitionRead, ReadLimits, TopicKey};
+use crate::replication::{FollowerSessionRequest, ReplicaThrottle, ReplicationSide, SentOffsets, SessionFetch};
 
 /// A pending follower fetch.
-pub(super) struct FollowerRead {
+pub(super) struct PendingFollowerFetch {
     context: Context,
-    fetching: FollowerFetching,
+    session_fetch: SessionFetch,
     /// The follower's broker id.
     follower: i32,
     min_bytes: usize,
@@ -28,98 +28,111 @@ pub(super) struct FollowerRead {
     /// The partitions to read.
     partitions: HashSet<PartitionKey>,
     /// Error or divergence responses for the partitions that cannot be read.
-    refused: Vec<(Uuid, PartitionData)>,
+    rejected: Vec<(Uuid, PartitionData)>,
 }
 
 /// Records the follower's positions and updates its session.
 ///
 /// # Errors
 /// A fetch session error; the follower then starts a new session.
-pub(super) fn begin(
+pub(super) fn start(
     context: Context,
     request: FetchRequest,
-    run: BrokerIncarnation,
-) -> Result<FollowerRead, ErrorCode> {
+    incarnation: BrokerIncarnation,
+) -> Result<PendingFollowerFetch, ErrorCode> {
     let image = context.broker.image();
-    let id_of = |name: &str, id: Uuid| match context.version {
+    let topic_id_for = |name: &str, id: Uuid| match context.version {
         FIRST_ID_VERSION.. => id,
         _ => image.topic(name).map_or(Uuid::ZERO, |topic| topic.id),
     };
-    let (mut wanted, mut refused, mut here) = (Vec::new(), Vec::new(), Vec::new());
-    let gone = request.forgotten_topics_data.iter().flat_map(|topic| {
-        let id = id_of(&topic.topic, topic.topic_id);
+    let (mut wanted, mut rejected, mut local_partitions) = (Vec::new(), Vec::new(), Vec::new());
+    let forgotten_keys = request.forgotten_topics_data.iter().flat_map(|topic| {
+        let id = topic_id_for(&topic.topic, topic.topic_id);
         topic.partitions.iter().map(move |index| (id, *index))
     });
-    let mut forgotten: Vec<PartitionKey> = gone.collect();
+    let mut forgotten: Vec<PartitionKey> = forgotten_keys.collect();
     for topic in &request.topics {
-        let id = id_of(&topic.topic, topic.topic_id);
-        for asked in &topic.partitions {
+        let id = topic_id_for(&topic.topic, topic.topic_id);
+        for requested in &topic.partitions {
             let fetch = FollowerFetch {
-                replica: run,
-                leader_epoch: asked.current_leader_epoch.max(-1),
-                offset: asked.fetch_offset,
-                last_epoch: asked.last_fetched_epoch,
+                replica: incarnation,
+                leader_epoch: requested.current_leader_epoch.max(-1),
+                offset: requested.fetch_offset,
+                last_epoch: requested.last_fetched_epoch,
             };
-            let judged = context.broker.partitions().replica_by_id(id, asked.partition).map(|partition| {
-                let verdict = partition.fetched(&fetch, asked.log_start_offset);
-                here.push(partition);
-                verdict
+            let verdict = context.broker.partitions().replica_by_id(id, requested.partition).map(|partition| {
+                let result = partition.on_follower_fetch(&fetch, requested.log_start_offset);
+                local_partitions.push(partition);
+                result
             });
-            let judged = match judged.unwrap_or_else(FetchDecision::Rejected) {
-                FetchDecision::Read if has_to_wait(&context, (id, asked.partition), run.broker_id) => {
+            let verdict = match verdict.unwrap_or_else(FetchDecision::Rejected) {
+                FetchDecision::Read if is_throttled(&context, (id, requested.partition), incarnation.broker_id) => {
                     FetchDecision::Rejected(ErrorCode::THROTTLING_QUOTA_EXCEEDED)
                 }
-                judged => judged,
+                verdict => verdict,
             };
-            match judged {
-                FetchDecision::Read => wanted.push(Wanted {
+            match verdict {
+                FetchDecision::Read => wanted.push(FetchTarget {
                     topic: TopicKey::Id(id),
-                    partition: asked.partition,
-                    fetch_offset: asked.fetch_offset,
+                    partition: requested.partition,
+                    fetch_offset: requested.fetch_offset,
                     current_leader_epoch: fetch.leader_epoch,
                     last_fetched_epoch: fetch.last_epoch,
-                    max_bytes: asked.partition_max_bytes,
+                    max_bytes: requested.partition_max_bytes,
                 }),
                 other => {
-                    forgotten.push((id, asked.partition));
-                    refused.push((id, refusal(&context, asked.partition, other)));
+                    forgotten.push((id, requested.partition));
+                    rejected.push((id, rejected_partition(&context, requested.partition, other)));
                 }
             }
         }
     }
     // Only registered brokers fetch repeatedly, so only they get a session.
-    let epoch = if context.version < FIRST_SESSION_VERSION || image.broker(run.broker_id).is_none() {
+    let epoch = if context.version < FIRST_SESSION_VERSION || image.broker(incarnation.broker_id).is_none() {
         -1
     } else {
         request.session_epoch
     };
-    let partitions = wanted.iter().filter_map(key_of).collect();
-    let request_of_session =
-        FollowerRequest { broker_id: run.broker_id, session_id: request.session_id, epoch, wanted, forgotten };
-    let fetching = context.broker.followers().begin(request_of_session)?;
+    let partitions = wanted.iter().filter_map(partition_key).collect();
+    let session_request = FollowerSessionRequest {
+        broker_id: incarnation.broker_id,
+        session_id: request.session_id,
+        epoch,
+        targets: wanted,
+        forgotten,
+    };
+    let session_fetch = context.broker.follower_sessions().start_fetch(session_request)?;
     // Subscribe before reading, so that no append is missed.
-    let feed = Arc::downgrade(fetching.session.feed());
-    here.iter().for_each(|partition| partition.tell_of_news(&feed));
+    let feed = Arc::downgrade(session_fetch.session.feed());
+    local_partitions.iter().for_each(|partition| partition.subscribe_feed(&feed));
     let positive = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
     let (min_bytes, max_bytes) = (positive(request.min_bytes), positive(request.max_bytes));
-    Ok(FollowerRead { context, fetching, follower: run.broker_id, min_bytes, max_bytes, partitions, refused })
+    Ok(PendingFollowerFetch {
+        context,
+        session_fetch,
+        follower: incarnation.broker_id,
+        min_bytes,
+        max_bytes,
+        partitions,
+        rejected,
+    })
 }
 
 /// Whether the follower must retry later because throttled replication has used up its quota.
-fn has_to_wait(context: &Context, partition: PartitionKey, follower: i32) -> bool {
-    let throttled = Throttled::find(context.broker.cluster(), End::Leader, partition, follower);
-    throttled.is_some_and(|throttled| throttled.wait().is_some())
+fn is_throttled(context: &Context, partition: PartitionKey, follower: i32) -> bool {
+    let throttled = ReplicaThrottle::find(context.broker.cluster(), ReplicationSide::Leader, partition, follower);
+    throttled.is_some_and(|throttled| throttled.delay().is_some())
 }
 
-fn key_of(wanted: &Wanted) -> Option<PartitionKey> {
+fn partition_key(wanted: &FetchTarget) -> Option<PartitionKey> {
     match wanted.topic {
         TopicKey::Id(id) => Some((id, wanted.partition)),
         TopicKey::Name(_) => None,
     }
 }
 
-fn refusal(context: &Context, partition_index: i32, verdict: FetchDecision) -> PartitionData {
-    let nothing = PartitionData {
+fn rejected_partition(context: &Context, partition_index: i32, verdict: FetchDecision) -> PartitionData {
+    let empty = PartitionData {
         partition_index,
         high_watermark: -1,
         aborted_transactions: None,
@@ -128,74 +141,77 @@ fn refusal(context: &Context, partition_index: i32, verdict: FetchDecision) -> P
     };
     match verdict {
         FetchDecision::Diverging(end) => {
-            PartitionData { diverging_epoch: EpochEndOffset { epoch: end.epoch, end_offset: end.end }, ..nothing }
+            PartitionData { diverging_epoch: EpochEndOffset { epoch: end.epoch, end_offset: end.end }, ..empty }
         }
         FetchDecision::Rejected(ErrorCode::UNKNOWN_TOPIC_ID) if context.version < FIRST_ID_VERSION => {
-            PartitionData { error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ..nothing }
+            PartitionData { error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ..empty }
         }
-        FetchDecision::Rejected(error_code) => PartitionData { error_code, ..nothing },
-        FetchDecision::Read => nothing,
+        FetchDecision::Rejected(error_code) => PartitionData { error_code, ..empty },
+        FetchDecision::Read => empty,
     }
 }
 
-impl FollowerRead {
+impl PendingFollowerFetch {
     /// Responds when there is new data, or at the deadline.
     pub(super) async fn run(mut self, deadline: Instant) -> FetchResponse {
         loop {
-            self.fetching.session.feed().take(&mut self.partitions);
-            let wanted = self.fetching.wanted(&self.partitions);
+            self.session_fetch.session.feed().take(&mut self.partitions);
+            let wanted = self.session_fetch.fetch_targets(&self.partitions);
             let limits =
                 ReadLimits { total_bytes: self.max_bytes, allow_zstd: true, read_committed: false, is_follower: true };
-            let resolve = || -> Vec<Found> { wanted.iter().map(|wanted| self.resolve(wanted)).collect() };
-            let (found, bytes) = read_within_budget(&self.context, &wanted, resolve(), resolve, limits).await;
-            let is_news = |(wanted, found): (&Wanted, &Found)| {
-                found.error_code.is_error()
-                    || key_of(wanted)
-                        .is_some_and(|key| self.fetching.session.is_start_news(key, found.slice.log_start_offset))
+            let resolve = || -> Vec<PartitionRead> { wanted.iter().map(|wanted| self.resolve(wanted)).collect() };
+            let (reads, bytes) = read_within_budget(&self.context, &wanted, resolve(), resolve, limits).await;
+            let must_report = |(wanted, reads): (&FetchTarget, &PartitionRead)| {
+                reads.error_code.is_error()
+                    || partition_key(wanted).is_some_and(|key| {
+                        self.session_fetch.session.has_log_start_changed(key, reads.slice.log_start_offset)
+                    })
             };
-            let is_enough = bytes >= self.min_bytes || !self.refused.is_empty() || self.fetching.is_over();
-            if is_enough || wanted.iter().zip(&found).any(is_news) || Instant::now() >= deadline {
-                return self.response(&wanted, found);
+            let can_respond =
+                bytes >= self.min_bytes || !self.rejected.is_empty() || self.session_fetch.is_superseded();
+            if can_respond || wanted.iter().zip(&reads).any(must_report) || Instant::now() >= deadline {
+                return self.response(&wanted, reads);
             }
-            drop(found);
+            drop(reads);
             // On timeout, read once more and respond with whatever is available.
-            let _ = timeout_at(deadline, self.fetching.session.feed().woken()).await;
+            let _ = timeout_at(deadline, self.session_fetch.session.feed().woken()).await;
         }
     }
 
-    fn resolve(&self, wanted: &Wanted) -> Found {
+    fn resolve(&self, wanted: &FetchTarget) -> PartitionRead {
         let partitions = self.context.broker.partitions();
-        let partition = key_of(wanted).ok_or(ErrorCode::UNKNOWN_TOPIC_ID);
+        let partition = partition_key(wanted).ok_or(ErrorCode::UNKNOWN_TOPIC_ID);
         let partition = partition.and_then(|(id, index)| partitions.replica_by_id(id, index));
-        Found::of(partition.and_then(|partition| {
-            if partition.is_led() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
+        PartitionRead::from_lookup(partition.and_then(|partition| {
+            if partition.is_leader() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
         }))
     }
 
-    fn response(self, wanted: &[Wanted], found: Vec<Found>) -> FetchResponse {
-        let mut answers = self.refused;
-        for (wanted, found) in wanted.iter().zip(found) {
-            let Some(key) = key_of(wanted) else { continue };
-            let (error_code, slice) = (found.error_code, found.slice);
-            let is_told = if error_code.is_error() {
-                self.fetching.forget(key);
+    fn response(self, wanted: &[FetchTarget], reads: Vec<PartitionRead>) -> FetchResponse {
+        let mut partition_data = self.rejected;
+        for (wanted, reads) in wanted.iter().zip(reads) {
+            let Some(key) = partition_key(wanted) else { continue };
+            let (error_code, slice) = (reads.error_code, reads.slice);
+            let is_included = if error_code.is_error() {
+                self.session_fetch.forget(key);
                 true
             } else {
-                let told = Told {
+                let summary = SentOffsets {
                     high_watermark: slice.high_watermark,
                     log_start: slice.log_start_offset,
-                    log_end: found.partition.map_or(-1, |partition| partition.log_end_offset()),
+                    log_end: reads.partition.map_or(-1, |partition| partition.log_end_offset()),
                     has_records: slice.len() > 0,
                 };
-                self.fetching.tell(key, told) || !self.fetching.is_incremental
+                self.session_fetch.record_response(key, summary) || !self.session_fetch.is_incremental
             };
-            if is_told {
+            if is_included {
                 REPLICATED_OUT_BYTES.add(slice.len() as u64);
-                if let Some(throttled) = Throttled::find(self.context.broker.cluster(), End::Leader, key, self.follower)
+                if let Some(throttled) =
+                    ReplicaThrottle::find(self.context.broker.cluster(), ReplicationSide::Leader, key, self.follower)
                 {
-                    throttled.copied(slice.len());
+                    throttled.record(slice.len());
                 }
-                let answer = PartitionData {
+                let data = PartitionData {
                     partition_index: wanted.partition,
                     error_code,
                     high_watermark: slice.high_watermark,
@@ -205,22 +221,22 @@ impl FollowerRead {
                     records: Some(slice.records),
                     ..Default::default()
                 };
-                answers.push((key.0, answer));
+                partition_data.push((key.0, data));
             }
         }
         let image = self.context.broker.image();
         let mut node_endpoints = Vec::new();
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
-        for (topic_id, mut answer) in answers {
-            name_leader(&self.context, &TopicKey::Id(topic_id), &mut answer, &mut node_endpoints);
+        for (topic_id, mut data) in partition_data {
+            add_current_leader(&self.context, &TopicKey::Id(topic_id), &mut data, &mut node_endpoints);
             match responses.iter_mut().find(|topic| topic.topic_id == topic_id) {
-                Some(topic) => topic.partitions.push(answer),
+                Some(topic) => topic.partitions.push(data),
                 None => {
                     let topic = image.topic_by_id(topic_id).map_or_else(Arc::default, |topic| Arc::clone(&topic.name));
-                    responses.push(FetchableTopicResponse { topic, topic_id, partitions: vec![answer] });
+                    responses.push(FetchableTopicResponse { topic, topic_id, partitions: vec![data] });
                 }
             }
         }
-        FetchResponse { session_id: self.fetching.session.id(), responses, node_endpoints, ..Default::default() }
+        FetchResponse { session_id: self.session_fetch.session.id(), responses, node_endpoints, ..Default::default() }
     }
 }

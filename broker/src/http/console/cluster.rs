@@ -10,19 +10,19 @@ use state::cluster::{BrokerRegistration, Listener};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::Problem;
-use super::asker::Asker;
-use super::condition::{Members, findings};
+use super::ApiError;
+use super::cluster_health::{QuorumView, findings};
+use super::session::ConsoleSession;
 use crate::broker::Broker;
 use crate::metrics;
 
 /// The timeout for DescribeLogDirs. It is short because the page should show an unresponsive broker promptly.
-const PATIENCE: Duration = Duration::from_secs(2);
+const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
-    let (broker, image) = (asker.broker(), asker.image());
-    asker.demand(Operation::Describe, Resource::CLUSTER)?;
-    let (members, disks) = tokio::join!(Members::ask(asker), disks(asker));
+pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError> {
+    let (broker, image) = (session.broker(), session.image());
+    session.require(Operation::Describe, Resource::CLUSTER)?;
+    let (members, disks) = tokio::join!(QuorumView::fetch(session), disks(session));
     let node = |node: &BrokerRegistration| {
         json!({
             "id": node.broker_id,
@@ -30,14 +30,14 @@ pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
             "in_service": !node.fenced && disks.contains_key(&node.broker_id),
             "fenced": node.fenced,
             "reachable": disks.contains_key(&node.broker_id),
-            "silent_ms": members.silences.get(&node.broker_id).filter(|_| node.fenced),
+            "silent_ms": members.ms_since_heartbeat.get(&node.broker_id).filter(|_| node.fenced),
             "listeners": node.listeners.iter().map(listener).collect::<Vec<_>>(),
             "disk": disks.get(&node.broker_id).and_then(volume),
         })
     };
     let unreachable = image.brokers().filter(|node| !node.fenced && !disks.contains_key(&node.broker_id));
     let unreachable: Vec<i32> = unreachable.map(|node| node.broker_id).collect();
-    let ready = asker.health().ready();
+    let ready = session.health().check_ready();
     let partitions = broker.partitions();
     let logs_bytes: u64 = partitions.all().iter().map(|partition| partition.log().size_bytes()).sum();
     Ok(json!({
@@ -49,8 +49,8 @@ pub(super) async fn describe(asker: &Asker) -> Result<Value, Problem> {
         "reason": ready.err(),
         "stale": members.is_stale,
         "unreachable_brokers": unreachable,
-        "findings": findings(asker, &members, &disks),
-        "nodes": image.brokers().map(|one| node(one)).collect::<Vec<_>>(),
+        "findings": findings(session, &members, &disks),
+        "nodes": image.brokers().map(|registration| node(registration)).collect::<Vec<_>>(),
         "topics": image.topic_count(),
         "partitions": image.partition_count(),
         "memory_bytes": metrics::resident_bytes(),
@@ -69,36 +69,36 @@ fn listener(listener: &Listener) -> Value {
 }
 
 /// Describes the log directories of all unfenced brokers. Brokers that do not respond in time are omitted.
-async fn disks(asker: &Asker) -> BTreeMap<i32, DescribeLogDirsResponse> {
-    let mut asking = JoinSet::new();
-    for broker_id in asker.brokers() {
-        let asker = asker.clone();
-        asking.spawn(crate::panics::contained(async move {
-            let nothing = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-            let answer = timeout(PATIENCE, asker.ask_broker(broker_id, &nothing)).await;
-            answer.ok().and_then(Result::ok).map(|answer| (broker_id, answer))
+async fn disks(session: &ConsoleSession) -> BTreeMap<i32, DescribeLogDirsResponse> {
+    let mut requests = JoinSet::new();
+    for broker_id in session.brokers() {
+        let session = session.clone();
+        requests.spawn(crate::panics::contained(async move {
+            let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
+            let response = timeout(LOG_DIRS_TIMEOUT, session.send_to(broker_id, &request)).await;
+            response.ok().and_then(Result::ok).map(|response| (broker_id, response))
         }));
     }
-    asking.join_all().await.into_iter().flatten().flatten().collect()
+    requests.join_all().await.into_iter().flatten().flatten().collect()
 }
 
 /// Returns the total and free space of a broker's volume.
-fn volume(answer: &DescribeLogDirsResponse) -> Option<Value> {
-    let dir = answer.results.first().filter(|dir| dir.total_bytes > 0)?;
+fn volume(response: &DescribeLogDirsResponse) -> Option<Value> {
+    let dir = response.results.first().filter(|dir| dir.total_bytes > 0)?;
     Some(json!({ "total_bytes": dir.total_bytes, "free_bytes": dir.usable_bytes }))
 }
 
 /// Returns this broker's certificates and their expiry times.
 fn certificates(broker: &Broker) -> Vec<Value> {
-    let mut told = Vec::new();
-    for certificates in broker.logins().certificates() {
-        for facts in certificates.tls().certificates() {
-            told.push(json!({
+    let mut rows = Vec::new();
+    for certificates in broker.authn().certificates() {
+        for certificate in certificates.tls().certificates() {
+            rows.push(json!({
                 "listener": certificates.listener(),
-                "subject": facts.subject,
-                "expires_ms": facts.not_after.saturating_mul(1000),
+                "subject": certificate.subject,
+                "expires_ms": certificate.not_after.saturating_mul(1000),
             }));
         }
     }
-    told
+    rows
 }

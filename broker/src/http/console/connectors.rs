@@ -11,107 +11,113 @@ use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::Problem;
-use super::asker::Asker;
+use super::ApiError;
+use super::session::ConsoleSession;
 use crate::config::ConnectClusters;
 use crate::panics::{self, Panicked};
 
 /// The size limit is generous because a response includes the stack traces of all failed tasks.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), response_max_bytes: 16 << 20 };
 /// Limits concurrent requests, because each blocks a thread.
-static TURNS: Semaphore = Semaphore::const_new(4);
+static PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// `GET /api/connectors`
-pub(super) async fn list(asker: &Asker) -> Result<Value, Problem> {
-    asker.demand(Operation::Describe, Resource::CLUSTER)?;
-    let clusters = asker.broker().config().connect_clusters();
-    let one = |place| {
-        let asking = send(Arc::clone(&clusters), place, "GET", "/connectors?expand=status".to_owned());
-        (place, panics::spawn(asking))
+pub(super) async fn list(session: &ConsoleSession) -> Result<Value, ApiError> {
+    session.require(Operation::Describe, Resource::CLUSTER)?;
+    let clusters = session.broker().config().connect_clusters();
+    let start_request = |index| {
+        let task = send(Arc::clone(&clusters), index, "GET", "/connectors?expand=status".to_owned());
+        (index, panics::spawn(task))
     };
-    let asked: Vec<_> = (0..clusters.places.len()).map(one).collect();
-    let mut told = Vec::new();
-    for (place, asking) in asked {
-        let answer = asking.await.ok().and_then(Result::ok);
-        let found = answer.unwrap_or_else(|| Err(unreachable(Panicked::MESSAGE.to_owned()))).and_then(connectors);
+    let tasks: Vec<_> = (0..clusters.urls.len()).map(start_request).collect();
+    let mut rows = Vec::new();
+    for (index, task) in tasks {
+        let response = task.await.ok().and_then(Result::ok);
+        let found = response.unwrap_or_else(|| Err(unavailable(Panicked::MESSAGE.to_owned()))).and_then(connectors);
         let (connectors, problem) = match found {
             Ok(connectors) => (connectors, None),
             Err(problem) => (Vec::new(), Some(problem.message)),
         };
-        told.push(json!({ "url": clusters.places[place].text, "problem": problem, "connectors": connectors }));
+        rows.push(json!({ "url": clusters.urls[index].text, "problem": problem, "connectors": connectors }));
     }
-    Ok(json!({ "clusters": told }))
+    Ok(json!({ "clusters": rows }))
 }
 
 /// Extracts the status of each connector and its tasks from Connect's response.
-fn connectors(answer: Value) -> Result<Vec<Value>, Problem> {
-    let strange =
-        || unreachable("unexpected response; check that the URL points to Kafka Connect 2.3 or later".to_owned());
-    let Value::Object(all) = answer else { return Err(strange()) };
-    let status = |one: &Value| one.get("status").filter(|status| status.is_object()).cloned().ok_or_else(strange);
+fn connectors(response: Value) -> Result<Vec<Value>, ApiError> {
+    let unexpected =
+        || unavailable("unexpected response; check that the URL points to Kafka Connect 2.3 or later".to_owned());
+    let Value::Object(all) = response else { return Err(unexpected()) };
+    let status =
+        |connector: &Value| connector.get("status").filter(|status| status.is_object()).cloned().ok_or_else(unexpected);
     all.values().map(status).collect()
 }
 
 /// `POST /api/connectors/CLUSTER/NAME/restart`, `pause` or `resume`, and `tasks/ID/restart`
-pub(super) async fn change(asker: &Asker, cluster: &str, name: &str, what: &[&str]) -> Result<Value, Problem> {
-    let (method, end) = match what {
+pub(super) async fn change(
+    session: &ConsoleSession,
+    cluster: &str,
+    name: &str,
+    action: &[&str],
+) -> Result<Value, ApiError> {
+    let (method, suffix) = match action {
         ["restart"] => ("POST", "restart?includeTasks=true".to_owned()),
-        ["pause" | "resume"] => ("PUT", what[0].to_owned()),
+        ["pause" | "resume"] => ("PUT", action[0].to_owned()),
         ["tasks", id, "restart"] if id.parse::<u32>().is_ok() => ("POST", format!("tasks/{id}/restart")),
         _ => {
-            return Err(Problem::new(
+            return Err(ApiError::new(
                 404,
                 "NOT_FOUND",
                 "unknown connector action; use restart, pause, resume or tasks/ID/restart",
             ));
         }
     };
-    asker.demand(Operation::Alter, Resource::CLUSTER)?;
-    let clusters = asker.broker().config().connect_clusters();
-    let place = cluster.parse().ok().filter(|place| *place < clusters.places.len());
-    let place = place.ok_or_else(|| {
-        Problem::new(404, "NOT_FOUND", "ottla.connect.urls has no Kafka Connect cluster at this index")
+    session.require(Operation::Alter, Resource::CLUSTER)?;
+    let clusters = session.broker().config().connect_clusters();
+    let index = cluster.parse().ok().filter(|index| *index < clusters.urls.len());
+    let index = index.ok_or_else(|| {
+        ApiError::new(404, "NOT_FOUND", "ottla.connect.urls has no Kafka Connect cluster at this index")
     })?;
-    send(clusters, place, method, format!("/connectors/{}/{end}", percent_encoded(name))).await?;
+    send(clusters, index, method, format!("/connectors/{}/{suffix}", percent_encoded(name))).await?;
     Ok(json!({ "name": name }))
 }
 
-/// Sends a request to the Connect cluster at index `place`. Returns null for a successful response without a JSON
+/// Sends a request to the Connect cluster at index `cluster`. Returns null for a successful response without a JSON
 /// body.
 async fn send(
     clusters: Arc<ConnectClusters>,
-    place: usize,
+    cluster: usize,
     method: &'static str,
     target: String,
-) -> Result<Value, Problem> {
-    let turn = TURNS.acquire().await;
-    let asking = panics::spawn_blocking(move || {
-        let _turn = turn;
-        let place: &HttpUrl = &clusters.places[place];
-        let tls = if place.is_tls { Some(clusters.tls()?) } else { None };
-        let target = place.join_path(&target);
+) -> Result<Value, ApiError> {
+    let permit = PERMITS.acquire().await;
+    let task = panics::spawn_blocking(move || {
+        let _permit = permit;
+        let cluster: &HttpUrl = &clusters.urls[cluster];
+        let tls = if cluster.is_tls { Some(clusters.tls()?) } else { None };
+        let target = cluster.join_path(&target);
         // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
-        http_request_within(place, tls.as_ref().map(ClientTls::config), request, LIMITS)
+        http_request_within(cluster, tls.as_ref().map(ClientTls::config), request, LIMITS)
     });
     // DNS resolution can take longer than the request timeout.
-    let asked = timeout(2 * LIMITS.timeout, asking)
+    let result = timeout(2 * LIMITS.timeout, task)
         .await
-        .map_err(|_| unreachable("the request to Kafka Connect timed out".to_owned()))?;
-    let answer = asked.unwrap_or_else(|| Err("the broker is shutting down".to_owned())).map_err(unreachable)?;
-    let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    match answer.status {
-        200..=299 => Ok(said),
+        .map_err(|_| unavailable("the request to Kafka Connect timed out".to_owned()))?;
+    let response = result.unwrap_or_else(|| Err("the broker is shutting down".to_owned())).map_err(unavailable)?;
+    let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    match response.status {
+        200..=299 => Ok(json),
         status => {
-            let why =
-                said["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
+            let reason =
+                json["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
             // Other errors, such as wrong credentials for Connect, are not the console user's fault.
-            Err(Problem::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", why))
+            Err(ApiError::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", reason))
         }
     }
 }
 
-fn unreachable(why: String) -> Problem {
-    Problem::new(502, "CONNECT_NOT_AVAILABLE", why)
+fn unavailable(reason: String) -> ApiError {
+    ApiError::new(502, "CONNECT_NOT_AVAILABLE", reason)
 }

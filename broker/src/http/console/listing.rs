@@ -3,23 +3,23 @@
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use super::Problem;
-use super::asker::Asker;
-use crate::http::response::Response;
+use super::ApiError;
+use super::session::ConsoleSession;
+use crate::http::response::HttpResponse;
 
 /// Serializes the routes that read all state, while the state is large.
-static TURN: Semaphore = Semaphore::const_new(1);
+static PERMIT: Semaphore = Semaphore::const_new(1);
 /// The state is large once it exceeds the work budget divided by this.
-const LARGE_PART: usize = 4;
+const LARGE_STATE_DIVISOR: usize = 4;
 
 /// A serialized JSON object. A tree of values would take ten times the memory.
 pub(super) struct Listing(Vec<u8>);
 
 impl Listing {
-    /// Serializes the fields of the object `others` and the list `name`, one row at a time.
-    pub(super) fn new(others: &Value, name: &str, rows: impl Iterator<Item = Value>) -> Listing {
+    /// Serializes the fields of the object `fields` and the list `name`, one row at a time.
+    pub(super) fn new(fields: &Value, name: &str, rows: impl Iterator<Item = Value>) -> Listing {
         let mut text = String::from("{");
-        for (key, value) in others.as_object().into_iter().flatten() {
+        for (key, value) in fields.as_object().into_iter().flatten() {
             text += &format!("{}:{value},", Value::from(key.as_str()));
         }
         text += &format!("{}:[", Value::from(name));
@@ -39,14 +39,16 @@ impl From<Value> for Listing {
 
 /// Runs a route whose memory use is proportional to the total state.
 pub(super) async fn respond<L: Into<Listing>>(
-    asker: &Asker,
-    route: impl Future<Output = Result<L, Problem>>,
-) -> Result<Response, Problem> {
-    let memory = asker.broker().memory();
-    let is_large = memory.state.total_bytes() > memory.work.capacity_bytes() / LARGE_PART;
-    let _turn = if is_large { TURN.acquire().await.ok() } else { None };
+    session: &ConsoleSession,
+    route: impl Future<Output = Result<L, ApiError>>,
+) -> Result<HttpResponse, ApiError> {
+    let memory = session.broker().memory();
+    let is_large = memory.state.total_bytes() > memory.work.capacity_bytes() / LARGE_STATE_DIVISOR;
+    let _permit = if is_large { PERMIT.acquire().await.ok() } else { None };
     memory.will_allocate(memory.state.total_bytes());
-    let Listing(text) = crate::memory::run_on(is_large, async { route.await.map(L::into) }).await?;
-    let body = memory.hold_buffer(text).map_err(|error| Problem::new(503, "KAFKA_STORAGE_ERROR", error.to_string()))?;
-    Ok(Response::json(200, body))
+    let Listing(text) = crate::memory::run_blocking_if(is_large, async { route.await.map(L::into) }).await?;
+    let body = memory
+        .charge_or_spill_buffer(text)
+        .map_err(|error| ApiError::new(503, "KAFKA_STORAGE_ERROR", error.to_string()))?;
+    Ok(HttpResponse::json(200, body))
 }

@@ -1,64 +1,64 @@
 //! The `/api/` routes behind the web console, documented in `docs/console.md`.
 //!
-//! Every route sends ordinary Kafka requests on behalf of the console user (`asker.rs`), so the user has the same
+//! Every route sends ordinary Kafka requests on behalf of the console user (`session.rs`), so the user has the same
 //! permissions as with any other client. The console does no background work.
 
 mod acls;
-mod asker;
 mod cluster;
-mod condition;
+mod cluster_health;
 mod connectors;
+mod current_user;
 mod groups;
 mod listing;
-mod me;
 mod messages;
+mod params;
+mod partition_scan;
 mod payload;
 mod produce;
 mod quotas;
-mod reading;
 mod record;
 mod search;
+mod session;
 mod settings;
 mod snippets;
 mod topic;
 mod topic_schemas;
 mod topics;
 mod users;
-mod values;
 
 use std::sync::Arc;
 
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 
-use super::response::Response;
+use super::response::HttpResponse;
 use super::routes::{Pool, Request};
 use crate::broker::Broker;
 use crate::health::Health;
-use crate::schema_registry::Asked;
+use crate::schema_registry::RawRequest;
 
-use asker::Asker;
 use listing::respond;
-use values::{Query, address};
+use params::{Query, parse_target};
+use session::ConsoleSession;
 
 /// The maximum size of a request body under `/api/`.
 pub(super) const BODY_MAX_BYTES: usize = 1 << 20;
-const API: &str = "/api/";
+const API_PREFIX: &str = "/api/";
 
 /// An error response of the console API.
-pub(super) struct Problem {
+pub(super) struct ApiError {
     status: u16,
     error: &'static str,
     message: String,
 }
 
-impl Problem {
-    fn new(status: u16, error: &'static str, message: impl Into<String>) -> Problem {
-        Problem { status, error, message: message.into() }
+impl ApiError {
+    fn new(status: u16, error: &'static str, message: impl Into<String>) -> ApiError {
+        ApiError { status, error, message: message.into() }
     }
 
-    fn invalid(message: impl Into<String>) -> Problem {
-        Problem::new(400, "INVALID_REQUEST", message)
+    fn invalid(message: impl Into<String>) -> ApiError {
+        ApiError::new(400, "INVALID_REQUEST", message)
     }
 
     /// Whether this is the given Kafka error.
@@ -67,8 +67,8 @@ impl Problem {
     }
 
     /// Converts a Kafka error to the corresponding HTTP status and message.
-    fn of(code: ErrorCode, message: Option<String>) -> Problem {
-        let usual = || match code {
+    fn from_code(code: ErrorCode, message: Option<String>) -> ApiError {
+        let default_message = || match code {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED
             | ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED => {
@@ -97,30 +97,36 @@ impl Problem {
         };
         // Many responses only repeat Kafka's default message for the error code.
         let message = message.filter(|text| text != code.default_message());
-        Problem::new(status, code.name().unwrap_or("UNKNOWN"), message.unwrap_or_else(usual))
+        ApiError::new(status, code.name().unwrap_or("UNKNOWN"), message.unwrap_or_else(default_message))
     }
 }
 
 /// Converts the error code and message of a Kafka response to a `Result`.
-fn checked(code: ErrorCode, message: Option<String>) -> Result<(), Problem> {
-    if code == ErrorCode::NONE { Ok(()) } else { Err(Problem::of(code, message.filter(|text| !text.is_empty()))) }
+fn check_code(code: ErrorCode, message: Option<String>) -> Result<(), ApiError> {
+    if code == ErrorCode::NONE {
+        Ok(())
+    } else {
+        Err(ApiError::from_code(code, message.filter(|text| !text.is_empty())))
+    }
 }
 
-impl From<Problem> for Response {
-    fn from(problem: Problem) -> Response {
-        let Problem { status, error, message } = problem;
-        Response::json(status, json!({ "error": error, "message": message }).to_string())
+impl From<ApiError> for HttpResponse {
+    fn from(api_error: ApiError) -> HttpResponse {
+        let ApiError { status, error, message } = api_error;
+        HttpResponse::json(status, json!({ "error": error, "message": message }).to_string())
     }
 }
 
 /// Whether a path is one of the console's routes.
-pub(super) fn has(path: &str) -> bool {
-    path.starts_with(API)
+pub(super) fn is_api_path(path: &str) -> bool {
+    path.starts_with(API_PREFIX)
 }
 
 /// Returns the concurrency limit that applies to a console request.
 pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
-    let Ok((path, query)) = address(path.strip_prefix(API).unwrap_or_default(), query) else { return Pool::Console };
+    let Ok((path, query)) = parse_target(path.strip_prefix(API_PREFIX).unwrap_or_default(), query) else {
+        return Pool::Console;
+    };
     match &path[..] {
         [topics, _, messages] if ["GET", "HEAD"].contains(&method) && topics == "topics" && messages == "messages" => {
             let is_tail = query.text("from") == Some("now") && query.text("since_ms").is_none();
@@ -131,97 +137,106 @@ pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
 }
 
 /// Handles a console request.
-pub(super) async fn answer(health: &Arc<Health>, request: &Request) -> Response {
+pub(super) async fn handle(health: &Arc<Health>, request: &Request) -> HttpResponse {
     // `/api/cluster` is also served during startup, to show its progress.
-    let broker = if request.path() == "/api/cluster" { health.broker() } else { health.serving() };
+    let broker = if request.path() == "/api/cluster" { health.broker() } else { health.running_broker() };
     let Some(broker) = broker else {
-        let why = health.ready().err().unwrap_or_else(|| "the broker is starting or shutting down".to_owned());
-        return Problem::new(503, "BROKER_NOT_AVAILABLE", why).into();
+        let reason = health.check_ready().err().unwrap_or_else(|| "the broker is starting or shutting down".to_owned());
+        return ApiError::new(503, "BROKER_NOT_AVAILABLE", reason).into();
     };
-    let path = request.path().strip_prefix(API).unwrap_or_default();
+    let path = request.path().strip_prefix(API_PREFIX).unwrap_or_default();
     if let Some(path) = path.strip_prefix("schemas/") {
-        return Box::pin(schemas(&broker, request, path)).await;
+        return Box::pin(proxy_to_registry(&broker, request, path)).await;
     }
     match Box::pin(route(health, &broker, request, path)).await {
         Ok(response) => response,
-        Err(problem) => problem.into(),
+        Err(api_error) => api_error.into(),
     }
 }
 
-async fn route(health: &Arc<Health>, broker: &Arc<Broker>, request: &Request, path: &str) -> Result<Response, Problem> {
-    let (path, query) = address(path, request.query())?;
-    values::check_body(&request.body)?;
+async fn route(
+    health: &Arc<Health>,
+    broker: &Arc<Broker>,
+    request: &Request,
+    path: &str,
+) -> Result<HttpResponse, ApiError> {
+    let (path, query) = parse_target(path, request.query())?;
+    params::check_body(&request.body)?;
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    let asker = Asker::new(health, broker, &request.client);
-    let told = |value: Value| Response::json(200, value.to_string());
+    let session = ConsoleSession::new(health, broker, &request.client);
+    let ok_json = |value: Value| HttpResponse::json(200, value.to_string());
     let method = if request.method() == "HEAD" { "GET" } else { request.method() };
     match (method, &path[..]) {
-        ("GET", ["cluster"]) => Ok(told(cluster::describe(&asker).await?)),
-        ("GET", ["me"]) => Ok(told(me::describe(&asker))),
-        ("GET", ["brokers", id, "settings"]) => Ok(told(settings::of_broker(&asker, id).await?)),
-        ("GET", ["topics"]) => respond(&asker, topics::list(&asker)).await,
-        ("POST", ["topics"]) => Ok(told(topics::create(&asker, &request.body).await?)),
-        ("GET", ["topics", name]) => respond(&asker, topic::describe(&asker, name)).await,
-        ("DELETE", ["topics", name]) => Ok(told(topic::delete(&asker, name).await?)),
-        ("POST", ["topics", name, "partitions"]) => Ok(told(topic::grow(&asker, name, &request.body).await?)),
-        ("PATCH", ["topics", name, "settings"]) => Ok(told(settings::alter(&asker, name, &request.body).await?)),
-        ("GET", ["topics", name, "messages"]) => Box::pin(messages::read(asker, name, &query)).await,
-        ("POST", ["topics", name, "messages"]) => {
-            Ok(told(Box::pin(produce::write(&asker, name, &request.body)).await?))
+        ("GET", ["cluster"]) => Ok(ok_json(cluster::describe(&session).await?)),
+        ("GET", ["me"]) => Ok(ok_json(current_user::describe(&session))),
+        ("GET", ["brokers", id, "settings"]) => Ok(ok_json(settings::describe_broker(&session, id).await?)),
+        ("GET", ["topics"]) => respond(&session, topics::list(&session)).await,
+        ("POST", ["topics"]) => Ok(ok_json(topics::create(&session, &request.body).await?)),
+        ("GET", ["topics", name]) => respond(&session, topic::describe(&session, name)).await,
+        ("DELETE", ["topics", name]) => Ok(ok_json(topic::delete(&session, name).await?)),
+        ("POST", ["topics", name, "partitions"]) => {
+            Ok(ok_json(topic::add_partitions(&session, name, &request.body).await?))
         }
-        ("DELETE", ["topics", name, "messages"]) => Ok(told(topic::purge(&asker, name, &query).await?)),
-        ("GET", ["topics", name, "groups"]) => respond(&asker, groups::of_topic(&asker, name)).await,
-        ("GET", ["topics", name, "schemas"]) => Ok(told(Box::pin(topic_schemas::latest(&asker, name)).await?)),
-        ("GET", ["lag"]) => respond(&asker, groups::slowest(&asker)).await,
-        ("GET", ["groups"]) => respond(&asker, groups::list(&asker, &query)).await,
-        ("GET", ["groups", id]) => respond(&asker, groups::describe(&asker, id, &query)).await,
-        ("DELETE", ["groups", id]) => Ok(told(groups::delete(&asker, id).await?)),
-        ("GET", ["groups", id, "history"]) => Ok(told(groups::history(&asker, id).await?)),
-        ("POST", ["groups", id, "offsets"]) => Ok(told(groups::move_offsets(&asker, id, &request.body).await?)),
-        ("DELETE", ["groups", id, "offsets"]) => Ok(told(groups::delete_offsets(&asker, id, &query).await?)),
-        ("GET", ["users"]) => respond(&asker, users::list(&asker)).await,
-        ("GET", ["acls"]) => respond(&asker, acls::list(&asker)).await,
-        ("GET", ["quotas"]) => respond(&asker, quotas::list(&asker)).await,
+        ("PATCH", ["topics", name, "settings"]) => Ok(ok_json(settings::alter(&session, name, &request.body).await?)),
+        ("GET", ["topics", name, "messages"]) => Box::pin(messages::read(session, name, &query)).await,
+        ("POST", ["topics", name, "messages"]) => {
+            Ok(ok_json(Box::pin(produce::write(&session, name, &request.body)).await?))
+        }
+        ("DELETE", ["topics", name, "messages"]) => Ok(ok_json(topic::delete_records(&session, name, &query).await?)),
+        ("GET", ["topics", name, "groups"]) => respond(&session, groups::list_for_topic(&session, name)).await,
+        ("GET", ["topics", name, "schemas"]) => Ok(ok_json(Box::pin(topic_schemas::latest(&session, name)).await?)),
+        ("GET", ["lag"]) => respond(&session, groups::slowest(&session)).await,
+        ("GET", ["groups"]) => respond(&session, groups::list(&session, &query)).await,
+        ("GET", ["groups", id]) => respond(&session, groups::describe(&session, id, &query)).await,
+        ("DELETE", ["groups", id]) => Ok(ok_json(groups::delete(&session, id).await?)),
+        ("GET", ["groups", id, "history"]) => Ok(ok_json(groups::history(&session, id).await?)),
+        ("POST", ["groups", id, "offsets"]) => Ok(ok_json(groups::move_offsets(&session, id, &request.body).await?)),
+        ("DELETE", ["groups", id, "offsets"]) => Ok(ok_json(groups::delete_offsets(&session, id, &query).await?)),
+        ("GET", ["users"]) => respond(&session, users::list(&session)).await,
+        ("GET", ["acls"]) => respond(&session, acls::list(&session)).await,
+        ("GET", ["quotas"]) => respond(&session, quotas::list(&session)).await,
         (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
-            Ok(told(Box::pin(access(&asker, method, &path, request, &query)).await?))
+            Ok(ok_json(Box::pin(route_admin(&session, method, &path, request, &query)).await?))
         }
         (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me"] | ["brokers", _, "settings"]) => Err(wrong_method()),
-        _ => Err(Problem::new(404, "NOT_FOUND", "no such route; see docs/console.md for the list of routes")),
+        _ => Err(ApiError::new(404, "NOT_FOUND", "no such route; see docs/console.md for the list of routes")),
     }
 }
 
 /// Routes requests for users, ACLs, quotas, connectors and client snippets.
-async fn access(
-    asker: &Asker,
+async fn route_admin(
+    session: &ConsoleSession,
     method: &str,
     path: &[&str],
     request: &Request,
     query: &Query,
-) -> Result<Value, Problem> {
+) -> Result<Value, ApiError> {
     match (method, path) {
-        ("PUT", ["users", name]) => users::set(asker, name, &request.body).await,
-        ("DELETE", ["users", name]) => users::delete(asker, name).await,
-        ("POST", ["acls"]) => acls::add(asker, &request.body).await,
-        ("DELETE", ["acls"]) => acls::remove(asker, &request.body).await,
-        ("GET", ["acls", "check"]) => acls::check(asker, query),
-        ("PUT", ["quotas"]) => quotas::set(asker, &request.body).await,
-        ("GET", ["connectors"]) => connectors::list(asker).await,
-        ("POST", ["connectors", cluster, name, what @ ..]) => connectors::change(asker, cluster, name, what).await,
-        ("GET", ["snippets"]) => snippets::list(asker, request.header("Host"), query),
+        ("PUT", ["users", name]) => users::set(session, name, &request.body).await,
+        ("DELETE", ["users", name]) => users::delete(session, name).await,
+        ("POST", ["acls"]) => acls::add(session, &request.body).await,
+        ("DELETE", ["acls"]) => acls::remove(session, &request.body).await,
+        ("GET", ["acls", "check"]) => acls::check(session, query),
+        ("PUT", ["quotas"]) => quotas::set(session, &request.body).await,
+        ("GET", ["connectors"]) => connectors::list(session).await,
+        ("POST", ["connectors", cluster, name, action @ ..]) => {
+            connectors::change(session, cluster, name, action).await
+        }
+        ("GET", ["snippets"]) => snippets::list(session, request.header("Host"), query),
         _ => Err(wrong_method()),
     }
 }
 
-fn wrong_method() -> Problem {
-    Problem::new(405, "METHOD_NOT_ALLOWED", "this route does not support this HTTP method")
+fn wrong_method() -> ApiError {
+    ApiError::new(405, "METHOD_NOT_ALLOWED", "this route does not support this HTTP method")
 }
 
 /// Proxies to the Schema Registry, so that the browser needs only one origin.
-async fn schemas(broker: &Arc<Broker>, request: &Request, path: &str) -> Response {
+async fn proxy_to_registry(broker: &Arc<Broker>, request: &Request, path: &str) -> HttpResponse {
     let Ok(body) = std::str::from_utf8(&request.body) else {
-        return Problem::invalid("the request body is not valid UTF-8").into();
+        return ApiError::invalid("the request body is not valid UTF-8").into();
     };
-    let asked = Asked {
+    let registry_request = RawRequest {
         method: request.method().to_owned(),
         path: format!("/{path}"),
         query: request.query().to_owned(),
@@ -230,6 +245,6 @@ async fn schemas(broker: &Arc<Broker>, request: &Request, path: &str) -> Respons
         accepts_unknown_properties: true,
         body: body.to_owned(),
     };
-    let answer = broker.schema_registry().answer(&asked, request.client.caller()).await;
-    Response::new(answer.status, answer.content_type, answer.body)
+    let response = broker.schema_registry().handle(&registry_request, request.client.caller()).await;
+    HttpResponse::new(response.status, response.content_type, response.body)
 }

@@ -12,23 +12,23 @@ use schemas::framing::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::access::{Access, Caller};
-use crate::schema_registry::Schemas;
+use crate::authz::{AccessControl, Caller};
+use crate::schema_registry::SchemaLookup;
 
 /// A decoding error can quote the schema or the payload, and is repeated for every record.
 const ERROR_MAX_BYTES: usize = 400;
 
 /// How bytes are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum View {
+pub(super) enum PayloadView {
     /// Decoded with the schema if there is one, or else as text, or else as hex.
     Readable,
-    Text,
+    JsonText,
     Hex,
 }
 
 /// Decodes the keys and values of one topic.
-pub(super) struct Decoder<'a> {
+pub(super) struct PayloadDecoder<'a> {
     coordinator: Option<Coordinator>,
     schemas: Option<ReadableSchemas<'a>>,
     /// A longer key or value is shown without being decoded.
@@ -37,14 +37,14 @@ pub(super) struct Decoder<'a> {
 
 /// The schemas that a user may read.
 pub(super) struct ReadableSchemas<'a> {
-    schemas: Schemas,
-    access: &'a Access,
+    schemas: SchemaLookup,
+    access: &'a AccessControl,
     caller: Caller<'a>,
     decisions: RefCell<HashMap<SchemaId, bool>>,
 }
 
 impl<'a> ReadableSchemas<'a> {
-    pub(super) fn new(schemas: Schemas, access: &'a Access, caller: Caller<'a>) -> ReadableSchemas<'a> {
+    pub(super) fn new(schemas: SchemaLookup, access: &'a AccessControl, caller: Caller<'a>) -> ReadableSchemas<'a> {
         ReadableSchemas { schemas, access, caller, decisions: RefCell::default() }
     }
 
@@ -73,25 +73,26 @@ struct Decoded {
     message_indexes: Vec<usize>,
 }
 
-impl<'d> Decoder<'d> {
-    pub(super) fn new(topic: &str, schemas: Option<ReadableSchemas<'d>>, max_bytes: usize) -> Decoder<'d> {
-        Decoder { coordinator: Coordinator::for_topic(topic), schemas, max_bytes }
+impl<'d> PayloadDecoder<'d> {
+    pub(super) fn new(topic: &str, schemas: Option<ReadableSchemas<'d>>, max_bytes: usize) -> PayloadDecoder<'d> {
+        PayloadDecoder { coordinator: Coordinator::for_topic(topic), schemas, max_bytes }
     }
 
     /// Decodes a record's key and value. `None` means null.
     pub(super) fn read<'a>(&self, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
         if let Some(coordinator) = self.coordinator {
-            return coordinators(coordinator, record);
+            return decode_coordinator_record(coordinator, record);
         }
-        let header =
-            |name: &str| record.headers.iter().find(|one| one.key == name.as_bytes()).and_then(|one| one.value);
-        let read = |bytes, name| self.by_schema(bytes, header(name));
+        let header = |name: &str| {
+            record.headers.iter().find(|header| header.key == name.as_bytes()).and_then(|header| header.value)
+        };
+        let read = |bytes, name| self.decode_with_schema(bytes, header(name));
         (record.key.map(|key| read(key, KEY_HEADER)), record.value.map(|value| read(value, VALUE_HEADER)))
     }
 
     /// Decodes with the schema named by `header` or the wire format prefix. If decoding fails, the raw bytes are
     /// shown.
-    fn by_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
+    fn decode_with_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
         let mut payload = Payload::plain(bytes);
         let Some(framed) = parse_framed(bytes, header) else { return payload };
         match self.decode(&framed) {
@@ -134,9 +135,12 @@ impl<'d> Decoder<'d> {
 }
 
 /// Decodes a record of a coordinator's internal topic, falling back to the raw bytes.
-fn coordinators<'a>(of: Coordinator, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
+fn decode_coordinator_record<'a>(
+    coordinator: Coordinator,
+    record: &Record<'a>,
+) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
     let (key, value) = (record.key.map(Bytes::copy_from_slice), record.value.map(Bytes::copy_from_slice));
-    let read = key.and_then(|key| of.read(&key, value.as_ref(), true).ok().flatten());
+    let read = key.and_then(|key| coordinator.read(&key, value.as_ref(), true).ok().flatten());
     let (kind, key, value) = match read {
         Some(read) => (read.name, Some(read.key), read.value.map(|(_, json)| json)),
         None => ("", None, None),
@@ -169,26 +173,26 @@ impl<'a> Payload<'a> {
     }
 
     /// Returns the JSON representation, truncated to `max_bytes`.
-    pub(super) fn shown(&self, view: View, max_bytes: usize) -> Shown<'_> {
-        let text = if view == View::Text { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
+    pub(super) fn to_json(&self, view: PayloadView, max_bytes: usize) -> PayloadJson<'_> {
+        let text = if view == PayloadView::JsonText { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
         let prefix = |text: &str| text.floor_char_boundary(max_bytes);
         let mut schema = None;
         let (format, whole, length) = match (view, &self.decoded, text) {
-            (View::Readable, Some(Decoded { kind, json, .. }), _) => {
+            (PayloadView::Readable, Some(Decoded { kind, json, .. }), _) => {
                 schema = Some(*kind);
                 ("json", json.as_bytes(), prefix(json))
             }
-            (View::Readable | View::Text, _, Some(text)) => ("text", self.bytes, prefix(text)),
-            (View::Text, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
+            (PayloadView::Readable | PayloadView::JsonText, _, Some(text)) => ("text", self.bytes, prefix(text)),
+            (PayloadView::JsonText, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
             // Each byte takes two hex digits.
-            (View::Readable | View::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
+            (PayloadView::Readable | PayloadView::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
         };
-        let details = (view == View::Readable).then_some(self);
-        Shown {
+        let details = (view == PayloadView::Readable).then_some(self);
+        PayloadJson {
             size_bytes: self.bytes.len(),
             format,
             content: &whole[..length],
-            is_cut: length < whole.len(),
+            is_truncated: length < whole.len(),
             schema,
             details,
         }
@@ -203,23 +207,23 @@ impl<'a> Payload<'a> {
 const HEX: &str = "hex";
 
 /// A payload as a JSON object. Serializing it copies nothing, however large it is.
-pub(super) struct Shown<'a> {
+pub(super) struct PayloadJson<'a> {
     size_bytes: usize,
     /// The name of the JSON field that holds the content.
     format: &'static str,
     content: &'a [u8],
-    is_cut: bool,
+    is_truncated: bool,
     schema: Option<&'static str>,
-    /// The source of the schema details. Set only for `View::Readable`.
+    /// The source of the schema details. Set only for `PayloadView::Readable`.
     details: Option<&'a Payload<'a>>,
 }
 
-impl Serialize for Shown<'_> {
+impl Serialize for PayloadJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut object = serializer.serialize_map(None)?;
         object.serialize_entry("bytes", &self.size_bytes)?;
-        object.serialize_entry("cut", &self.is_cut)?;
-        let content = if self.format == HEX { Text::Hex(self.content) } else { Text::Lossy(self.content) };
+        object.serialize_entry("cut", &self.is_truncated)?;
+        let content = if self.format == HEX { JsonText::Hex(self.content) } else { JsonText::Lossy(self.content) };
         object.serialize_entry(self.format, &content)?;
         if let Some(schema) = self.schema {
             object.serialize_entry("schema", schema)?;
@@ -240,17 +244,17 @@ impl Serialize for Shown<'_> {
 }
 
 /// Bytes as a JSON string.
-pub(super) enum Text<'a> {
+pub(super) enum JsonText<'a> {
     /// Invalid UTF-8 becomes U+FFFD.
     Lossy(&'a [u8]),
     Hex(&'a [u8]),
 }
 
-impl fmt::Display for Text<'_> {
+impl fmt::Display for JsonText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Text::Hex(bytes) => bytes.chunks(4096).try_for_each(|piece| f.write_str(&hex(piece))),
-            Text::Lossy(bytes) => bytes.utf8_chunks().try_for_each(|chunk| {
+            JsonText::Hex(bytes) => bytes.chunks(4096).try_for_each(|piece| f.write_str(&hex(piece))),
+            JsonText::Lossy(bytes) => bytes.utf8_chunks().try_for_each(|chunk| {
                 f.write_str(chunk.valid())?;
                 f.write_str(if chunk.invalid().is_empty() { "" } else { "\u{fffd}" })
             }),
@@ -258,7 +262,7 @@ impl fmt::Display for Text<'_> {
     }
 }
 
-impl Serialize for Text<'_> {
+impl Serialize for JsonText<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -272,38 +276,44 @@ mod tests {
     use super::*;
 
     impl Payload<'_> {
-        fn told(&self, view: View, max_bytes: usize) -> Value {
-            json!(self.shown(view, max_bytes))
+        fn json_value(&self, view: PayloadView, max_bytes: usize) -> Value {
+            json!(self.to_json(view, max_bytes))
         }
     }
 
     #[test]
-    fn what_is_no_text_is_shown_in_digits_and_what_is_long_is_cut() {
-        let told = |bytes, view| Payload::plain(bytes).told(view, 4);
-        assert_eq!(told("äöü".as_bytes(), View::Readable), json!({ "bytes": 6, "cut": true, "text": "äö" }));
-        assert_eq!(told(b"abcd", View::Readable), json!({ "bytes": 4, "cut": false, "text": "abcd" }));
-        assert_eq!(told(b"abcd", View::Hex), json!({ "bytes": 4, "cut": true, "hex": "6162" }));
-        assert_eq!(told(&[0xff, 1, 2], View::Readable), json!({ "bytes": 3, "cut": true, "hex": "ff01" }));
-        assert_eq!(told(&[0xff, b'a'], View::Text), json!({ "bytes": 2, "cut": false, "text": "\u{fffd}a" }));
+    fn binary_payload_is_shown_as_hex_and_long_payload_is_truncated() {
+        let json_value = |bytes, view| Payload::plain(bytes).json_value(view, 4);
+        assert_eq!(
+            json_value("äöü".as_bytes(), PayloadView::Readable),
+            json!({ "bytes": 6, "cut": true, "text": "äö" })
+        );
+        assert_eq!(json_value(b"abcd", PayloadView::Readable), json!({ "bytes": 4, "cut": false, "text": "abcd" }));
+        assert_eq!(json_value(b"abcd", PayloadView::Hex), json!({ "bytes": 4, "cut": true, "hex": "6162" }));
+        assert_eq!(json_value(&[0xff, 1, 2], PayloadView::Readable), json!({ "bytes": 3, "cut": true, "hex": "ff01" }));
+        assert_eq!(
+            json_value(&[0xff, b'a'], PayloadView::JsonText),
+            json!({ "bytes": 2, "cut": false, "text": "\u{fffd}a" })
+        );
         let decoded = Some(Decoded { kind: "AVRO", json: "{\"a\":1}".to_owned(), message_indexes: Vec::new() });
         let decoded = Payload { decoded, ..Payload::plain(&[0, 1]) };
         assert_eq!(
-            decoded.told(View::Readable, 4),
+            decoded.json_value(PayloadView::Readable, 4),
             json!({ "bytes": 2, "cut": true, "json": "{\"a\"", "schema": "AVRO" })
         );
-        assert_eq!(decoded.told(View::Hex, 4), json!({ "bytes": 2, "cut": false, "hex": "0001" }));
+        assert_eq!(decoded.json_value(PayloadView::Hex, 4), json!({ "bytes": 2, "cut": false, "hex": "0001" }));
     }
 
     #[test]
-    fn what_coordinators_write_is_readable() {
+    fn coordinator_records_are_decoded() {
         let mut batch = BatchBuilder::new(0);
         batch.append(0, Some(b"\0\x01\0\x01g\0\x01t\0\0\0\x03"), None, &[]);
         batch.append(0, Some(b"\0\x63"), Some(b"x"), &[]);
         let bytes = batch.build();
         let batch = Batch::parse(&bytes).unwrap();
         let records = batch.records(1000).unwrap();
-        let decoder = Decoder::new("__consumer_offsets", None, 1000);
-        let key = |record: Record<'_>| decoder.read(&record).0.unwrap().told(View::Readable, 100);
+        let decoder = PayloadDecoder::new("__consumer_offsets", None, 1000);
+        let key = |record: Record<'_>| decoder.read(&record).0.unwrap().json_value(PayloadView::Readable, 100);
         let keys: Vec<Value> = records.iter().map(|record| key(record.unwrap())).collect();
         let expected = r#"{"group":"g","topic":"t","partition":3}"#;
         assert_eq!(keys[0], json!({ "bytes": 12, "cut": false, "json": expected, "schema": "OffsetCommit" }));

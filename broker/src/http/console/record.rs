@@ -9,7 +9,7 @@ use readable::csv::{Cell, Row};
 use readable::{Filter, FilterInput};
 use serde_json::{Value, json};
 
-use super::payload::{Decoder, Payload, Text, View};
+use super::payload::{JsonText, Payload, PayloadDecoder, PayloadView};
 
 /// The maximum number of headers shown per record on a page. A download includes all of them.
 const PAGE_HEADERS_MAX: usize = 1000;
@@ -21,7 +21,7 @@ const VALUE_BYTES: usize = 64;
 
 /// The state of the transaction that a record belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Transaction {
+pub(super) enum TransactionStatus {
     /// The record is not transactional.
     None,
     Committed,
@@ -30,20 +30,20 @@ pub(super) enum Transaction {
     Pending,
 }
 
-impl Transaction {
+impl TransactionStatus {
     fn name(self) -> Option<&'static str> {
         match self {
-            Transaction::None => None,
-            Transaction::Committed => Some("committed"),
-            Transaction::Aborted => Some("aborted"),
-            Transaction::Pending => Some("pending"),
+            TransactionStatus::None => None,
+            TransactionStatus::Committed => Some("committed"),
+            TransactionStatus::Aborted => Some("aborted"),
+            TransactionStatus::Pending => Some("pending"),
         }
     }
 }
 
 /// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(super) enum OutputFormat {
     /// JSON lines for the console page, including progress updates.
     Page,
     /// JSON lines with records only.
@@ -52,38 +52,38 @@ pub(super) enum Form {
 }
 
 /// A search's match criteria and output format.
-pub(super) struct Wanted {
+pub(super) struct SearchCriteria {
     pub(super) contains: Option<String>,
     pub(super) filter: Option<Filter>,
-    pub(super) form: Form,
-    pub(super) view: View,
+    pub(super) format: OutputFormat,
+    pub(super) view: PayloadView,
     /// The maximum bytes shown of each key and value.
     pub(super) shown_bytes: usize,
 }
 
 /// A record with its decoded key and value.
-pub(super) struct Found<'a> {
+pub(super) struct DecodedRecord<'a> {
     pub(super) partition: i32,
     record: &'a Record<'a>,
-    transaction: Transaction,
+    transaction: TransactionStatus,
     key: Option<Payload<'a>>,
     value: Option<Payload<'a>>,
 }
 
-impl<'a> Found<'a> {
+impl<'a> DecodedRecord<'a> {
     pub(super) fn new(
         partition: i32,
         record: &'a Record<'a>,
-        transaction: Transaction,
-        decoder: &Decoder<'_>,
-    ) -> Found<'a> {
+        transaction: TransactionStatus,
+        decoder: &PayloadDecoder<'_>,
+    ) -> DecodedRecord<'a> {
         let (key, value) = decoder.read(record);
-        Found { partition, record, transaction, key, value }
+        DecodedRecord { partition, record, transaction, key, value }
     }
 
     fn headers(&self) -> impl Iterator<Item = (Cow<'a, str>, Option<Payload<'a>>)> + use<'a> {
         let headers = self.record.headers.iter();
-        headers.map(|one| (String::from_utf8_lossy(one.key), one.value.map(Payload::plain)))
+        headers.map(|header| (String::from_utf8_lossy(header.key), header.value.map(Payload::plain)))
     }
 
     /// An upper estimate of the memory that a filter needs for this record, which it parses as JSON.
@@ -100,66 +100,67 @@ impl<'a> Found<'a> {
         };
         let payloads = self.key.iter().chain(&self.value).map(|payload| parsed(payload.searched_bytes()));
         let headers = self.record.headers.iter();
-        let headers = headers.map(|one| HEADER_BYTES + 3 * one.key.len() + parsed(one.value.unwrap_or_default()));
+        let headers =
+            headers.map(|header| HEADER_BYTES + 3 * header.key.len() + parsed(header.value.unwrap_or_default()));
         payloads.chain(headers).sum()
     }
 
     fn contains(&self, text: &str) -> bool {
-        let mut headers = self.record.headers.iter().filter_map(|one| one.value);
+        let mut headers = self.record.headers.iter().filter_map(|header| header.value);
         self.key.iter().chain(&self.value).any(|payload| payload.contains(text))
             || headers.any(|value| Payload::plain(value).contains(text))
     }
 }
 
-impl Wanted {
+impl SearchCriteria {
     /// Whether every record matches.
-    pub(super) fn is_everything(&self) -> bool {
+    pub(super) fn matches_all(&self) -> bool {
         self.contains.is_none() && self.filter.is_none()
     }
 
-    pub(super) fn has(&self, found: &Found<'_>) -> bool {
-        if self.contains.as_ref().is_some_and(|text| !found.contains(text)) {
+    pub(super) fn matches(&self, decoded: &DecodedRecord<'_>) -> bool {
+        if self.contains.as_ref().is_some_and(|text| !decoded.contains(text)) {
             return false;
         }
         let Some(filter) = &self.filter else { return true };
-        let headers: Vec<_> = found.headers().collect();
-        let sought = FilterInput {
-            key: found.key.as_ref().map(Payload::part),
-            value: found.value.as_ref().map(Payload::part),
+        let headers: Vec<_> = decoded.headers().collect();
+        let input = FilterInput {
+            key: decoded.key.as_ref().map(Payload::part),
+            value: decoded.value.as_ref().map(Payload::part),
             headers: headers
                 .iter()
                 .map(|(name, value)| (Cow::Borrowed(&**name), value.as_ref().map(Payload::part)))
                 .collect(),
         };
-        filter.matches(&sought)
+        filter.matches(&input)
     }
 
     /// Writes the record as one line, without building it in memory first.
-    pub(super) fn write_line(&self, found: &Found<'_>, out: &mut impl Write) -> io::Result<()> {
-        let Found { partition, record, .. } = found;
-        if self.form == Form::Csv {
+    pub(super) fn write_line(&self, decoded: &DecodedRecord<'_>, out: &mut impl Write) -> io::Result<()> {
+        let DecodedRecord { partition, record, .. } = decoded;
+        if self.format == OutputFormat::Csv {
             let row = Row {
                 partition: *partition,
                 offset: record.offset,
                 timestamp_ms: record.timestamp,
-                key: found.key.as_ref().map_or(Cell::Null, Payload::cell),
-                value: found.value.as_ref().map_or(Cell::Null, Payload::cell),
-                headers: record.headers.iter().map(|one| (String::from_utf8_lossy(one.key), one.value)),
+                key: decoded.key.as_ref().map_or(Cell::Null, Payload::cell),
+                value: decoded.value.as_ref().map_or(Cell::Null, Payload::cell),
+                headers: record.headers.iter().map(|header| (String::from_utf8_lossy(header.key), header.value)),
             };
             return row.write_to(out);
         }
-        let is_page = self.form == Form::Page;
+        let is_page = self.format == OutputFormat::Page;
         let (offset, timestamp_ms) = (record.offset, record.timestamp);
         out.write_all(if is_page { br#"{"message":"# } else { b"" })?;
         write!(out, r#"{{"partition":{partition},"offset":{offset},"timestamp_ms":{timestamp_ms},"key":"#)?;
-        self.write_payload(found.key.as_ref(), out)?;
+        self.write_payload(decoded.key.as_ref(), out)?;
         out.write_all(br#","value":"#)?;
-        self.write_payload(found.value.as_ref(), out)?;
+        self.write_payload(decoded.value.as_ref(), out)?;
         out.write_all(br#","headers":["#)?;
         let shown_headers = if is_page { PAGE_HEADERS_MAX } else { usize::MAX };
         for (index, header) in record.headers.iter().take(shown_headers).enumerate() {
             out.write_all(if index == 0 { br#"{"name":"# } else { br#",{"name":"# })?;
-            serde_json::to_writer(&mut *out, &Text::Lossy(header.key))?;
+            serde_json::to_writer(&mut *out, &JsonText::Lossy(header.key))?;
             out.write_all(br#","value":"#)?;
             self.write_payload(header.value.map(Payload::plain).as_ref(), out)?;
             out.write_all(b"}")?;
@@ -168,12 +169,12 @@ impl Wanted {
         if record.headers.len() > shown_headers {
             write!(out, r#","header_count":{}"#, record.headers.len())?;
         }
-        write!(out, r#","transaction":{}}}"#, json!(found.transaction.name()))?;
+        write!(out, r#","transaction":{}}}"#, json!(decoded.transaction.name()))?;
         out.write_all(if is_page { b"}\n" } else { b"\n" })
     }
 
     fn write_payload(&self, payload: Option<&Payload<'_>>, out: &mut impl Write) -> io::Result<()> {
-        Ok(serde_json::to_writer(out, &payload.map(|payload| payload.shown(self.view, self.shown_bytes)))?)
+        Ok(serde_json::to_writer(out, &payload.map(|payload| payload.to_json(self.view, self.shown_bytes)))?)
     }
 
     /// Formats a transaction marker, which consumers never see.
@@ -188,7 +189,7 @@ impl Wanted {
     }
 
     fn json(&self, message: Value) -> Bytes {
-        if self.form == Form::Page { line(&json!({ "message": message })) } else { line(&message) }
+        if self.format == OutputFormat::Page { line(&json!({ "message": message })) } else { line(&message) }
     }
 }
 
@@ -204,24 +205,24 @@ mod tests {
     use super::*;
 
     /// Returns the output line for a record with this value, if it matches.
-    fn told(filter: Option<&str>, form: Form, value: &[u8]) -> Option<String> {
+    fn output_line(filter: Option<&str>, format: OutputFormat, value: &[u8]) -> Option<String> {
         let mut batch = BatchBuilder::new(7);
         batch.append(5, Some(b"=k"), Some(value), &[Header { key: b"h", value: None }]);
         let bytes = batch.build();
         let batch = Batch::parse(&bytes).unwrap();
         let records = batch.records(1000).unwrap();
         let record = records.iter().next().unwrap().unwrap();
-        let found = Found::new(3, &record, Transaction::Aborted, &Decoder::new("t", None, 1000));
+        let decoded = DecodedRecord::new(3, &record, TransactionStatus::Aborted, &PayloadDecoder::new("t", None, 1000));
         let filter = filter.map(|text| Filter::parse(text).unwrap());
-        let wanted = Wanted { contains: None, filter, form, view: View::Readable, shown_bytes: 4 };
+        let criteria = SearchCriteria { contains: None, filter, format, view: PayloadView::Readable, shown_bytes: 4 };
         let mut line = Vec::new();
-        wanted.write_line(&found, &mut line).unwrap();
-        wanted.has(&found).then(|| String::from_utf8(line).unwrap())
+        criteria.write_line(&decoded, &mut line).unwrap();
+        criteria.matches(&decoded).then(|| String::from_utf8(line).unwrap())
     }
 
     #[test]
-    fn a_record_is_told_as_it_is_asked_for() {
-        let json: Value = serde_json::from_str(&told(None, Form::JsonLines, b"hello").unwrap()).unwrap();
+    fn record_is_formatted_as_json_lines_page_or_csv() {
+        let json: Value = serde_json::from_str(&output_line(None, OutputFormat::JsonLines, b"hello").unwrap()).unwrap();
         let expected = json!({
             "partition": 3,
             "offset": 7,
@@ -232,16 +233,16 @@ mod tests {
             "transaction": "aborted",
         });
         assert_eq!(json, expected);
-        let page: Value = serde_json::from_str(&told(None, Form::Page, b"hello").unwrap()).unwrap();
+        let page: Value = serde_json::from_str(&output_line(None, OutputFormat::Page, b"hello").unwrap()).unwrap();
         assert_eq!(page["message"], expected);
         let csv = r#"3,7,5,text,"'=k",text,"hello","[{""name"":""h"",""value"":null}]""#;
-        assert_eq!(told(None, Form::Csv, b"hello").unwrap(), format!("{csv}\r\n"));
+        assert_eq!(output_line(None, OutputFormat::Csv, b"hello").unwrap(), format!("{csv}\r\n"));
     }
 
     #[test]
-    fn only_what_is_looked_for_is_told() {
-        let has = |filter| told(Some(filter), Form::Page, br#"{"a":1}"#).is_some();
-        assert!(has("$.a == 1 && key == '=k' && !headers.h"));
-        assert!(!has("$.a == 2"));
+    fn filter_selects_matching_records() {
+        let matches = |filter| output_line(Some(filter), OutputFormat::Page, br#"{"a":1}"#).is_some();
+        assert!(matches("$.a == 1 && key == '=k' && !headers.h"));
+        assert!(!matches("$.a == 2"));
     }
 }

@@ -9,15 +9,15 @@ use protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest}
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
-use super::asker::Asker;
-use super::{Problem, checked};
+use super::session::ConsoleSession;
+use super::{ApiError, check_code};
 use crate::config;
 
 /// The config resource type of a topic.
 const TOPIC: i8 = 2;
 /// The config sources DYNAMIC_TOPIC_CONFIG and DEFAULT_CONFIG.
-const OF_TOPIC: i8 = 1;
-const OF_KAFKA: i8 = 5;
+const DYNAMIC_TOPIC: i8 = 1;
+const DEFAULT_CONFIG: i8 = 5;
 /// The resource type of a broker, and the sources of its dynamic settings.
 const BROKER: i8 = 4;
 const DYNAMIC_BROKER: i8 = 2;
@@ -26,28 +26,28 @@ const DYNAMIC_CLUSTER: i8 = 3;
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-pub(super) async fn list(asker: &Asker, name: &str) -> Result<Vec<Value>, Problem> {
+pub(super) async fn list(session: &ConsoleSession, name: &str) -> Result<Vec<Value>, ApiError> {
     let resource =
         DescribeConfigsResource { resource_type: TOPIC, resource_name: name.to_owned(), configuration_keys: None };
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: true };
-    let answer = asker.ask(&request).await?;
+    let response = session.send(&request).await?;
     // Kafka's synonyms do not always include the value that would apply without the topic's override.
-    let usual = config::describe_topic(&asker.broker().config(), &Default::default());
-    let usual: BTreeMap<String, Option<String>> =
-        usual.into_iter().map(|config| (config.name.to_string(), config.value)).collect();
-    let configs = answer.results.into_iter().flat_map(|result| result.configs);
-    Ok(configs.map(|config| told(config, &usual)).collect())
+    let defaults = config::describe_topic(&session.broker().config(), &Default::default());
+    let defaults: BTreeMap<String, Option<String>> =
+        defaults.into_iter().map(|config| (config.name.to_string(), config.value)).collect();
+    let configs = response.results.into_iter().flat_map(|result| result.configs);
+    Ok(configs.map(|config| setting_json(config, &defaults)).collect())
 }
 
-fn told(config: DescribeConfigsResourceResult, usual: &BTreeMap<String, Option<String>>) -> Value {
+fn setting_json(config: DescribeConfigsResourceResult, defaults: &BTreeMap<String, Option<String>>) -> Value {
     let source = match config.config_source {
-        OF_TOPIC => "topic",
-        OF_KAFKA => "default",
+        DYNAMIC_TOPIC => "topic",
+        DEFAULT_CONFIG => "default",
         _ => "broker",
     };
     json!({
-        "default": usual.get(&config.name),
+        "default": defaults.get(&config.name),
         "name": config.name,
         "value": config.value,
         "source": source,
@@ -56,11 +56,11 @@ fn told(config: DescribeConfigsResourceResult, usual: &BTreeMap<String, Option<S
 }
 
 /// `GET /api/brokers/ID/settings`. DescribeConfigs never returns the value of a sensitive setting.
-pub(super) async fn of_broker(asker: &Asker, id: &str) -> Result<Value, Problem> {
-    asker.demand(Operation::DescribeConfigs, Resource::CLUSTER)?;
-    let exists = |id: &i32| *id == asker.broker().node_id() || asker.image().broker(*id).is_some();
+pub(super) async fn describe_broker(session: &ConsoleSession, id: &str) -> Result<Value, ApiError> {
+    session.require(Operation::DescribeConfigs, Resource::CLUSTER)?;
+    let exists = |id: &i32| *id == session.broker().node_id() || session.image().broker(*id).is_some();
     let Some(broker_id) = id.parse().ok().filter(exists) else {
-        return Err(Problem::new(404, "NOT_FOUND", format!("broker {id} does not exist")));
+        return Err(ApiError::new(404, "NOT_FOUND", format!("broker {id} does not exist")));
     };
     let resource = DescribeConfigsResource {
         resource_type: BROKER,
@@ -69,14 +69,14 @@ pub(super) async fn of_broker(asker: &Asker, id: &str) -> Result<Value, Problem>
     };
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: true };
-    let result = asker.ask_broker(broker_id, &request).await?.results.into_iter().next();
-    let result = result.ok_or_else(|| Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
-    checked(result.error_code, result.error_message)?;
+    let result = session.send_to(broker_id, &request).await?.results.into_iter().next();
+    let result = result.ok_or_else(|| ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None))?;
+    check_code(result.error_code, result.error_message)?;
     let row = |config: DescribeConfigsResourceResult| {
         let source = match config.config_source {
             DYNAMIC_BROKER => "broker",
             DYNAMIC_CLUSTER => "cluster",
-            OF_KAFKA => "default",
+            DEFAULT_CONFIG => "default",
             _ => "static",
         };
         json!({
@@ -92,9 +92,9 @@ pub(super) async fn of_broker(asker: &Asker, id: &str) -> Result<Value, Problem>
 }
 
 /// `PATCH /api/topics/NAME/settings`: atomically sets the given overrides, and deletes those that are null.
-pub(super) async fn alter(asker: &Asker, name: &str, body: &[u8]) -> Result<Value, Problem> {
+pub(super) async fn alter(session: &ConsoleSession, name: &str, body: &[u8]) -> Result<Value, ApiError> {
     let settings: BTreeMap<String, Option<String>> =
-        serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))?;
+        serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     let change = |(name, value): (String, Option<String>)| {
         let config_operation = if value.is_some() { SET } else { DELETE };
         AlterableConfig { name, config_operation, value }
@@ -102,9 +102,9 @@ pub(super) async fn alter(asker: &Asker, name: &str, body: &[u8]) -> Result<Valu
     let configs = settings.into_iter().map(change).collect();
     let resource = AlterConfigsResource { resource_type: TOPIC, resource_name: name.to_owned(), configs };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    match asker.ask(&request).await?.responses.into_iter().next() {
-        Some(result) if result.error_code == ErrorCode::NONE => Ok(json!({ "settings": list(asker, name).await? })),
-        Some(result) => Err(Problem::of(result.error_code, result.error_message)),
-        None => Err(Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
+    match session.send(&request).await?.responses.into_iter().next() {
+        Some(result) if result.error_code == ErrorCode::NONE => Ok(json!({ "settings": list(session, name).await? })),
+        Some(result) => Err(ApiError::from_code(result.error_code, result.error_message)),
+        None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }
 }

@@ -5,22 +5,22 @@ use serde_json::{Value, json};
 use snippets::{ClientAuthn, ConnectionSettings, Snippet};
 use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
 
-use super::Problem;
-use super::asker::Asker;
-use super::values::Query;
+use super::ApiError;
+use super::params::Query;
+use super::session::ConsoleSession;
 use crate::config::Listener;
 
-const TOPIC: &str = "orders";
+const DEFAULT_TOPIC: &str = "orders";
 /// The maximum number of bootstrap servers. A client needs only one that responds to discover the rest.
-const BROKERS_MAX: usize = 3;
+const MAX_BOOTSTRAP_SERVERS: usize = 3;
 
 /// `host` is the request's `Host` header, which may include a port.
-pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<Value, Problem> {
-    let config = asker.broker().config();
-    let came_by = without_port(host.unwrap_or("localhost"));
+pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) -> Result<Value, ApiError> {
+    let config = session.broker().config();
+    let request_host = without_port(host.unwrap_or("localhost"));
     // A listener advertised under a different host name may be unreachable for this user.
     let distance = |listener: &Listener| match &listener.advertised {
-        Some((host, _)) if host.eq_ignore_ascii_case(came_by) => 0,
+        Some((host, _)) if host.eq_ignore_ascii_case(request_host) => 0,
         None => 1,
         Some(_) => 2,
     };
@@ -28,69 +28,64 @@ pub(super) fn list(asker: &Asker, host: Option<&str>, query: &Query) -> Result<V
         Some(name) => config.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name)),
         None => config.listeners.iter().min_by_key(|listener| distance(listener)),
     };
-    let Some(listener) = wanted else { return Err(Problem::new(404, "NOT_FOUND", "the listener does not exist")) };
-    let topic = query.text("topic").unwrap_or(TOPIC);
+    let Some(listener) = wanted else { return Err(ApiError::new(404, "NOT_FOUND", "the listener does not exist")) };
+    let topic = query.text("topic").unwrap_or(DEFAULT_TOPIC);
     if !topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-        return Err(Problem::of(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
+        return Err(ApiError::from_code(ErrorCode::INVALID_TOPIC_EXCEPTION, None));
     }
-    let certificates = asker.broker().logins().certificates().iter().find(|known| known.listener() == listener.name);
+    let certificates = session.broker().authn().certificates().iter().find(|known| known.listener() == listener.name);
     let tls = certificates.map(|certificates| certificates.tls());
-    let (authority, brokers) = (tls.as_ref().and_then(|tls| tls.root_ca_pem()), brokers(asker, listener, came_by));
-    let login = match &listener.security.sasl {
+    let (ca, brokers) =
+        (tls.as_ref().and_then(|tls| tls.root_ca_pem()), bootstrap_servers(session, listener, request_host));
+    let authn = match &listener.security.sasl {
         Some(sasl) => {
-            let user = Some(&asker.client().principal).filter(|user| !user.is_anonymous()).map(|user| user.name());
+            let user = Some(&session.client().principal).filter(|user| !user.is_anonymous()).map(|user| user.name());
             // Users from a listener's JAAS config can authenticate there only with PLAIN.
-            let is_of_plain = user.is_some_and(|user| sasl.plain_users.contains_key(user));
+            let is_plain_user = user.is_some_and(|user| sasl.plain_users.contains_key(user));
             let names = sasl.mechanisms.iter().map(|mechanism| mechanism.name());
-            let mechanism = if is_of_plain { Some("PLAIN") } else { snippets::strongest_mechanism(names) };
+            let mechanism = if is_plain_user { Some("PLAIN") } else { snippets::strongest_mechanism(names) };
             mechanism.map(|mechanism| ClientAuthn::Password { mechanism, user })
         }
         None if tls.as_ref().is_some_and(|tls| tls.requires_client_certificate()) => Some(ClientAuthn::Certificate),
         None => Some(ClientAuthn::None),
     };
-    let snippets = login.map_or_else(Vec::new, |login| {
+    let snippets = authn.map_or_else(Vec::new, |authn| {
         let has_tls = matches!(listener.security.protocol, Ssl | SaslSsl);
-        snippets::all(&ConnectionSettings {
-            brokers: &brokers,
-            has_tls,
-            authn: login,
-            ca_pem: authority.as_deref(),
-            topic,
-        })
+        snippets::all(&ConnectionSettings { brokers: &brokers, has_tls, authn, ca_pem: ca.as_deref(), topic })
     });
-    let told = |Snippet { name, title, file, text }: Snippet| json!({ "name": name, "title": title, "file": file, "text": text });
+    let to_json = |Snippet { name, title, file, text }: Snippet| json!({ "name": name, "title": title, "file": file, "text": text });
     let listeners = config.listeners.iter().map(|listener| {
-        json!({ "name": listener.name, "address": brokers_own(asker, listener, came_by), "protocol": listener.security.protocol.name() })
+        json!({ "name": listener.name, "address": own_address(session, listener, request_host), "protocol": listener.security.protocol.name() })
     });
     Ok(json!({
         "listener": listener.name,
         "listeners": listeners.collect::<Vec<_>>(),
-        "login": login.map(|login| match login {
+        "login": authn.map(|authn| match authn {
             ClientAuthn::None => "none",
             ClientAuthn::Password { .. } => "password",
             ClientAuthn::Certificate => "certificate",
         }),
-        "authority": authority,
-        "snippets": snippets.into_iter().map(told).collect::<Vec<_>>(),
+        "authority": ca,
+        "snippets": snippets.into_iter().map(to_json).collect::<Vec<_>>(),
     }))
 }
 
 /// Returns the addresses of this broker and a few others on `listener`.
-fn brokers(asker: &Asker, listener: &Listener, came_by: &str) -> Vec<String> {
-    let (image, own) = (asker.image(), asker.broker().node_id());
+fn bootstrap_servers(session: &ConsoleSession, listener: &Listener, request_host: &str) -> Vec<String> {
+    let (image, own) = (session.image(), session.broker().node_id());
     let others = image.brokers().filter(|broker| broker.broker_id != own && !broker.fenced);
     let others = others.filter_map(|broker| broker.listener(&listener.name));
     let others = others.map(|listener| address(&listener.host, listener.port));
-    [brokers_own(asker, listener, came_by)].into_iter().chain(others).take(BROKERS_MAX).collect()
+    [own_address(session, listener, request_host)].into_iter().chain(others).take(MAX_BOOTSTRAP_SERVERS).collect()
 }
 
 /// Returns this broker's advertised address, or else the host that the browser used, as for Kafka clients.
-fn brokers_own(asker: &Asker, listener: &Listener, came_by: &str) -> String {
-    let image = asker.image();
-    let opened = image.broker(asker.broker().node_id()).and_then(|broker| broker.listener(&listener.name));
+fn own_address(session: &ConsoleSession, listener: &Listener, request_host: &str) -> String {
+    let image = session.image();
+    let registered = image.broker(session.broker().node_id()).and_then(|broker| broker.listener(&listener.name));
     match &listener.advertised {
         Some((host, port)) => address(host, *port),
-        None => address(came_by, opened.map_or(listener.port, |opened| opened.port)),
+        None => address(request_host, registered.map_or(listener.port, |registered| registered.port)),
     }
 }
 
@@ -111,11 +106,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_written_as_clients_read_them() {
-        for (host, told) in
+    fn host_header_is_converted_to_a_bootstrap_address() {
+        for (host, expected) in
             [("kafka:8080", "kafka:9"), ("kafka", "kafka:9"), ("[::1]:8080", "[::1]:9"), ("[::1]", "[::1]:9")]
         {
-            assert_eq!(address(without_port(host), 9), told);
+            assert_eq!(address(without_port(host), 9), expected);
         }
     }
 }

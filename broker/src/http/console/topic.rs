@@ -11,19 +11,19 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::is_internal;
 
-use super::asker::{Asker, EARLIEST, LATEST, by_leader, unavailable};
+use super::params::Query;
+use super::session::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::topics::{TIMEOUT_MS, sizes};
-use super::values::Query;
-use super::{Problem, settings};
+use super::{ApiError, settings};
 
 /// In DeleteRecords, -1 means the high watermark.
-const ALL: i64 = -1;
+const HIGH_WATERMARK: i64 = -1;
 
 /// `GET /api/topics/NAME`
-pub(super) async fn describe(asker: &Asker, name: &str) -> Result<Value, Problem> {
-    let (image, topic) = (asker.image(), asker.topic(name)?);
-    let (first, next) = (asker.offsets(&topic, EARLIEST).await?, asker.offsets(&topic, LATEST).await?);
-    let sizes = sizes(asker, Some(&topic)).await.remove(name).unwrap_or_default();
+pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
+    let (image, topic) = (session.image(), session.topic(name)?);
+    let (first, next) = (session.offsets(&topic, EARLIEST).await?, session.offsets(&topic, LATEST).await?);
+    let sizes = sizes(session, Some(&topic)).await.remove(name).unwrap_or_default();
     let partition = |(index, state): (i32, &state::cluster::PartitionState)| {
         json!({
             "partition": index,
@@ -40,57 +40,59 @@ pub(super) async fn describe(asker: &Asker, name: &str) -> Result<Value, Problem
     Ok(json!({
         "name": &*topic.name,
         "internal": is_internal(name),
-        "stale": asker.is_stale(),
+        "stale": session.is_stale(),
         "partitions": partitions,
-        "settings": settings::list(asker, name).await?,
+        "settings": settings::list(session, name).await?,
     }))
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Partitions {
+struct PartitionCount {
     count: i32,
 }
 
 /// `POST /api/topics/NAME/partitions`: raises the total number of partitions to `count`.
-pub(super) async fn grow(asker: &Asker, name: &str, body: &[u8]) -> Result<Value, Problem> {
-    let Partitions { count } = serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))?;
+pub(super) async fn add_partitions(session: &ConsoleSession, name: &str, body: &[u8]) -> Result<Value, ApiError> {
+    let PartitionCount { count } =
+        serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     let topic = CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false };
-    match asker.ask(&request).await?.results.into_iter().next() {
+    match session.send(&request).await?.results.into_iter().next() {
         Some(result) if result.error_code == ErrorCode::NONE => Ok(json!({ "name": name, "partitions": count })),
-        Some(result) => Err(Problem::of(result.error_code, result.error_message)),
-        None => Err(Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
+        Some(result) => Err(ApiError::from_code(result.error_code, result.error_message)),
+        None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }
 }
 
 /// `DELETE /api/topics/NAME/messages`: deletes all records, all records of one partition, or that partition's records
 /// before an offset.
-pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Value, Problem> {
-    query.only(&["partition", "before"])?;
-    query.none_empty()?;
-    let topic = asker.topic(name)?;
+pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: &Query) -> Result<Value, ApiError> {
+    query.allow_only(&["partition", "before"])?;
+    query.reject_empty()?;
+    let topic = session.topic(name)?;
     let (partition, before) = (query.number::<i32>("partition")?, query.number::<i64>("before")?);
     if before.is_some_and(|before| before < 0) || before.is_some() && partition.is_none() {
-        return Err(Problem::invalid("before must be a non-negative offset, and requires partition"));
+        return Err(ApiError::invalid("before must be a non-negative offset, and requires partition"));
     }
     if partition.is_some_and(|partition| topic.partition(partition).is_none()) {
-        return Err(Problem::of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
+        return Err(ApiError::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
     }
     let mut first = BTreeMap::new();
     for (leader, mut partitions) in by_leader(&topic) {
         partitions.retain(|index| partition.is_none_or(|wanted| wanted == *index));
-        let one = |partition_index| DeleteRecordsPartition { partition_index, offset: before.unwrap_or(ALL) };
-        let partitions: Vec<DeleteRecordsPartition> = partitions.into_iter().map(one).collect();
+        let to_partition =
+            |partition_index| DeleteRecordsPartition { partition_index, offset: before.unwrap_or(HIGH_WATERMARK) };
+        let partitions: Vec<DeleteRecordsPartition> = partitions.into_iter().map(to_partition).collect();
         if partitions.is_empty() {
             continue;
         }
         let topics = vec![DeleteRecordsTopic { name: name.to_owned(), partitions }];
-        let answer = asker.ask_broker(leader, &DeleteRecordsRequest { topics, timeout_ms: TIMEOUT_MS }).await?;
-        for result in answer.topics.into_iter().flat_map(|topic| topic.partitions) {
+        let response = session.send_to(leader, &DeleteRecordsRequest { topics, timeout_ms: TIMEOUT_MS }).await?;
+        for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
             let (index, code) = (result.partition_index, result.error_code);
             if code != ErrorCode::NONE {
-                return Err(Problem::of(code, Some(format!("partition {index}: {}", code.default_message()))));
+                return Err(ApiError::from_code(code, Some(format!("partition {index}: {}", code.default_message()))));
             }
             first.insert(index, result.low_watermark);
         }
@@ -106,12 +108,12 @@ pub(super) async fn purge(asker: &Asker, name: &str, query: &Query) -> Result<Va
 }
 
 /// `DELETE /api/topics/NAME`
-pub(super) async fn delete(asker: &Asker, name: &str) -> Result<Value, Problem> {
+pub(super) async fn delete(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
     let topics = vec![DeleteTopicState { name: Some(name.to_owned()), ..Default::default() }];
     let request = DeleteTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
-    match asker.ask(&request).await?.responses.into_iter().next() {
+    match session.send(&request).await?.responses.into_iter().next() {
         Some(result) if result.error_code == ErrorCode::NONE => Ok(json!({ "name": name })),
-        Some(result) => Err(Problem::of(result.error_code, result.error_message)),
-        None => Err(Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
+        Some(result) => Err(ApiError::from_code(result.error_code, result.error_message)),
+        None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }
 }

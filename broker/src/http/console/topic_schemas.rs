@@ -2,22 +2,22 @@
 
 use serde_json::{Value, json};
 
-use super::Problem;
-use super::asker::Asker;
-use crate::schema_registry::Asked;
+use super::ApiError;
+use super::session::ConsoleSession;
+use crate::schema_registry::RawRequest;
 
-pub(super) async fn latest(asker: &Asker, name: &str) -> Result<Value, Problem> {
-    let topic = asker.topic(name)?;
-    let key = of_subject(asker, format!("{}-key", topic.name)).await?;
-    let value = of_subject(asker, format!("{}-value", topic.name)).await?;
+pub(super) async fn latest(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
+    let topic = session.topic(name)?;
+    let key = latest_version(session, format!("{}-key", topic.name)).await?;
+    let value = latest_version(session, format!("{}-value", topic.name)).await?;
     Ok(json!({ "key": key, "value": value }))
 }
 
 /// Null if the subject does not exist or the user may not read it.
-async fn of_subject(asker: &Asker, subject: String) -> Result<Value, Problem> {
+async fn latest_version(session: &ConsoleSession, subject: String) -> Result<Value, ApiError> {
     // Topic names need no percent-encoding.
-    let request = Asked::get(format!("/subjects/{subject}/versions/latest"));
-    let response = asker.broker().schema_registry().answer(&request, asker.client().caller()).await;
+    let request = RawRequest::get(format!("/subjects/{subject}/versions/latest"));
+    let response = session.broker().schema_registry().handle(&request, session.client().caller()).await;
     let body: Value = serde_json::from_str(&response.body).unwrap_or_default();
     match response.status {
         200 => {
@@ -27,7 +27,7 @@ async fn of_subject(asker: &Asker, subject: String) -> Result<Value, Problem> {
         ..500 => Ok(Value::Null),
         _ => {
             let message = body["message"].as_str().unwrap_or("the Schema Registry is unavailable");
-            Err(Problem::new(503, "BROKER_NOT_AVAILABLE", message))
+            Err(ApiError::new(503, "BROKER_NOT_AVAILABLE", message))
         }
     }
 }

@@ -11,21 +11,22 @@ use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use state::cluster::{NO_LEADER, PartitionState, Topic, is_internal};
 
-use super::Problem;
-use super::asker::{Asker, LATEST};
+use super::ApiError;
 use super::listing::Listing;
+use super::session::{ConsoleSession, LATEST};
 
 /// The timeout of requests that modify topics.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
 
 /// `GET /api/topics`
-pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
-    let image = asker.image();
-    let may_see = |topic: &&std::sync::Arc<Topic>| asker.may_see(Operation::Describe, Resource::topic(&topic.name));
+pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> {
+    let image = session.image();
+    let may_see =
+        |topic: &&std::sync::Arc<Topic>| session.authorize_quietly(Operation::Describe, Resource::topic(&topic.name));
     let topics: Vec<&Topic> = image.topics().filter(may_see).map(|topic| &**topic).collect();
-    let sizes = sizes(asker, None).await;
-    let ends = asker.offsets_of(&topics, LATEST).await?;
-    let one = |topic: &&Topic| {
+    let sizes = sizes(session, None).await;
+    let ends = session.offsets_by_topic(&topics, LATEST).await?;
+    let to_row = |topic: &&Topic| {
         let ends = ends.get(&*topic.name);
         let offline = topic.partitions.len().saturating_sub(ends.map_or(0, BTreeMap::len));
         let is_under_replicated =
@@ -47,7 +48,7 @@ pub(super) async fn list(asker: &Asker) -> Result<Listing, Problem> {
             "written": total(ends),
         })
     };
-    Ok(Listing::new(&json!({ "stale": asker.is_stale() }), "topics", topics.iter().map(one)))
+    Ok(Listing::new(&json!({ "stale": session.is_stale() }), "topics", topics.iter().map(to_row)))
 }
 
 #[derive(Deserialize)]
@@ -61,8 +62,8 @@ struct NewTopic {
 }
 
 /// `POST /api/topics`
-pub(super) async fn create(asker: &Asker, body: &[u8]) -> Result<Value, Problem> {
-    let new: NewTopic = serde_json::from_slice(body).map_err(|error| Problem::invalid(error.to_string()))?;
+pub(super) async fn create(session: &ConsoleSession, body: &[u8]) -> Result<Value, ApiError> {
+    let new: NewTopic = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     let setting = |(name, value): (String, String)| CreatableTopicConfig { name, value: Some(value) };
     let topic = CreatableTopic {
         name: new.name.clone(),
@@ -72,28 +73,28 @@ pub(super) async fn create(asker: &Asker, body: &[u8]) -> Result<Value, Problem>
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false };
-    let result = asker.ask(&request).await?.topics.into_iter().next();
+    let result = session.send(&request).await?.topics.into_iter().next();
     match result {
         Some(result) if result.error_code == ErrorCode::NONE => {
             Ok(json!({ "name": new.name, "partitions": result.num_partitions, "replicas": result.replication_factor }))
         }
-        Some(result) => Err(Problem::of(result.error_code, result.error_message)),
-        None => Err(Problem::of(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
+        Some(result) => Err(ApiError::from_code(result.error_code, result.error_message)),
+        None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }
 }
 
 /// Returns the size in bytes of each partition's largest replica, by topic. `None` selects all topics.
-pub(super) async fn sizes(asker: &Asker, topic: Option<&Topic>) -> BTreeMap<String, BTreeMap<i32, i64>> {
-    let one = |topic: &Topic| DescribableLogDirTopic {
+pub(super) async fn sizes(session: &ConsoleSession, topic: Option<&Topic>) -> BTreeMap<String, BTreeMap<i32, i64>> {
+    let to_request_topic = |topic: &Topic| DescribableLogDirTopic {
         topic: topic.name.to_string(),
         partitions: (0..topic.partition_count()).collect(),
     };
-    let request = DescribeLogDirsRequest { topics: topic.map(|topic| vec![one(topic)]) };
+    let request = DescribeLogDirsRequest { topics: topic.map(|topic| vec![to_request_topic(topic)]) };
     let mut sizes: BTreeMap<String, BTreeMap<i32, i64>> = BTreeMap::new();
-    for broker_id in asker.brokers() {
+    for broker_id in session.brokers() {
         // Skip brokers for which the request fails.
-        let Ok(answer) = asker.ask_broker(broker_id, &request).await else { continue };
-        for found in answer.results.into_iter().flat_map(|dir| dir.topics) {
+        let Ok(response) = session.send_to(broker_id, &request).await else { continue };
+        for found in response.results.into_iter().flat_map(|dir| dir.topics) {
             let partitions = sizes.entry(found.name).or_default();
             for partition in found.partitions {
                 let size = partitions.entry(partition.partition_index).or_default();

@@ -41,7 +41,7 @@ pub(super) fn gauge(name: &str, value: f64, attributes: &[(&str, &str)]) -> Vec<
 }
 
 /// A gauge with `points` data points in the same series.
-pub(super) fn gauge_of_many(name: &str, points: usize) -> Vec<u8> {
+pub(super) fn gauge_with_points(name: &str, points: usize) -> Vec<u8> {
     metric(name, bytes(5, &point(1.0, &[]).repeat(points)))
 }
 
@@ -60,10 +60,10 @@ pub(super) fn histogram(name: &str) -> Vec<u8> {
 }
 
 /// A gauge with one point flagged as having no value and one integer point.
-pub(super) fn odd_gauges(name: &str, number: i64) -> Vec<u8> {
+pub(super) fn gauge_with_empty_and_integer_points(name: &str, number: i64) -> Vec<u8> {
     let without = bytes(1, &[double(4, 1.0), varint(8, 1)].concat());
-    let whole = bytes(1, &[&[6 << 3 | 1][..], &number.to_le_bytes()].concat());
-    metric(name, bytes(5, &[without, whole].concat()))
+    let integer = bytes(1, &[&[6 << 3 | 1][..], &number.to_le_bytes()].concat());
+    metric(name, bytes(5, &[without, integer].concat()))
 }
 
 /// A payload with the given resource attributes and metrics.

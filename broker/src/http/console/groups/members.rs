@@ -9,18 +9,18 @@ use protocol::messages::describe_groups::DescribedGroupMember;
 use protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest};
 use serde::Serialize;
 
-use super::super::Problem;
-use super::super::asker::Asker;
-use super::refused;
+use super::super::ApiError;
+use super::super::session::ConsoleSession;
+use super::group_error;
 
 /// The protocol type of consumers, in both group protocols.
-const CONSUMERS: &str = "consumer";
+const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// A group of either protocol.
 pub(super) struct Group {
     pub(super) id: String,
     pub(super) state: String,
-    /// `classic` or `consumer` (KIP-848).
+    /// `classic_member` or `consumer_member` (KIP-848).
     pub(super) protocol: &'static str,
     pub(super) protocol_type: String,
     /// The partition assignment strategy.
@@ -39,42 +39,42 @@ pub(super) struct Member {
 }
 
 /// Requests a group's description from its coordinator.
-pub(super) async fn describe(asker: &Asker, coordinator: i32, id: &str) -> Result<Group, Problem> {
+pub(super) async fn describe(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {
     let request = ConsumerGroupDescribeRequest { group_ids: vec![id.to_owned()], include_authorized_operations: false };
-    let found = asker.ask_broker(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
+    let found = session.send_to(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
     match found.error_code {
         ErrorCode::NONE => Ok(Group {
             id: found.group_id,
             state: found.group_state,
             protocol: "consumer",
-            protocol_type: CONSUMERS.to_owned(),
+            protocol_type: CONSUMER_PROTOCOL_TYPE.to_owned(),
             assignor: found.assignor_name,
-            members: found.members.into_iter().map(consumer).collect(),
+            members: found.members.into_iter().map(consumer_member).collect(),
         }),
         // The group is classic or does not exist.
-        ErrorCode::GROUP_ID_NOT_FOUND => describe_classic(asker, coordinator, id).await,
-        code => Err(Problem::of(code, found.error_message)),
+        ErrorCode::GROUP_ID_NOT_FOUND => describe_classic(session, coordinator, id).await,
+        code => Err(ApiError::from_code(code, found.error_message)),
     }
 }
 
-async fn describe_classic(asker: &Asker, coordinator: i32, id: &str) -> Result<Group, Problem> {
+async fn describe_classic(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {
     let request = DescribeGroupsRequest { groups: vec![id.to_owned()], include_authorized_operations: false };
-    let found = asker.ask_broker(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
+    let found = session.send_to(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
     if found.error_code != ErrorCode::NONE {
-        return Err(refused(id, found.error_code));
+        return Err(group_error(id, found.error_code));
     }
-    let are_consumers = found.protocol_type == CONSUMERS;
+    let are_consumers = found.protocol_type == CONSUMER_PROTOCOL_TYPE;
     Ok(Group {
         id: found.group_id,
         state: found.group_state,
         protocol: "classic",
         protocol_type: found.protocol_type,
         assignor: found.protocol_data,
-        members: found.members.into_iter().map(|member| classic(member, are_consumers)).collect(),
+        members: found.members.into_iter().map(|member| classic_member(member, are_consumers)).collect(),
     })
 }
 
-fn consumer(member: ConsumerMember) -> Member {
+fn consumer_member(member: ConsumerMember) -> Member {
     let assigned = member.assignment.topic_partitions.into_iter();
     Member {
         id: member.member_id,
@@ -86,7 +86,7 @@ fn consumer(member: ConsumerMember) -> Member {
 }
 
 /// Decodes the assignment only for consumers. Other members, such as Connect workers, use their own formats.
-fn classic(member: DescribedGroupMember, is_consumer: bool) -> Member {
+fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
     let assignment =
         is_consumer.then(|| internal::decode_or_newer::<ConsumerProtocolAssignment>(member.member_assignment));
     let assigned = assignment.into_iter().flatten().flat_map(|assignment| assignment.assigned_partitions);

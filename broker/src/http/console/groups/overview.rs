@@ -9,12 +9,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use state::cluster::OFFSETS_TOPIC;
 
-use super::super::Problem;
-use super::super::asker::Asker;
+use super::super::ApiError;
 use super::super::listing::Listing;
-use super::super::values::Query;
+use super::super::params::Query;
+use super::super::session::ConsoleSession;
 use super::lag::Lag;
-use super::positions::Ends;
+use super::positions::EndOffsetCache;
 
 /// How much of the cluster a list of groups covers.
 #[derive(Serialize)]
@@ -27,7 +27,7 @@ pub(super) struct Coverage {
 }
 
 /// One group, as its coordinator lists it.
-pub(super) struct Entry {
+pub(super) struct GroupEntry {
     pub(super) group: ListedGroup,
     coordinator: i32,
     /// By topic. `None` if it was not requested, or the committed offsets could not be read.
@@ -35,32 +35,36 @@ pub(super) struct Entry {
 }
 
 /// Calls `visit` for every group that can be listed.
-pub(super) async fn scan(asker: &Asker, with_lag: bool, mut visit: impl FnMut(Entry)) -> Result<Coverage, Problem> {
-    let leaders_before = coordinators(asker);
-    let (mut ends, mut listed_by, mut unreachable_brokers) = (Ends::default(), BTreeSet::new(), Vec::new());
-    for coordinator in asker.brokers() {
-        let response = match asker.ask_broker(coordinator, &ListGroupsRequest::default()).await {
+pub(super) async fn scan(
+    session: &ConsoleSession,
+    with_lag: bool,
+    mut visit: impl FnMut(GroupEntry),
+) -> Result<Coverage, ApiError> {
+    let leaders_before = coordinators(session);
+    let (mut ends, mut listed_by, mut unreachable_brokers) = (EndOffsetCache::default(), BTreeSet::new(), Vec::new());
+    for coordinator in session.brokers() {
+        let response = match session.send_to(coordinator, &ListGroupsRequest::default()).await {
             Ok(response) => response,
-            Err(problem) if problem.status >= 500 => {
+            Err(api_error) if api_error.status >= 500 => {
                 unreachable_brokers.push(coordinator);
                 continue;
             }
-            Err(problem) => return Err(problem),
+            Err(api_error) => return Err(api_error),
         };
         let ids: Vec<&str> = response.groups.iter().filter(|_| with_lag).map(|group| group.group_id.as_str()).collect();
-        let (mut lags, has_all_lags) = ends.lags(asker, coordinator, &ids).await?;
+        let (mut lags, has_all_lags) = ends.lags(session, coordinator, &ids).await?;
         // A broker that is still loading one partition returns an error along with the groups of the others.
         if response.error_code == ErrorCode::NONE && has_all_lags {
             listed_by.insert(coordinator);
         }
         for group in response.groups {
-            visit(Entry { lags: lags.remove(&group.group_id), group, coordinator });
+            visit(GroupEntry { lags: lags.remove(&group.group_id), group, coordinator });
         }
     }
     // A coordinator that moved during the scan may have been listed by neither broker.
     let is_missing = |(before, after): &(i32, i32)| before != after || !listed_by.contains(before);
-    let unavailable_coordinators = leaders_before.into_iter().zip(coordinators(asker)).filter(is_missing).count();
-    let stale = asker.is_stale();
+    let unavailable_coordinators = leaders_before.into_iter().zip(coordinators(session)).filter(is_missing).count();
+    let stale = session.is_stale();
     Ok(Coverage {
         complete: unavailable_coordinators == 0 && !stale,
         stale,
@@ -70,29 +74,29 @@ pub(super) async fn scan(asker: &Asker, with_lag: bool, mut visit: impl FnMut(En
 }
 
 /// The leader of each partition of `__consumer_offsets`.
-fn coordinators(asker: &Asker) -> Vec<i32> {
-    let image = asker.image();
+fn coordinators(session: &ConsoleSession) -> Vec<i32> {
+    let image = session.image();
     image.topic(OFFSETS_TOPIC).iter().flat_map(|topic| &topic.partitions).map(|state| state.leader).collect()
 }
 
 /// `GET /api/groups`. With `lag=true`, includes each group's total lag.
-pub(in super::super) async fn list(asker: &Asker, query: &Query) -> Result<Listing, Problem> {
+pub(in super::super) async fn list(session: &ConsoleSession, query: &Query) -> Result<Listing, ApiError> {
     let (with_lag, mut rows) = (query.flag("lag")?, Vec::new());
-    let add = |Entry { group, coordinator, lags }| {
+    let add = |GroupEntry { group, coordinator, lags }| {
         let total = lags.map_or(Lag::from(None), |lags| lags.into_values().sum());
         rows.push((group, coordinator, with_lag.then_some(total)));
     };
-    let coverage = scan(asker, with_lag, add).await?;
+    let coverage = scan(session, with_lag, add).await?;
     Ok(listing(&coverage, rows))
 }
 
 /// `GET /api/topics/NAME/groups`: the groups that have committed offsets on a topic, with their lag on it.
-pub(in super::super) async fn of_topic(asker: &Asker, name: &str) -> Result<Listing, Problem> {
-    let (topic_id, mut rows) = (asker.topic(name)?.id, Vec::new());
-    let add = |Entry { group, coordinator, lags }| {
+pub(in super::super) async fn list_for_topic(session: &ConsoleSession, name: &str) -> Result<Listing, ApiError> {
+    let (topic_id, mut rows) = (session.topic(name)?.id, Vec::new());
+    let add = |GroupEntry { group, coordinator, lags }| {
         rows.extend(lags.and_then(|mut lags| lags.remove(&topic_id)).map(|lag| (group, coordinator, Some(lag))));
     };
-    let coverage = scan(asker, true, add).await?;
+    let coverage = scan(session, true, add).await?;
     Ok(listing(&coverage, rows))
 }
 

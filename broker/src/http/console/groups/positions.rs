@@ -13,22 +13,22 @@ use state::acl::{Operation, Resource};
 use state::cluster::{Image, NO_LEADER, Topic};
 use tokio::time::timeout;
 
-use super::super::Problem;
-use super::super::asker::{Asker, EARLIEST, LATEST, Offsets};
+use super::super::ApiError;
+use super::super::session::{ConsoleSession, EARLIEST, LATEST, Offsets};
 use super::lag::Lag;
 use super::members::Group;
 use crate::clock::wall_ms;
 
 /// The maximum number of groups per OffsetFetch request. A group can have thousands of offsets.
-const GROUPS_MAX: usize = 20;
+const MAX_GROUPS_PER_REQUEST: usize = 20;
 /// The maximum number of partitions for which the next record's timestamp is fetched.
-const DATED_MAX: usize = 1000;
+const MAX_TIMESTAMP_LOOKUPS: usize = 1000;
 
 /// The timeout for fetching the timestamps of the next records.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMESTAMP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A group's committed offsets, by topic id.
-pub(super) type Committed = BTreeMap<Uuid, Offsets>;
+pub(super) type CommittedOffsets = BTreeMap<Uuid, Offsets>;
 
 /// A group's position in a partition that it is assigned or has committed an offset for.
 #[derive(Serialize)]
@@ -49,37 +49,45 @@ pub(super) struct Position {
 
 /// A partition's committed offset and member, before its end offset is looked up.
 #[derive(Default)]
-struct Place<'a> {
+struct PartialPosition<'a> {
     committed: Option<i64>,
     member: Option<&'a str>,
 }
 
 /// Returns a group's position in every committed or assigned partition, sorted by topic and partition.
-pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result<Vec<Position>, Problem> {
-    let image = asker.image();
-    let mut places: BTreeMap<TopicPartition, Place<'_>> = BTreeMap::new();
-    for (topic_id, offsets) in committed(asker, coordinator, &group.id).await? {
+pub(super) async fn for_group(
+    session: &ConsoleSession,
+    coordinator: i32,
+    group: &Group,
+) -> Result<Vec<Position>, ApiError> {
+    let image = session.image();
+    let mut partials: BTreeMap<TopicPartition, PartialPosition<'_>> = BTreeMap::new();
+    for (topic_id, offsets) in committed(session, coordinator, &group.id).await? {
         let Some(topic) = image.topic_by_id(topic_id) else { continue };
         for (index, offset) in offsets {
-            places.entry(TopicPartition::new(Arc::clone(&topic.name), index)).or_default().committed = Some(offset);
+            partials.entry(TopicPartition::new(Arc::clone(&topic.name), index)).or_default().committed = Some(offset);
         }
     }
     for member in &group.members {
         for (name, partitions) in &member.assigned {
             // For classic groups, the coordinator also returns topics that the user may not describe.
-            let topic = image.topic(name).filter(|_| asker.may_see(Operation::Describe, Resource::topic(name)));
+            let topic =
+                image.topic(name).filter(|_| session.authorize_quietly(Operation::Describe, Resource::topic(name)));
             let Some(topic) = topic else { continue };
             for index in partitions {
-                places.entry(TopicPartition::new(Arc::clone(&topic.name), *index)).or_default().member =
+                partials.entry(TopicPartition::new(Arc::clone(&topic.name), *index)).or_default().member =
                     Some(&member.id);
             }
         }
     }
-    let mut names: Vec<&str> = places.keys().map(|place| &*place.topic).collect();
+    let mut names: Vec<&str> = partials.keys().map(|topic_partition| &*topic_partition.topic).collect();
     names.dedup();
     let topics: Vec<&Topic> = names.into_iter().filter_map(|name| image.topic(name)).map(|topic| &**topic).collect();
-    let ends = asker.offsets_of(&topics, LATEST).await?;
-    let position = |(TopicPartition { topic, partition }, Place { committed, member }): (TopicPartition, Place<'_>)| {
+    let ends = session.offsets_by_topic(&topics, LATEST).await?;
+    let position = |(TopicPartition { topic, partition }, PartialPosition { committed, member }): (
+        TopicPartition,
+        PartialPosition<'_>,
+    )| {
         let next_offset = ends.get(&topic).and_then(|ends| ends.get(&partition)).copied();
         Position {
             lag: committed.zip(next_offset).map(|(committed, end)| (end - committed).max(0)),
@@ -92,25 +100,33 @@ pub(super) async fn of(asker: &Asker, coordinator: i32, group: &Group) -> Result
             behind_ms: None,
         }
     };
-    Ok(places.into_iter().map(position).collect())
+    Ok(partials.into_iter().map(position).collect())
 }
 
 /// Fetches a group's committed offsets.
-pub(super) async fn committed(asker: &Asker, coordinator: i32, id: &str) -> Result<Committed, Problem> {
-    let found = fetch(asker, coordinator, &[id]).await?.into_iter().next().unwrap_or_default();
+pub(super) async fn committed(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+) -> Result<CommittedOffsets, ApiError> {
+    let found = fetch(session, coordinator, &[id]).await?.into_iter().next().unwrap_or_default();
     match found.error_code {
         ErrorCode::NONE => Ok(by_topic(found)),
-        code => Err(Problem::of(code, None)),
+        code => Err(ApiError::from_code(code, None)),
     }
 }
 
-async fn fetch(asker: &Asker, coordinator: i32, ids: &[&str]) -> Result<Vec<OffsetFetchResponseGroup>, Problem> {
+async fn fetch(
+    session: &ConsoleSession,
+    coordinator: i32,
+    ids: &[&str],
+) -> Result<Vec<OffsetFetchResponseGroup>, ApiError> {
     let all = |id: &&str| OffsetFetchRequestGroup { group_id: (*id).to_owned(), topics: None, ..Default::default() };
     let request = OffsetFetchRequest { groups: ids.iter().map(all).collect(), ..Default::default() };
-    Ok(asker.ask_broker(coordinator, &request).await?.groups)
+    Ok(session.send_to(coordinator, &request).await?.groups)
 }
 
-fn by_topic(group: OffsetFetchResponseGroup) -> Committed {
+fn by_topic(group: OffsetFetchResponseGroup) -> CommittedOffsets {
     let topics = group.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().filter(|partition| partition.committed_offset >= 0);
         (topic.topic_id, partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect())
@@ -119,21 +135,22 @@ fn by_topic(group: OffsetFetchResponseGroup) -> Committed {
 }
 
 /// Fills in `behind_ms`, the age of each partition's next unread record.
-pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<(), Problem> {
-    let image = asker.image();
-    let behind = positions.iter().filter(|position| position.lag.is_some_and(|lag| lag > 0)).take(DATED_MAX);
+pub(super) async fn add_time_lag(session: &ConsoleSession, positions: &mut [Position]) -> Result<(), ApiError> {
+    let image = session.image();
+    let behind =
+        positions.iter().filter(|position| position.lag.is_some_and(|lag| lag > 0)).take(MAX_TIMESTAMP_LOOKUPS);
     let mut brokers: BTreeMap<i32, TimestampLookup> = BTreeMap::new();
-    for (place, topic, offset) in still_there(asker, &image, behind).await? {
-        let leader = topic.partition(place.partition).map_or(NO_LEADER, |partition| partition.leader);
+    for (topic_partition, topic, offset) in next_unread_offsets(session, &image, behind).await? {
+        let leader = topic.partition(topic_partition.partition).map_or(NO_LEADER, |partition| partition.leader);
         if leader != NO_LEADER {
-            brokers.entry(leader).or_default().add(&place, topic.id, offset);
+            brokers.entry(leader).or_default().add(&topic_partition, topic.id, offset);
         }
     }
     let mut written_ms = BTreeMap::new();
-    let look = async {
+    let lookup = async {
         for (leader, mut unread) in brokers {
             while let Some(request) = unread.request() {
-                unread.handle_response(asker.fetch(leader, &request).await?);
+                unread.handle_response(session.fetch(leader, &request).await?);
             }
             written_ms.extend(unread.timestamps_ms());
         }
@@ -141,76 +158,76 @@ pub(super) async fn date(asker: &Asker, positions: &mut [Position]) -> Result<()
     };
     // A heavily throttled user could wait longer than is useful. On timeout, return the positions without the missing
     // ages.
-    timeout(PATIENCE, look).await.unwrap_or(Ok(()))?;
+    timeout(TIMESTAMP_TIMEOUT, lookup).await.unwrap_or(Ok(()))?;
     let now_ms = wall_ms();
     for position in positions {
-        let place = TopicPartition::new(Arc::clone(&position.topic), position.partition);
+        let topic_partition = TopicPartition::new(Arc::clone(&position.topic), position.partition);
         position.behind_ms = match position.lag {
             Some(0) => Some(0),
-            _ => written_ms.get(&place).map(|written_ms| (now_ms - written_ms).max(0)),
+            _ => written_ms.get(&topic_partition).map(|written_ms| (now_ms - written_ms).max(0)),
         };
     }
     Ok(())
 }
 
 /// Returns the offset of each partition's next unread record, allowing for records that retention has deleted.
-async fn still_there<'a>(
-    asker: &Asker,
+async fn next_unread_offsets<'a>(
+    session: &ConsoleSession,
     image: &'a Image,
     positions: impl Iterator<Item = &Position>,
-) -> Result<Vec<(TopicPartition, &'a Topic, i64)>, Problem> {
+) -> Result<Vec<(TopicPartition, &'a Topic, i64)>, ApiError> {
     let mut wanted: BTreeMap<&str, (&Topic, Offsets)> = BTreeMap::new();
     for position in positions {
         let Some((topic, committed)) = image.topic(&position.topic).zip(position.committed) else { continue };
         wanted.entry(&topic.name).or_insert_with(|| (topic, Offsets::new())).1.insert(position.partition, committed);
     }
     let topics: Vec<&Topic> = wanted.values().map(|(topic, _)| *topic).collect();
-    let first = asker.offsets_of(&topics, EARLIEST).await?;
+    let first = session.offsets_by_topic(&topics, EARLIEST).await?;
     let next = wanted.into_values().flat_map(|(topic, offsets)| {
         let first = first.get(&topic.name);
-        let one = move |(index, committed): (i32, i64)| {
+        let next_offset = move |(index, committed): (i32, i64)| {
             let first = first.and_then(|first| first.get(&index)).copied().unwrap_or(0);
             (TopicPartition::new(Arc::clone(&topic.name), index), topic, committed.max(first))
         };
-        offsets.into_iter().map(one)
+        offsets.into_iter().map(next_offset)
     });
     Ok(next.collect())
 }
 
 /// A cache of end offsets by topic, so that each topic is requested only once.
 #[derive(Default)]
-pub(super) struct Ends(BTreeMap<Uuid, Offsets>);
+pub(super) struct EndOffsetCache(BTreeMap<Uuid, Offsets>);
 
-impl Ends {
+impl EndOffsetCache {
     /// Returns the lag by topic of each of a coordinator's groups, omitting groups that were deleted meanwhile. The
     /// flag is false if groups were omitted because the coordinator became unavailable.
     pub(super) async fn lags(
         &mut self,
-        asker: &Asker,
+        session: &ConsoleSession,
         coordinator: i32,
         ids: &[&str],
-    ) -> Result<(BTreeMap<String, BTreeMap<Uuid, Lag>>, bool), Problem> {
+    ) -> Result<(BTreeMap<String, BTreeMap<Uuid, Lag>>, bool), ApiError> {
         let (mut lags, mut is_complete) = (BTreeMap::new(), true);
-        for ids in ids.chunks(GROUPS_MAX) {
-            let groups = match fetch(asker, coordinator, ids).await {
+        for ids in ids.chunks(MAX_GROUPS_PER_REQUEST) {
+            let groups = match fetch(session, coordinator, ids).await {
                 Ok(groups) => groups,
-                Err(problem) if problem.status >= 500 => return Ok((lags, false)),
-                Err(problem) => return Err(problem),
+                Err(api_error) if api_error.status >= 500 => return Ok((lags, false)),
+                Err(api_error) => return Err(api_error),
             };
             is_complete &= !groups.iter().any(|group| group.error_code.is_retriable());
-            let found: Vec<(String, Committed)> = groups
+            let found: Vec<(String, CommittedOffsets)> = groups
                 .into_iter()
                 .filter(|group| group.error_code == ErrorCode::NONE)
                 .map(|group| (group.group_id.clone(), by_topic(group)))
                 .collect();
-            self.look_up(asker, found.iter().flat_map(|(_, committed)| committed.keys())).await?;
+            self.look_up(session, found.iter().flat_map(|(_, committed)| committed.keys())).await?;
             lags.extend(found.into_iter().map(|(id, committed)| (id, self.lag(&committed))));
         }
         Ok((lags, is_complete))
     }
 
-    async fn look_up(&mut self, asker: &Asker, ids: impl Iterator<Item = &Uuid>) -> Result<(), Problem> {
-        let image = asker.image();
+    async fn look_up(&mut self, session: &ConsoleSession, ids: impl Iterator<Item = &Uuid>) -> Result<(), ApiError> {
+        let image = session.image();
         let mut missing: Vec<&Topic> = Vec::new();
         for id in ids {
             if let Some(topic) = image.topic_by_id(*id).filter(|_| !self.0.contains_key(id)) {
@@ -218,18 +235,19 @@ impl Ends {
                 missing.push(topic);
             }
         }
-        let mut found = asker.offsets_of(&missing, LATEST).await?;
+        let mut found = session.offsets_by_topic(&missing, LATEST).await?;
         self.0.extend(missing.iter().filter_map(|topic| Some((topic.id, found.remove(&topic.name)?))));
         Ok(())
     }
 
-    fn lag(&self, committed: &Committed) -> BTreeMap<Uuid, Lag> {
-        let of_topic = |(id, offsets): (&Uuid, &Offsets)| {
+    fn lag(&self, committed: &CommittedOffsets) -> BTreeMap<Uuid, Lag> {
+        let topic_lag = |(id, offsets): (&Uuid, &Offsets)| {
             // A deleted topic has no entry, and no lag.
             let ends = self.0.get(id)?;
-            let left = |(index, offset): (&i32, &i64)| Lag::from(ends.get(index).map(|end| (end - offset).max(0)));
-            Some((*id, offsets.iter().map(left).sum()))
+            let partition_lag =
+                |(index, offset): (&i32, &i64)| Lag::from(ends.get(index).map(|end| (end - offset).max(0)));
+            Some((*id, offsets.iter().map(partition_lag).sum()))
         };
-        committed.iter().filter_map(of_topic).collect()
+        committed.iter().filter_map(topic_lag).collect()
     }
 }

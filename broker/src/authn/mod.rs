@@ -1,0 +1,145 @@
+//! Client authentication: listener certificates, accounts and SASL sessions.
+//!
+//! Each listener has an authenticator ([`Authenticator`]), created at startup. The TLS and SASL protocols are in the `security`
+//! crate. This module holds the broker's side: credential lookup and the tracking of failed attempts.
+
+mod accounts;
+mod authenticator;
+mod certificates;
+mod crypto_pool;
+mod failure_tracker;
+mod http_authenticator;
+mod jwks_cache;
+mod refresh;
+mod sasl_session;
+
+use std::sync::Arc;
+
+use security::TlsSettings;
+
+use accounts::{CommonAccounts, ListenerAccounts};
+use failure_tracker::FailureTracker;
+
+use crate::config::{BrokerConfig, Listener};
+use crate::instruments::ListenerTraffic;
+use crate::partition::Partitions;
+
+pub(crate) use authenticator::{Authenticator, principal_by_certificate};
+pub(crate) use certificates::ListenerCertificates;
+pub(crate) use crypto_pool::run_limited;
+pub(crate) use http_authenticator::{HttpAuthenticator, Reachability};
+pub(crate) use refresh::{fetch_jwks, run_refresh};
+pub(crate) use sasl_session::{HandshakeOutcome, SaslReply, SaslSession, SessionValidity};
+
+/// The authenticators and certificates of all listeners.
+pub(crate) struct Authenticators {
+    kafka_listeners: Vec<Arc<Authenticator>>,
+    /// The authenticators of the HTTP listeners that require authentication.
+    http: Vec<Arc<HttpAuthenticator>>,
+    internal: Arc<Authenticator>,
+    /// Includes the certificates of controller listeners.
+    certificates: Vec<Arc<ListenerCertificates>>,
+}
+
+/// Loads the certificates of all listeners, and validates any JWKS files.
+///
+/// # Errors
+/// A message that names the listener, the setting and the remedy.
+pub(crate) fn load_certificates(config: &BrokerConfig) -> Result<Vec<Arc<ListenerCertificates>>, String> {
+    for listener in &config.listeners {
+        let bearer = listener.security.sasl.as_ref().and_then(|sasl| sasl.bearer.as_ref());
+        let checked = bearer.map_or(Ok(()), |bearer| bearer.check_file());
+        checked.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
+    }
+    let load = |(listener, settings): (Listener, TlsSettings)| ListenerCertificates::load(&listener, settings);
+    tls_settings(config)?.into_iter().map(load).collect()
+}
+
+/// Returns the TLS settings of all listeners that use TLS.
+fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, String> {
+    let client_listeners = config.listeners.iter().chain(config.http_listeners().map(|http| &http.listener));
+    let named = client_listeners.filter_map(|listener| Some(((**listener).clone(), listener.security.tls.clone()?)));
+    let mut found: Vec<_> = named.collect();
+    let Some(membership) = &config.membership else { return Ok(found) };
+    for listener in membership.listeners() {
+        let Some(settings) = listener.security.tls.clone() else { continue };
+        // Without a secret, nodes authenticate each other only by certificate.
+        let hosts = || membership.nodes.iter().map(|node| node.host.clone()).collect();
+        let by_certificate = membership.secret.is_none() && membership.requires_certificates;
+        let settings = if by_certificate { settings.restrict_to_nodes(hosts()) } else { Ok(settings) };
+        let settings = settings.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
+        found.push((listener, settings));
+    }
+    Ok(found)
+}
+
+impl Authenticators {
+    /// Reloads certificates whose settings or file contents have changed. Blocks on disk I/O.
+    fn reload_certificates(&self, config: &BrokerConfig) {
+        // Any error was already reported to the client that changed the configuration.
+        let named = tls_settings(config).unwrap_or_default();
+        for certificates in &self.certificates {
+            if let Some((_, settings)) = named.iter().find(|(listener, _)| listener.name == certificates.listener()) {
+                certificates.apply_settings(settings);
+            }
+            certificates.check_files();
+        }
+    }
+
+    /// Creates authenticators for the listeners in the configuration of `partitions`, using the loaded `certificates`.
+    pub(crate) fn new(
+        certificates: Vec<Arc<ListenerCertificates>>,
+        partitions: &Arc<Partitions>,
+    ) -> Arc<Authenticators> {
+        let config = Arc::clone(&partitions.config());
+        let common = Arc::new(CommonAccounts::new(partitions, &config));
+        let failures: Arc<FailureTracker> = Arc::default();
+        let authenticator = |listener: &Arc<Listener>| {
+            let sasl = listener.security.sasl.as_ref();
+            Arc::new(Authenticator {
+                listener: Arc::clone(listener),
+                certificates: certificates.iter().find(|known| known.listener() == listener.name).cloned(),
+                accounts: sasl.map(|settings| Arc::new(ListenerAccounts::new(&common, settings))),
+                failures: Arc::clone(&failures),
+                failure_delay: config.failed_authentication_delay,
+                clock: *partitions.clock(),
+                traffic: ListenerTraffic::for_listener(&listener.name),
+            })
+        };
+        let kafka_listeners: Vec<_> = config.listeners.iter().map(authenticator).collect();
+        let http = config.http_listeners().filter(|http| http.listener.security.sasl.is_some());
+        let http = http
+            .filter_map(|http| HttpAuthenticator::new(authenticator(&http.listener), &kafka_listeners).map(Arc::new))
+            .collect();
+        let internal = Arc::new(Authenticator {
+            listener: Arc::new(Listener::new("HTTP", "", 0)),
+            certificates: None,
+            accounts: None,
+            failures: Arc::clone(&failures),
+            failure_delay: config.failed_authentication_delay,
+            clock: *partitions.clock(),
+            traffic: Arc::default(),
+        });
+        Arc::new(Authenticators { kafka_listeners, http, internal, certificates })
+    }
+
+    /// Returns an authenticator without TLS or SASL, for requests that were authenticated elsewhere.
+    pub(crate) fn internal(&self) -> &Arc<Authenticator> {
+        &self.internal
+    }
+
+    /// Returns the authenticator of the named HTTP listener, if it requires authentication.
+    pub(crate) fn http(&self, listener: &str) -> Option<&Arc<HttpAuthenticator>> {
+        self.http.iter().find(|authenticator| authenticator.listener() == listener)
+    }
+
+    /// Returns the authenticators in the order of `listeners`.
+    pub(crate) fn kafka_listeners(&self) -> &[Arc<Authenticator>] {
+        &self.kafka_listeners
+    }
+
+    /// Returns the certificates of all TLS listeners.
+    pub(crate) fn certificates(&self) -> &[Arc<ListenerCertificates>] {
+        &self.certificates
+    }
+}

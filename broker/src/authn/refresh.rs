@@ -1,0 +1,94 @@
+//! Background refresh of listener certificates and OAuth signing keys (JWKS).
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::cluster::Image;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::Authenticators;
+use super::jwks_cache::JwksCache;
+use crate::partition::Partitions;
+
+/// The interval between checks of the certificate files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The shorter delay before the next check after a SIGHUP or a metadata change.
+const PROMPT_CHECK_DELAY: Duration = Duration::from_secs(1);
+/// The interval between checks whether the JWKS is due for a refresh.
+const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Checks for new certificates periodically, on SIGHUP and when `images` changes, and refreshes the JWKS when it is
+/// due. Runs until `stop` changes.
+pub(crate) async fn run_refresh(
+    authenticators: Arc<Authenticators>,
+    partitions: Arc<Partitions>,
+    images: watch::Receiver<Arc<Image>>,
+    stop: watch::Receiver<bool>,
+) {
+    for keys in jwks_caches(&authenticators) {
+        tokio::spawn(refresh_jwks(keys, stop.clone()));
+    }
+    if !authenticators.certificates.is_empty() {
+        refresh_certificates(authenticators, partitions, images, stop).await;
+    }
+}
+
+async fn refresh_certificates(
+    authenticators: Arc<Authenticators>,
+    partitions: Arc<Partitions>,
+    mut images: watch::Receiver<Arc<Image>>,
+    mut stop: watch::Receiver<bool>,
+) {
+    // Only a broker with certificates handles SIGHUP. Otherwise the signal terminates the process as usual.
+    let mut hangups = signal(SignalKind::hangup()).ok();
+    let mut delay = CHECK_INTERVAL;
+    loop {
+        tokio::select! {
+            () = sleep(delay) => delay = CHECK_INTERVAL,
+            () = next_signal(&mut hangups) => delay = PROMPT_CHECK_DELAY,
+            // A dynamic config change may name a new store, or the same one again, which is how Kafka is asked to
+            // reload. Most metadata changes are unrelated, so ignore them while a check is already pending.
+            Ok(()) = images.changed(), if delay != PROMPT_CHECK_DELAY => delay = PROMPT_CHECK_DELAY,
+            _ = stop.changed() => return,
+        }
+        let (authenticators, config) = (Arc::clone(&authenticators), Arc::clone(&partitions.config()));
+        // The panic hook has already reported any panic.
+        let _ = spawn_blocking(move || authenticators.reload_certificates(&config)).await;
+    }
+}
+
+async fn next_signal(signals: &mut Option<Signal>) {
+    match signals {
+        Some(signals) => drop(signals.recv().await),
+        None => pending().await,
+    }
+}
+
+/// Fetches every listener's JWKS, so that the first clients are not rejected for lack of keys. A failed fetch is
+/// retried later.
+pub(crate) async fn fetch_jwks(authenticators: &Authenticators) {
+    for keys in jwks_caches(authenticators) {
+        keys.refresh_if_due().await;
+    }
+}
+
+fn jwks_caches(authenticators: &Authenticators) -> Vec<Arc<JwksCache>> {
+    authenticators
+        .kafka_listeners
+        .iter()
+        .filter_map(|authenticator| authenticator.accounts.as_ref()?.bearer.clone())
+        .collect()
+}
+
+async fn refresh_jwks(keys: Arc<JwksCache>, mut stop: watch::Receiver<bool>) {
+    loop {
+        tokio::select! {
+            () = sleep(JWKS_CHECK_INTERVAL) => keys.refresh_if_due().await,
+            _ = stop.changed() => return,
+        }
+    }
+}

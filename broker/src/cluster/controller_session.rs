@@ -1,0 +1,182 @@
+//! This broker's session with the active controller: heartbeats, fencing, the lease and controlled shutdown. A
+//! single-node broker has no session.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::ErrorCode;
+use state::cluster::Image;
+use state::liveness::{BrokerHeartbeatResponse, Heartbeat, TargetState};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tracing::{info, warn};
+
+use super::Cluster;
+
+/// The heartbeat interval while the broker waits to be unfenced or for permission to shut down.
+const FAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(20);
+/// The controlled shutdown timeout. Docker kills a process 10 s after asking it to stop, and closing the logs also
+/// takes time.
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A handle to the heartbeat task.
+pub(crate) struct ControllerSession {
+    target_state: watch::Sender<TargetState>,
+    /// The last heartbeat response and its arrival time.
+    last_response: watch::Receiver<Option<(BrokerHeartbeatResponse, Instant)>>,
+    /// The reason why the broker must exit, once there is one.
+    exit_reason: watch::Receiver<Option<String>>,
+}
+
+impl ControllerSession {
+    /// Starts sending heartbeats. The broker stays fenced until [`ControllerSession::unfence`].
+    pub(crate) fn start(cluster: &Arc<Cluster>, stop: watch::Receiver<bool>) -> ControllerSession {
+        let (target_state, target_state_rx) = watch::channel(TargetState::Fenced);
+        let (response_tx, last_response) = watch::channel(None);
+        let (exit_reason_tx, exit_reason) = watch::channel(None);
+        tokio::spawn(run_heartbeats(Arc::clone(cluster), target_state_rx, response_tx, exit_reason_tx, stop));
+        ControllerSession { target_state, last_response, exit_reason }
+    }
+
+    /// Asks to be unfenced and waits until the image used for requests shows it.
+    pub(crate) async fn unfence(&self, cluster: &Cluster) {
+        self.target_state.send_replace(TargetState::Active);
+        let mut images = cluster.applied_images();
+        // Cannot fail: `cluster` owns the sender and outlives this call.
+        let _ = images.wait_for(|image| is_serving(image, cluster)).await;
+    }
+
+    /// Performs a controlled shutdown. The broker keeps serving its partitions while their leadership moves.
+    pub(crate) async fn controlled_shutdown(&self, cluster: &Cluster) {
+        let (started, mut last_response) = (Instant::now(), self.last_response.clone());
+        self.target_state.send_replace(TargetState::Shutdown);
+        let session = Duration::from_millis(cluster.config().session_timeout_ms);
+        let shutdown = async {
+            loop {
+                // No response for a whole session means that no node can take over: the entire cluster is stopping.
+                match timeout(session, last_response.changed()).await {
+                    Ok(Ok(()))
+                        if last_response.borrow().is_some_and(|(last_response, _)| last_response.should_shut_down) =>
+                    {
+                        return true;
+                    }
+                    Ok(Ok(())) => {}
+                    Ok(Err(_)) | Err(_) => return false,
+                }
+            }
+        };
+        let ms = |started: Instant| started.elapsed().as_millis() as u64;
+        match timeout_at(started + CONTROLLED_SHUTDOWN_TIMEOUT, shutdown).await {
+            Ok(true) => info!(ms = ms(started), "controlled shutdown completed: leadership moved to other brokers"),
+            Ok(false) | Err(_) => {
+                warn!(
+                    ms = ms(started),
+                    "controlled shutdown did not complete; stopping before leadership has moved to other brokers"
+                );
+            }
+        }
+    }
+
+    /// Resolves with the reason when this broker must exit.
+    pub(crate) async fn exit_reason(&self) -> String {
+        let mut exit_reason = self.exit_reason.clone();
+        match exit_reason.wait_for(Option::is_some).await {
+            Ok(reason) => reason.clone().unwrap_or_default(),
+            // The heartbeat task ended because the broker is stopping.
+            Err(_) => std::future::pending().await,
+        }
+    }
+}
+
+/// Whether `image` shows this broker incarnation as registered and unfenced.
+fn is_serving(image: &Image, cluster: &Cluster) -> bool {
+    let incarnation = cluster.incarnation();
+    image.broker(incarnation.broker_id).is_some_and(|broker| broker.epoch == incarnation.broker_epoch && !broker.fenced)
+}
+
+/// Sends heartbeats until `stop` changes.
+async fn run_heartbeats(
+    cluster: Arc<Cluster>,
+    mut target_state_rx: watch::Receiver<TargetState>,
+    response_tx: watch::Sender<Option<(BrokerHeartbeatResponse, Instant)>>,
+    exit_reason_tx: watch::Sender<Option<String>>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let (interval, session_ms) = {
+        let config = cluster.config();
+        (Duration::from_millis(config.heartbeat_interval_ms), config.session_timeout_ms)
+    };
+    let mut images = cluster.applied_images();
+    let mut was_controller = false;
+    loop {
+        let is_stalled = cluster.partitions().disk_stall().is_some();
+        if is_stalled {
+            // Before asking to be fenced, so that nothing is acknowledged here once another broker leads.
+            cluster.partitions().revoke_lease();
+        }
+        let target_state = match *target_state_rx.borrow_and_update() {
+            TargetState::Active if is_stalled => TargetState::Fenced,
+            target_state => target_state,
+        };
+        // The lease starts at send time. The controller's session timer starts later, on receipt.
+        let sent_ms = cluster.partitions().clock().monotonic_ms();
+        let applied_index = images.borrow_and_update().applied_index();
+        let heartbeat = Heartbeat { incarnation: cluster.incarnation(), applied_index, target_state };
+        let mut pause = interval;
+        match cluster.quorum().heartbeat(heartbeat).await {
+            Ok(response) => {
+                was_controller = cluster.quorum().leader_id() == Some(cluster.node_id());
+                cluster.partitions().set_image_stale(!response.is_caught_up);
+                if response.is_fenced {
+                    cluster.partitions().revoke_lease();
+                } else if response.renews_lease() && !is_stalled {
+                    cluster.partitions().renew_lease(sent_ms + session_ms);
+                }
+                if (target_state == TargetState::Active && response.is_fenced) || target_state == TargetState::Shutdown
+                {
+                    pause = FAST_HEARTBEAT_INTERVAL;
+                }
+                response_tx.send_replace(Some((response, Instant::now())));
+            }
+            Err(code @ (ErrorCode::STALE_BROKER_EPOCH | ErrorCode::BROKER_ID_NOT_REGISTERED)) => {
+                if let Some(reason) = replacement_reason(&cluster, code) {
+                    exit_reason_tx.send_replace(Some(reason));
+                    return;
+                }
+            }
+            // A new controller fences the previous one before its lease expires.
+            Err(_) if was_controller => {
+                cluster.partitions().set_image_stale(true);
+                pause = pause.min(interval / 2);
+            }
+            // An election is under way or the controller is unreachable. The broker keeps serving until its lease
+            // expires.
+            Err(_) => pause = pause.min(interval / 2),
+        }
+        tokio::select! {
+            () = sleep(pause) => {}
+            // Heartbeat at once: the change's requester waits until the controller learns that this broker applied it.
+            changed = images.changed() => if changed.is_err() { return },
+            changed = target_state_rx.changed() => if changed.is_err() { return },
+            _ = stop.changed() => return,
+        }
+    }
+}
+
+/// Explains why the controller rejects this incarnation. Returns `None` if the controller may just not have seen the
+/// registration yet.
+fn replacement_reason(cluster: &Cluster, code: ErrorCode) -> Option<String> {
+    let (incarnation, image) = (cluster.incarnation(), cluster.quorum().image());
+    let broker = image.broker(incarnation.broker_id);
+    if broker.is_some_and(|broker| broker.epoch == incarnation.broker_epoch) {
+        return None;
+    }
+    let cause = match broker.and_then(|broker| broker.listeners.first()) {
+        Some(listener) => format!(
+            "another process has registered as broker {}, at {}:{}",
+            incarnation.broker_id, listener.host, listener.port
+        ),
+        None => format!("broker {} is no longer registered", incarnation.broker_id),
+    };
+    Some(format!("{cause} ({code}): give each node a unique node.id and its own data directory"))
+}

@@ -1,0 +1,130 @@
+//! Creates and updates the topics declared in `ottla.topics.file` before the broker serves clients.
+//!
+//! An error in the file is logged but does not fail readiness, because that would take all other topics out of service
+//! too.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use declared::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
+use protocol::ErrorCode;
+use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
+use tracing::{error, info};
+
+use super::Cluster;
+use super::topics::shape;
+
+/// The maximum total size of the files, equal to the size limit of a ConfigMap.
+const BYTES_MAX: u64 = 1 << 20;
+/// Selects the broker's default (KIP-464).
+const USE_BROKER_DEFAULT: i16 = -1;
+
+impl Cluster {
+    /// Applies `ottla.topics.file`, if set. Logs each topic that fails and continues with the rest.
+    pub(crate) async fn apply_declared_topics(self: &Arc<Self>) {
+        let Some(path) = self.config_source().get("ottla.topics.file").map(|path| path.value.clone()) else { return };
+        let found = match read(path.clone()).await {
+            Ok(found) => found,
+            Err(problem) => {
+                error!("failed to read ottla.topics.file; no topics were created: {problem}");
+                return;
+            }
+        };
+        let (mut unchanged, mut failed) = (0, 0);
+        for found in found {
+            match found {
+                ParsedTopic::Topic(topic) => match apply_topic_idempotently(self, &topic).await {
+                    Ok(changed) => unchanged += usize::from(!changed),
+                    Err(problem) => {
+                        failed += 1;
+                        error!(topic = topic.name, "{}: {problem}", topic.location);
+                    }
+                },
+                ParsedTopic::Invalid { description, location, reason } => {
+                    failed += 1;
+                    error!("{location}: {description}: {reason}");
+                }
+                ParsedTopic::Skipped { description, location } => info!("{location}: skipped: {description}"),
+            }
+        }
+        match failed {
+            0 => info!(path, unchanged, failed, "applied ottla.topics.file"),
+            _ => info!(path, unchanged, failed, "applied ottla.topics.file with errors"),
+        }
+    }
+}
+
+async fn read(path: String) -> Result<Vec<ParsedTopic>, String> {
+    let read_files = move || declared::read_path(Path::new(&path), BYTES_MAX).map(|sources| declared::read(&sources));
+    match tokio::task::spawn_blocking(read_files).await {
+        Ok(found) => found.map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Like [`apply_topic`], but succeeds if another node applied the same declaration concurrently.
+async fn apply_topic_idempotently(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
+    let result = apply_topic(cluster, topic).await;
+    let is_applied = || matches!(declared::plan(topic, existing_topic(cluster, &topic.name).as_ref()), Plan::Unchanged);
+    if result.is_err() && is_applied() { Ok(false) } else { result }
+}
+
+/// Creates or updates one topic to match its declaration. Returns whether anything changed.
+async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
+    match declared::plan(topic, existing_topic(cluster, &topic.name).as_ref()) {
+        Plan::Unchanged => Ok(false),
+        Plan::Reject(reason) => Err(reason),
+        Plan::Create => {
+            let (partitions, replicas) =
+                (topic.partitions.unwrap_or(USE_BROKER_DEFAULT.into()), topic.replicas.unwrap_or(USE_BROKER_DEFAULT));
+            let created = cluster.create_topic(&topic.name, &shape(partitions, replicas), topic.config.clone()).await;
+            created.map(|()| true).map_err(format_error)
+        }
+        Plan::Change(changes) => {
+            let descriptions: Vec<String> = changes.iter().map(ToString::to_string).collect();
+            change(cluster, &topic.name, &changes).await.map_err(format_error)?;
+            info!(topic = topic.name, "{}: changed: {}", topic.location, descriptions.join(", "));
+            Ok(true)
+        }
+    }
+}
+
+fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
+    let image = cluster.image();
+    let topic = image.topic(name)?;
+    let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
+    let config = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
+    Some(ExistingTopic {
+        partitions: topic.partition_count(),
+        replicas: i16::try_from(replicas).unwrap_or(i16::MAX),
+        config: config.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+    })
+}
+
+async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
+    let operation = |to: &Option<String>| to.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
+    let settings = changes.iter().filter(|change| change.name != declared::PARTITIONS);
+    let operations: std::collections::BTreeMap<_, _> =
+        settings.map(|change| (change.name.clone(), operation(&change.to))).collect();
+    let alteration = (!operations.is_empty()).then(|| ConfigAlteration {
+        resource: ConfigResource::Topic(name.to_owned()),
+        change: ConfigChange::Update(operations),
+    });
+    // Validate the configs first, so that a rejected config leaves the topic entirely unchanged.
+    if let Some(alteration) = &alteration {
+        cluster.alter_configs(alteration.clone(), true).await?;
+    }
+    let count = changes.iter().find(|change| change.name == declared::PARTITIONS).and_then(|change| change.to.as_ref());
+    if let Some(count) = count {
+        let not_a_number = || ApiError::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
+        cluster.create_partitions(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;
+    }
+    match alteration {
+        Some(alteration) => cluster.alter_configs(alteration, false).await,
+        None => Ok(()),
+    }
+}
+
+fn format_error(error: ApiError) -> String {
+    format!("{} ({})", error.message, error.error)
+}

@@ -1,0 +1,85 @@
+//! The Kafka Connect clusters listed in `ottla.connect.urls`.
+
+use std::sync::Arc;
+
+use security::{ClientTls, HttpUrl, Secret, TlsSettings, basic_authorization};
+
+use super::broker_config::BrokerConfig;
+use super::key::split_list;
+
+const URLS: &str = "ottla.connect.urls";
+
+/// The URLs of the Connect clusters and the credentials for accessing them.
+pub(crate) struct ConnectClusters {
+    pub(crate) urls: Vec<HttpUrl>,
+    /// The value of the `Authorization` header.
+    pub(crate) authorization: Option<Secret>,
+    tls: Result<TlsSettings, String>,
+}
+
+impl ConnectClusters {
+    /// Loads the TLS client configuration for https URLs. Reads files.
+    ///
+    /// # Errors
+    /// A message that names the setting and the remedy.
+    pub(crate) fn tls(&self) -> Result<ClientTls, String> {
+        ClientTls::load(self.tls.as_ref().map_err(String::clone)?)
+    }
+}
+
+impl BrokerConfig {
+    /// Returns the Connect clusters that users can view through this broker.
+    pub(crate) fn connect_clusters(&self) -> Arc<ConnectClusters> {
+        let text = |name| self.layers.value(name).map(|value| value.to_string());
+        let urls = split_list(&text(URLS).unwrap_or_default()).into_iter();
+        let truststore_setting = |name: &str| match name {
+            "ssl.truststore.location" => text("ssl.truststore.location"),
+            "ssl.truststore.type" => text("ssl.truststore.type"),
+            "ssl.truststore.password" => text("ssl.truststore.password"),
+            "ssl.truststore.certificates" => text("ssl.truststore.certificates"),
+            _ => None,
+        };
+        let authorization = text("ottla.connect.login").map(|authorization| basic_authorization(&authorization));
+        Arc::new(ConnectClusters {
+            // The URLs have already been validated.
+            urls: urls.filter_map(|url| HttpUrl::parse(URLS, &url).ok()).collect(),
+            authorization,
+            tls: TlsSettings::for_client(&truststore_setting),
+        })
+    }
+}
+
+/// Validates `ottla.connect.urls`.
+pub(super) fn check_urls(text: &str) -> Result<(), String> {
+    split_list(text).iter().try_for_each(|url| HttpUrl::parse(url, url).map(drop))
+}
+
+/// Validates `ottla.connect.login`.
+pub(super) fn check_credentials(text: &str) -> Result<(), String> {
+    let has_name = text.split_once(':').is_some_and(|(name, _)| !name.is_empty());
+    if has_name { Ok(()) } else { Err("use the form name:password".to_owned()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::layers::Layers;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    #[test]
+    fn connect_urls_and_credentials_are_parsed() {
+        let set = ["ottla.connect.urls=http://one:8083, https://proxy/two", "ottla.connect.login=me:pw"];
+        let set = set.iter().map(|text| (*text).to_owned()).collect();
+        let (source, _) = ConfigSource::load(&ConfigInput { set, ..ConfigInput::default() }).unwrap();
+        let clusters = BrokerConfig::build(Layers::static_config(&source)).unwrap().connect_clusters();
+        let urls: Vec<&str> = clusters.urls.iter().map(|url| url.text.as_str()).collect();
+        assert_eq!(urls, ["http://one:8083", "https://proxy/two"]);
+        assert_eq!(clusters.authorization.as_ref().unwrap().reveal(), "Basic bWU6cHc=");
+        assert!(check_urls("").is_ok() && check_credentials("me:").is_ok());
+        assert!(
+            check_urls("http://a,b:1").is_err()
+                && check_credentials("me").is_err()
+                && check_credentials(":pw").is_err()
+        );
+    }
+}

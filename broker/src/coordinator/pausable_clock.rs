@@ -1,0 +1,85 @@
+//! Pauses a coordinator's clock while its log waits for a slow flush.
+//!
+//! Group members get no response until the log is durable, and most send nothing while they wait. Their sessions must
+//! not expire because of that. A flush of normal duration does not pause the clock.
+
+use state::machine::Now;
+
+/// How long a flush may take before the clock pauses: far above a normal flush and far below any session timeout.
+const PAUSE_AFTER_MS: u64 = 1_000;
+
+/// Tracks how far a coordinator's clock lags the broker's clock.
+#[derive(Debug, Default)]
+pub(super) struct PausableClock {
+    /// The total paused time of completed flushes.
+    paused_ms: u64,
+    /// The broker time at which the wait for the oldest pending append began.
+    waiting_since_ms: Option<u64>,
+}
+
+impl PausableClock {
+    /// Converts broker time to the state machine's time.
+    pub(super) fn machine_time(&self, now: Now) -> Now {
+        let behind_ms = self.paused_ms + self.current_pause_ms(now.monotonic_ms);
+        Now { monotonic_ms: now.monotonic_ms.saturating_sub(behind_ms), ..now }
+    }
+
+    /// Converts the state machine's time to broker time. Returns `None` while the clock is paused.
+    pub(super) fn broker_time_ms(&self, monotonic_ms: u64, now: Now) -> Option<u64> {
+        (self.current_pause_ms(now.monotonic_ms) == 0).then(|| monotonic_ms.saturating_add(self.paused_ms))
+    }
+
+    /// Records an append that started at `now`.
+    pub(super) fn on_append(&mut self, now: Now) {
+        self.waiting_since_ms.get_or_insert(now.monotonic_ms);
+    }
+
+    /// Records that the oldest append became durable.
+    pub(super) fn on_flush(&mut self, now: Now, has_pending_appends: bool) {
+        self.paused_ms += self.current_pause_ms(now.monotonic_ms);
+        self.waiting_since_ms = has_pending_appends.then_some(now.monotonic_ms);
+    }
+
+    fn current_pause_ms(&self, now_ms: u64) -> u64 {
+        self.waiting_since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms.saturating_add(PAUSE_AFTER_MS)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn clock(monotonic_ms: u64) -> Now {
+        Now { monotonic_ms, wall_ms: 7 }
+    }
+
+    #[test]
+    fn clock_pauses_during_a_slow_flush() {
+        let mut time = PausableClock::default();
+        let machine_ms = |time: &PausableClock, now_ms| time.machine_time(clock(now_ms)).monotonic_ms;
+        time.on_append(clock(10_000));
+        time.on_append(clock(10_500));
+        assert_eq!([10_400, 11_000, 11_001, 60_000].map(|ms| machine_ms(&time, ms)), [10_400, 11_000, 11_000, 11_000]);
+        assert_eq!(time.broker_time_ms(11_500, clock(60_000)), None, "nobody knows when that will be");
+        time.on_flush(clock(60_000), true);
+        assert_eq!(
+            [60_000, 61_000, 62_000].map(|ms| machine_ms(&time, ms)),
+            [11_000, 12_000, 12_000],
+            "the next one waits"
+        );
+        time.on_flush(clock(62_000), false);
+        assert_eq!([62_000, 70_000].map(|ms| machine_ms(&time, ms)), [12_000, 20_000]);
+        assert_eq!(time.broker_time_ms(20_000, clock(62_000)), Some(70_000));
+        assert_eq!(time.machine_time(clock(70_000)).wall_ms, 7, "the time of day goes on");
+    }
+
+    #[test]
+    fn normal_flushes_do_not_pause_the_clock() {
+        let mut time = PausableClock::default();
+        for ms in (0..100_000).step_by(100) {
+            time.on_append(clock(ms));
+            time.on_flush(clock(ms + 90), true);
+        }
+        assert_eq!(time.machine_time(clock(100_000)).monotonic_ms, 100_000);
+    }
+}

@@ -1,0 +1,160 @@
+//! Verifies that a partition is part of a producer's transaction before the first write to it (KIP-890).
+//!
+//! The partition issues a verification guard, the coordinator is queried, and the records are appended with the guard.
+//! A marker written in between invalidates the guard. Older clients add the partition beforehand and it is only
+//! verified; newer clients add it implicitly by writing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use state::transaction::{
+    AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
+};
+use storage::{TransactionCheck, Verification, VerificationRequest};
+
+use super::remote;
+use super::transaction::TransactionCoordinators;
+use crate::disk_pool::WriterClass;
+use crate::error::{AppendRejection, append_failure};
+use crate::partition::{Partition, begin_verifications};
+
+/// The level of transaction support in the producing client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TxnSupport {
+    /// Adds partitions explicitly and treats INVALID_TXN_STATE as a signal to abort.
+    Legacy,
+    /// Also understands TRANSACTION_ABORTABLE.
+    Abortable,
+    /// Adds partitions implicitly by writing, and uses a new epoch for each transaction.
+    ImplicitAdd,
+}
+
+/// A transactional producer that wants to write.
+pub(crate) struct TxnProducer {
+    pub(crate) transactional_id: String,
+    pub(crate) producer_id: i64,
+    pub(crate) producer_epoch: i16,
+    pub(crate) txn_support: TxnSupport,
+    /// The class of writer on whose behalf disk work runs.
+    pub(crate) writer_class: WriterClass,
+}
+
+/// The check to pass to the append, or the reason for rejecting the records.
+pub(crate) type VerificationResult = Result<TransactionCheck, ErrorCode>;
+
+/// Error codes by topic and partition index.
+pub(crate) type PartitionCodes = BTreeMap<(String, i32), ErrorCode>;
+
+impl TransactionCoordinators {
+    /// Verifies or adds each partition, given the first sequence number to be written to it. Waits up to
+    /// `add.partitions.to.txn.retry.backoff.max.ms` for a completing transaction.
+    pub(crate) async fn verify_partitions(
+        &self,
+        producer: &TxnProducer,
+        targets: &[(Arc<Partition>, i32)],
+    ) -> Vec<VerificationResult> {
+        let adds = producer.txn_support == TxnSupport::ImplicitAdd;
+        if !adds && !self.cluster.config().transaction_partition_verification {
+            return targets.iter().map(|_| Ok(TransactionCheck::Off)).collect();
+        }
+        let attempt = || self.try_verify(producer, targets);
+        let is_completing =
+            |results: &Vec<VerificationResult>| results.contains(&Err(ErrorCode::CONCURRENT_TRANSACTIONS));
+        self.retry_while_concurrent(self.cluster.config().add_partitions_backoff, attempt, is_completing).await
+    }
+
+    async fn try_verify(&self, producer: &TxnProducer, targets: &[(Arc<Partition>, i32)]) -> Vec<VerificationResult> {
+        let verification_request = |(partition, sequence): &(Arc<Partition>, i32)| {
+            let verification_request = VerificationRequest {
+                producer_id: producer.producer_id,
+                epoch: producer.producer_epoch,
+                sequence: *sequence,
+                supports_epoch_bump: producer.txn_support == TxnSupport::ImplicitAdd,
+            };
+            (Arc::clone(partition), verification_request)
+        };
+        let verifications =
+            begin_verifications(producer.writer_class, targets.iter().map(verification_request).collect()).await;
+        let mut unverified = Partitions::new();
+        for ((partition, _), verification) in targets.iter().zip(&verifications) {
+            if let Ok(Verification::Needed(_)) = verification {
+                unverified.entry(partition.topic().to_owned()).or_default().insert(partition.key().1);
+            }
+        }
+        let codes = if unverified.is_empty() {
+            PartitionCodes::new()
+        } else {
+            self.query_coordinator(producer, unverified).await
+        };
+        let to_result = |((partition, _), verification): (&(Arc<Partition>, i32), _)| match verification {
+            Ok(Verification::Ongoing) => Ok(TransactionCheck::Ongoing),
+            Ok(Verification::Needed(guard)) => {
+                let key = (partition.topic().to_owned(), partition.key().1);
+                match codes.get(&key).copied().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR) {
+                    ErrorCode::NONE => Ok(TransactionCheck::Verified(guard)),
+                    code => Err(producer_error_code(code, producer.txn_support)),
+                }
+            }
+            Err(error) => Err(append_failure(partition, &AppendRejection::Log(error)).code),
+        };
+        targets.iter().zip(verifications).map(to_result).collect()
+    }
+
+    async fn query_coordinator(&self, producer: &TxnProducer, partitions: Partitions) -> PartitionCodes {
+        let adds = producer.txn_support == TxnSupport::ImplicitAdd;
+        let request = AddPartitionsRequest {
+            transactional_id: producer.transactional_id.clone(),
+            producer_id: producer.producer_id,
+            producer_epoch: producer.producer_epoch,
+            partitions,
+            client_transaction_version: if adds { TransactionVersion::V2 } else { TransactionVersion::V0 },
+            supports_producer_fenced: true,
+        };
+        match self.remote_coordinator(&request.transactional_id) {
+            Some(broker_id) => remote::add_or_verify(&self.cluster, broker_id, request, !adds).await,
+            None => self.add_or_verify(request, !adds).await,
+        }
+    }
+
+    /// Asks the local transaction coordinator to add the partitions or, with `verify_only`, to confirm that they were
+    /// already added.
+    pub(crate) async fn add_or_verify(&self, request: AddPartitionsRequest, verify_only: bool) -> PartitionCodes {
+        let (id, partitions) = (request.transactional_id.clone(), request.partitions.clone());
+        let for_all_partitions = |code| same_code_for_all(&partitions, code);
+        let request = match verify_only {
+            true => TransactionRequest::VerifyPartitions(request),
+            false => TransactionRequest::AddPartitions(request),
+        };
+        match self.send_request(&id, request).await {
+            Ok(TransactionResponse::AddPartitions(code)) => for_all_partitions(code),
+            Ok(TransactionResponse::VerifyPartitions(topics)) => {
+                let topic_codes = |(topic, codes): (String, Vec<(i32, ErrorCode)>)| {
+                    codes.into_iter().map(move |(index, code)| ((topic.clone(), index), code))
+                };
+                topics.into_iter().flat_map(topic_codes).collect()
+            }
+            Ok(_) => for_all_partitions(ErrorCode::UNKNOWN_SERVER_ERROR),
+            Err(code) => for_all_partitions(code),
+        }
+    }
+}
+
+/// Iterates over (topic, index) pairs.
+pub(crate) fn each_partition(partitions: &Partitions) -> impl Iterator<Item = (&str, i32)> {
+    partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic.as_str(), *index)))
+}
+
+/// The same code for each partition.
+pub(super) fn same_code_for_all(partitions: &Partitions, code: ErrorCode) -> PartitionCodes {
+    each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect()
+}
+
+/// Maps a coordinator's error code to the one that producers expect from a partition leader.
+fn producer_error_code(code: ErrorCode, txn_support: TxnSupport) -> ErrorCode {
+    match code {
+        ErrorCode::PRODUCER_FENCED => ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::TRANSACTION_ABORTABLE if txn_support == TxnSupport::Legacy => ErrorCode::INVALID_TXN_STATE,
+        code => code,
+    }
+}

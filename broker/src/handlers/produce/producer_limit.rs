@@ -1,0 +1,51 @@
+//! Limits the memory that the state of idempotent producers takes. A client chooses its producer id, so it could add one
+//! with every batch.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use protocol::ErrorCode;
+
+use crate::broker::Broker;
+use crate::error::AppendFailure;
+use crate::memory::{StateKind, blocking};
+use crate::partition::Partition;
+
+/// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the default
+/// `delivery.timeout.ms` of the Java client (2 minutes) and of librdkafka (5), so they no longer retry anything.
+const EARLY_EXPIRATION_MS: u64 = 6 * 60 * 1000;
+/// The minimum interval between sweeps of all partitions for such producers.
+const SWEEP_INTERVAL_MS: u64 = 10_000;
+
+static NEXT_SWEEP_MS: AtomicU64 = AtomicU64::new(0);
+
+/// Accepts a producer that the partition knows, and a new one if there is memory for it.
+///
+/// # Errors
+/// `THROTTLING_QUOTA_EXCEEDED`, which is retriable.
+pub(super) fn admit_producer(broker: &Broker, partition: &Partition, producer_id: i64) -> Result<(), AppendFailure> {
+    let (budget, log) = (&broker.memory().state, partition.log());
+    if budget.has_capacity_for_producer() || log.try_has_producer(producer_id) == Some(true) {
+        return Ok(());
+    }
+    let is_admitted = blocking(|| {
+        if log.has_producer(producer_id) {
+            return true;
+        }
+        let now = broker.clock().now();
+        let due = |next_ms: u64| (next_ms <= now.monotonic_ms).then_some(now.monotonic_ms + SWEEP_INTERVAL_MS);
+        if NEXT_SWEEP_MS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
+            for other in broker.partitions().all() {
+                other.log().expire_producers(now.wall_ms, EARLY_EXPIRATION_MS);
+            }
+        }
+        // Every partition can have one producer, so that a flood on one topic does not make the others unwritable.
+        log.expire_producers(now.wall_ms, EARLY_EXPIRATION_MS) == 0 || budget.has_capacity_for_producer()
+    });
+    if is_admitted {
+        return Ok(());
+    }
+    budget.log_rejection(StateKind::Producers);
+    let message =
+        "The broker has no memory for another idempotent producer. Reuse producers, or raise ottla.memory.limit.";
+    Err(AppendFailure::new(ErrorCode::THROTTLING_QUOTA_EXCEEDED, message))
+}

@@ -1,0 +1,205 @@
+//! `POST /api/groups/ID/offsets`: resets a group's committed offsets, or previews the reset.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::messages::OffsetCommitRequest;
+use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use state::cluster::Topic;
+
+use super::super::ApiError;
+use super::super::session::{ConsoleSession, EARLIEST, LATEST, Offsets, unavailable};
+use super::{coordinator, group_error, members, positions};
+
+/// The hint for a malformed request body.
+const TARGET_HINT: &str =
+    r#""to" must be "earliest", "latest", {"offset": 42}, {"since_ms": 1767225600000} or {"by": -100}"#;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ResetRequest {
+    to: ResetTarget,
+    /// Defaults to all topics for which the group has committed offsets.
+    topic: Option<String>,
+    /// Defaults to all partitions.
+    partition: Option<i32>,
+    /// Whether to return the plan without committing it.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ResetTarget {
+    Earliest,
+    Latest,
+    Offset(i64),
+    /// The first record at or after this timestamp, or the log end if there is none.
+    SinceMs(i64),
+    /// Shifts the offset forward or back by this many records.
+    By(i64),
+}
+
+/// The offset change for one partition.
+#[derive(Serialize)]
+struct OffsetChange {
+    topic: Arc<str>,
+    partition: i32,
+    from: Option<i64>,
+    to: i64,
+    /// The numbers of records that will be reread and skipped. `None` if there was no committed offset.
+    again: Option<i64>,
+    skipped: Option<i64>,
+}
+
+pub(in super::super) async fn run(session: &ConsoleSession, id: &str, body: &[u8]) -> Result<Value, ApiError> {
+    let reset: ResetRequest =
+        serde_json::from_slice(body).map_err(|error| ApiError::invalid(format!("{error}; {TARGET_HINT}")))?;
+    if reset.partition.is_some() && reset.topic.is_none() {
+        return Err(ApiError::invalid("partition requires topic"));
+    }
+    let coordinator = coordinator(session, id).await?;
+    let members = match members::describe(session, coordinator, id).await {
+        Ok(group) => group.members.len(),
+        // With an explicit topic, offsets can be set for a group that does not exist yet.
+        Err(api_error) if api_error.is(ErrorCode::GROUP_ID_NOT_FOUND) && reset.topic.is_some() => 0,
+        Err(api_error) => return Err(api_error),
+    };
+    if members > 0 && !reset.dry_run {
+        return Err(group_error(id, ErrorCode::NON_EMPTY_GROUP));
+    }
+    let changes = plan(session, coordinator, id, &reset).await?;
+    if changes.is_empty() {
+        return Err(ApiError::invalid(format!(
+            "group {id} has no committed offsets to reset on the selected partitions"
+        )));
+    }
+    if !reset.dry_run {
+        commit(session, coordinator, id, &changes).await?;
+    }
+    let sum = |count: fn(&OffsetChange) -> Option<i64>| changes.iter().filter_map(count).sum::<i64>();
+    Ok(json!({
+        "id": id,
+        "dry_run": reset.dry_run,
+        "members": members,
+        "again": sum(|change| change.again),
+        "skipped": sum(|change| change.skipped),
+        "partitions": changes,
+    }))
+}
+
+async fn plan(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+    reset: &ResetRequest,
+) -> Result<Vec<OffsetChange>, ApiError> {
+    let image = session.image();
+    let mut committed = positions::committed(session, coordinator, id).await?;
+    let topics: Vec<Arc<Topic>> = match &reset.topic {
+        Some(name) => vec![session.topic(name)?],
+        None => committed.keys().filter_map(|topic_id| image.topic_by_id(*topic_id)).map(Arc::clone).collect(),
+    };
+    let named: Vec<&Topic> = topics.iter().map(|topic| &**topic).collect();
+    let (first, end) =
+        (session.offsets_by_topic(&named, EARLIEST).await?, session.offsets_by_topic(&named, LATEST).await?);
+    let since = match reset.to {
+        ResetTarget::SinceMs(since_ms) => session.offsets_by_topic(&named, since_ms.max(0)).await?,
+        _ => BTreeMap::new(),
+    };
+    let mut changes = Vec::new();
+    for topic in &topics {
+        let before = committed.remove(&topic.id).unwrap_or_default();
+        let partitions: Vec<i32> = match reset.partition {
+            Some(partition) if topic.partition(partition).is_none() => {
+                return Err(ApiError::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
+            }
+            Some(partition) => vec![partition],
+            None if reset.topic.is_some() => (0..topic.partition_count()).collect(),
+            None => before.keys().copied().collect(),
+        };
+        let at = |offsets: &BTreeMap<Arc<str>, Offsets>, partition| offsets.get(&topic.name)?.get(&partition).copied();
+        for partition in partitions {
+            let offline = || unavailable(&topic.name, &[partition]);
+            let (first, end) = at(&first, partition).zip(at(&end, partition)).ok_or_else(offline)?;
+            let from = before.get(&partition).copied();
+            let to = match reset.to {
+                ResetTarget::Earliest => Some(first),
+                ResetTarget::Latest => Some(end),
+                ResetTarget::Offset(offset) => Some(offset),
+                ResetTarget::SinceMs(_) => Some(at(&since, partition).ok_or_else(offline)?.min(end)),
+                ResetTarget::By(count) => from.map(|from| from.saturating_add(count)),
+            };
+            changes.extend(to.map(|to| OffsetChange::new(&topic.name, partition, from, to, (first, end))));
+        }
+    }
+    Ok(changes)
+}
+
+impl OffsetChange {
+    /// Clamps the target between the log start and end offsets.
+    fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, (first, end): (i64, i64)) -> OffsetChange {
+        let to = to.min(end).max(first);
+        let forward = from.map(|from| to - from.min(end).max(first));
+        let (again, skipped) = (forward.map(|count| (-count).max(0)), forward.map(|count| count.max(0)));
+        OffsetChange { topic: Arc::clone(topic), partition, from, to, again, skipped }
+    }
+}
+
+async fn commit(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+    changes: &[OffsetChange],
+) -> Result<(), ApiError> {
+    let image = session.image();
+    let change = |change: &OffsetChange| OffsetCommitRequestPartition {
+        partition_index: change.partition,
+        committed_offset: change.to,
+        committed_metadata: Some(String::new()),
+        ..Default::default()
+    };
+    let topic = |changes: &[OffsetChange]| OffsetCommitRequestTopic {
+        name: changes[0].topic.to_string(),
+        topic_id: image.topic(&changes[0].topic).map_or(protocol::Uuid::ZERO, |topic| topic.id),
+        partitions: changes.iter().map(change).collect(),
+    };
+    let topics = changes.chunk_by(|a, b| a.topic == b.topic).map(topic).collect();
+    let request = OffsetCommitRequest { group_id: id.to_owned(), topics, ..Default::default() };
+    let response = session.send_to(coordinator, &request).await?;
+    let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+    match codes.into_iter().find(|code| *code != ErrorCode::NONE) {
+        None => Ok(()),
+        Some(code) => Err(group_error(id, code)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reset_is_clamped_to_the_log_and_counts_existing_records() {
+        let outcome = |from, to| {
+            let change = OffsetChange::new(&"t".into(), 0, from, to, (10, 20));
+            (change.to, change.again, change.skipped)
+        };
+        assert_eq!(outcome(Some(15), 12), (12, Some(3), Some(0)));
+        assert_eq!(outcome(Some(15), 99), (20, Some(0), Some(5)));
+        assert_eq!(outcome(Some(2), 0), (10, Some(0), Some(0)), "what retention has taken is not read again");
+        assert_eq!(outcome(None, 20), (20, None, None));
+    }
+
+    #[test]
+    fn reset_target_is_a_keyword_or_a_single_named_number() {
+        for valid in [r#""earliest""#, r#""latest""#, r#"{"offset": 5}"#, r#"{"since_ms": 1}"#, r#"{"by": -100}"#] {
+            assert!(serde_json::from_str::<ResetRequest>(&format!(r#"{{"to": {valid}}}"#)).is_ok(), "{valid}");
+        }
+        for invalid in [r#""now""#, "5", r#"{"offset": "5"}"#, r#"{"offset": 5, "by": 1}"#] {
+            assert!(serde_json::from_str::<ResetRequest>(&format!(r#"{{"to": {invalid}}}"#)).is_err(), "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Serves the Schema Registry through Confluent's REST API.
+
+use std::sync::Arc;
+
+use registry::Response as RegistryResponse;
+
+use super::response::HttpResponse;
+use super::routes::{AuthRequirement, Guard, HostCheck, Pool, Request, ResponseFuture, RoutePolicy, Routes};
+use crate::health::Health;
+use crate::schema_registry::RawRequest;
+
+/// Fits the largest schema with its references, plus JSON overhead.
+const BODY_MAX_BYTES: usize = 2 * schemas::TEXT_MAX_BYTES;
+const UNKNOWN_PROPERTIES: &str = "Confluent-Accept-Unknown-Properties";
+
+/// The routes served on `ottla.registry.listener`.
+pub(crate) struct RegistryRoutes {
+    health: Arc<Health>,
+}
+
+impl RegistryRoutes {
+    pub(crate) fn new(health: &Arc<Health>) -> RegistryRoutes {
+        RegistryRoutes { health: Arc::clone(health) }
+    }
+
+    async fn route(&self, request: &Request) -> RegistryResponse {
+        let Some(broker) = self.health.running_broker() else {
+            return RegistryResponse::error(503, 50301, "The broker is starting or shutting down");
+        };
+        let Ok(body) = std::str::from_utf8(&request.body) else {
+            return RegistryResponse::error(400, 400, "The request body is not valid UTF-8");
+        };
+        let text = |name: &str| request.header(name).map(str::to_owned);
+        let registry_request = RawRequest {
+            // A HEAD response has the same headers as the GET response.
+            method: if request.method() == "HEAD" { "GET".to_owned() } else { request.method().to_owned() },
+            path: request.path().to_owned(),
+            query: request.query().to_owned(),
+            accept: text("Accept"),
+            content_type: text("Content-Type"),
+            accepts_unknown_properties: request
+                .header(UNKNOWN_PROPERTIES)
+                .is_some_and(|on| on.eq_ignore_ascii_case("true")),
+            body: body.to_owned(),
+        };
+        broker.schema_registry().handle(&registry_request, request.client.caller()).await
+    }
+}
+
+impl Routes for RegistryRoutes {
+    fn policy(&self, method: &str, path: &str, _query: &str) -> RoutePolicy {
+        // The registry authorizes each subject itself. Clients use whatever host names their networks provide.
+        let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
+        // A request that waits inside the registry cannot be evicted, so slow kinds must not occupy every connection.
+        let is_large =
+            || self.health.running_broker().is_some_and(|broker| broker.schema_registry().has_large_response(path));
+        let pool = match method {
+            "GET" | "HEAD" => is_large().then_some(Pool::LargeSchemaReads),
+            _ => Some(Pool::SchemaWrites),
+        };
+        RoutePolicy { requirement: AuthRequirement::Authenticated, body_max_bytes: BODY_MAX_BYTES, guard, pool }
+    }
+
+    fn handle(&self, request: Request) -> ResponseFuture<'_> {
+        Box::pin(async move {
+            let registry_response = self.route(&request).await;
+            let allowed = (request.method() == "OPTIONS" && registry_response.status == 200)
+                .then(|| registry_response.body.clone());
+            let response = response(registry_response);
+            if let Some(allowed) = allowed { response.with_header("Allow", allowed) } else { response }
+        })
+    }
+
+    fn rejection(&self, status: u16, reason: &str) -> HttpResponse {
+        response(RegistryResponse::error(status, u32::from(status), reason))
+    }
+}
+
+fn response(registry_response: RegistryResponse) -> HttpResponse {
+    HttpResponse::new(registry_response.status, registry_response.content_type, registry_response.body)
+        .with_header("X-Content-Type-Options", "nosniff")
+}

@@ -1,0 +1,54 @@
+//! Exponentially weighted moving average (EWMA) of a rate, like Kafka's `FifteenMinuteRate`.
+
+/// The time constant: a sample's weight decays to 1/e over this period.
+const TIME_CONSTANT_SECONDS: f64 = 15.0 * 60.0;
+/// Reads within this interval return the cached rate, because the sample would be too short.
+const MIN_INTERVAL_MS: u64 = 1000;
+
+/// The EWMA rate of a counter. It is computed on read, so it costs nothing between reads.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EwmaRate {
+    at_ms: u64,
+    total: u64,
+    per_second: Option<f64>,
+}
+
+impl EwmaRate {
+    pub(crate) const fn new() -> EwmaRate {
+        EwmaRate { at_ms: 0, total: 0, per_second: None }
+    }
+
+    /// Returns the rate per second at `now_ms`. The first call assumes that the counter was 0 at time 0.
+    pub(crate) fn update(&mut self, now_ms: u64, total: u64) -> f64 {
+        let elapsed_ms = now_ms.saturating_sub(self.at_ms);
+        if let Some(cached) = self.per_second.filter(|_| elapsed_ms < MIN_INTERVAL_MS) {
+            return cached;
+        }
+        let seconds = elapsed_ms.max(MIN_INTERVAL_MS) as f64 / 1e3;
+        // A total below the previous one means that the counter was reset.
+        let sample = total.checked_sub(self.total).unwrap_or(total) as f64 / seconds;
+        let decay = (-seconds / TIME_CONSTANT_SECONDS).exp();
+        let rate = self.per_second.map_or(sample, |before| before * decay + sample * (1.0 - decay));
+        *self = EwmaRate { at_ms: now_ms, total, per_second: Some(rate) };
+        rate
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decay_is_independent_of_read_frequency() {
+        let (mut seldom, mut often) = (EwmaRate::default(), EwmaRate::default());
+        assert_eq!((seldom.update(10_000, 1000), often.update(10_000, 1000)), (100.0, 100.0));
+        // No growth for 15 minutes.
+        for second in 11..=910 {
+            often.update(second * 1000, 1000);
+        }
+        let (rate, other) = (seldom.update(910_000, 1000), often.update(910_000, 1000));
+        assert!((rate - 100.0 / std::f64::consts::E).abs() < 1e-9 && (rate - other).abs() < 1e-9, "{rate} {other}");
+        assert_eq!(seldom.update(910_999, 9000), rate, "too soon");
+        assert!(seldom.update(920_000, 500) > rate * 0.9, "it was counted anew, and is not below 0");
+    }
+}

@@ -1,0 +1,200 @@
+//! A test partition on a disk whose flushes can be blocked or made to fail.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use protocol::Uuid;
+use protocol::records::BatchBuilder;
+use storage::{Disk, DiskFile, LogConfig, LogDir, OsDisk, SharedLimits, TopicPartition};
+
+use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk};
+
+/// A generous timeout for every wait in these tests.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The behavior of segment flushes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum FlushMode {
+    #[default]
+    Succeed,
+    Block,
+    Fail,
+}
+
+#[derive(Debug, Default)]
+struct Gate {
+    /// The current behavior and the number of blocked flushes.
+    state: Mutex<(FlushMode, usize)>,
+    changed: Condvar,
+}
+
+/// The real file system, with a gate before each segment flush.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GatedDisk(Arc<Gate>);
+
+#[derive(Debug)]
+struct GatedFile {
+    file: Arc<dyn DiskFile>,
+    gate: Option<Arc<Gate>>,
+}
+
+impl GatedDisk {
+    /// Sets the behavior of future and currently blocked flushes.
+    pub(crate) fn set_flush_mode(&self, mode: FlushMode) {
+        self.0.state.lock().unwrap().0 = mode;
+        self.0.changed.notify_all();
+    }
+
+    /// Waits until a flush is blocked.
+    pub(crate) fn wait_for_blocked_flush(&self) {
+        self.wait_for_blocked_flushes(1);
+    }
+
+    pub(crate) fn wait_for_blocked_flushes(&self, count: usize) {
+        let deadline = Instant::now() + DEADLINE;
+        let mut state = self.0.state.lock().unwrap();
+        while state.1 < count {
+            let left = deadline.checked_duration_since(Instant::now()).expect("no flush came");
+            state = self.0.changed.wait_timeout(state, left).unwrap().0;
+        }
+    }
+}
+
+impl Disk for GatedDisk {
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        OsDisk.create_dir(path)
+    }
+    fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
+        OsDisk.list(path)
+    }
+    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
+        let has_records = path.extension().is_some_and(|extension| extension == "log");
+        let gate = has_records.then(|| Arc::clone(&self.0));
+        Ok(Arc::new(GatedFile { file: OsDisk.open(path, create)?, gate }))
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        OsDisk.rename(from, to)
+    }
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        OsDisk.remove_file(path)
+    }
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        OsDisk.remove_dir(path)
+    }
+    fn sync_dir(&self, _path: &Path) -> io::Result<()> {
+        Ok(())
+    }
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        OsDisk.lock(path)
+    }
+}
+
+impl DiskFile for GatedFile {
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+    fn modified_ms(&self) -> io::Result<i64> {
+        self.file.modified_ms()
+    }
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.file.write_at(bytes, position)
+    }
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.file.read_at(buffer, position)
+    }
+    fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        self.file.map(position, length)
+    }
+    fn sync(&self) -> io::Result<()> {
+        let Some(gate) = &self.gate else { return Ok(()) };
+        let mut state = gate.state.lock().unwrap();
+        state.1 += 1;
+        gate.changed.notify_all();
+        let mut state = gate.changed.wait_while(state, |state| state.0 == FlushMode::Block).unwrap();
+        state.1 -= 1;
+        if state.0 == FlushMode::Fail { Err(io::ErrorKind::Other.into()) } else { Ok(()) }
+    }
+    fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
+        self.file.reserve(position, length)
+    }
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        self.file.truncate(length)
+    }
+}
+
+/// A standalone partition with its own directory and flusher.
+pub(crate) struct Fixture {
+    pub(crate) disk: GatedDisk,
+    pub(crate) partition: Arc<Partition>,
+    flusher: Flusher,
+    log_dir: LogDir,
+    path: tempfile::TempDir,
+}
+
+impl Fixture {
+    /// Creates a partition with the given disk reserve.
+    pub(crate) fn new(reserve_bytes: u64) -> Fixture {
+        // Disable the tail cache so that reads come from the file.
+        Fixture::with_limits(reserve_bytes, SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() })
+    }
+
+    pub(crate) fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Fixture {
+        let (disk, path) = (GatedDisk::default(), tempfile::tempdir().unwrap());
+        let log_dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
+        // The thread exits when the fixture is dropped.
+        let (flusher, _thread) = Flusher::start().unwrap();
+        let space = DiskSpace::new(path.path().to_owned(), Some(reserve_bytes));
+        let shared = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0)));
+        let partition = open(&log_dir, 0, shared);
+        Fixture { disk, partition, flusher, log_dir, path }
+    }
+
+    /// Opens another partition on the same disk.
+    pub(crate) fn open_partition(&self, index: i32) -> Arc<Partition> {
+        open(&self.log_dir, index, Arc::clone(&self.partition.disk))
+    }
+
+    /// Simulates deleting the topic.
+    pub(crate) fn delete(&self) {
+        self.partition.on_removed();
+        self.log_dir.delete_log(&self.partition.log).unwrap();
+    }
+
+    /// The path of the first segment.
+    pub(crate) fn log_file(&self) -> PathBuf {
+        self.path.path().join("orders-0/00000000000000000000.log")
+    }
+}
+
+fn open(log_dir: &LogDir, index: i32, disk: Arc<SharedDisk>) -> Arc<Partition> {
+    let topic: Arc<str> = Arc::from("orders");
+    let (name, id) = (TopicPartition { topic: Arc::clone(&topic), index }, Uuid::from_random([7; 16]).unwrap());
+    let log = log_dir.open_log(&name, id, LogConfig::default()).unwrap();
+    let partition = Arc::new(Partition::new(topic, index, id, log, disk));
+    partition.become_sole_leader(0).unwrap();
+    partition
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        self.disk.set_flush_mode(FlushMode::Succeed);
+        self.flusher.stop();
+    }
+}
+
+/// A batch with one record and the current timestamp.
+pub(crate) fn record() -> Bytes {
+    let mut builder = BatchBuilder::new(0);
+    builder.append(crate::clock::wall_ms(), Some(b"key"), Some(b"value"), &[]);
+    builder.build().into()
+}
+
+/// A batch with one record from an idempotent producer.
+pub(crate) fn idempotent_record(sequence: i32) -> Bytes {
+    let mut builder = BatchBuilder::new(0).producer(5, 0, sequence);
+    builder.append(crate::clock::wall_ms(), Some(b"key"), Some(b"value"), &[]);
+    builder.build().into()
+}

@@ -1,0 +1,62 @@
+//! Fails replicated partitions over to other brokers when the local disk rejects writes. The broker keeps leading
+//! partitions that have no other replica, so that they stay readable.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::ErrorCode;
+use state::cluster::{Command, PartitionId};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::warn;
+
+use crate::cluster::Cluster;
+
+const PARTITIONS_PER_COMMAND: usize = 1000;
+
+/// Checks once per heartbeat interval until `stop` changes.
+pub(super) async fn run_disk_failover(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
+    loop {
+        tokio::select! {
+            () = sleep(interval) => {}
+            _ = stop.changed() => return,
+        }
+        let mut failed_over = 0;
+        for partitions in unwritable_partitions(&cluster).chunks(PARTITIONS_PER_COMMAND) {
+            // If no controller is available, the next check retries.
+            let Ok(count) = resign_partitions(&cluster, partitions).await else { break };
+            failed_over += count;
+        }
+        if failed_over > 0 {
+            warn!(
+                partitions = failed_over,
+                "disk writes failed; these partitions failed over to other brokers; check the disk (dmesg), then \
+                 restart"
+            );
+        }
+    }
+}
+
+/// Removes this broker from the leadership and ISR of partitions that have other in-sync replicas. Returns how many it
+/// left.
+///
+/// # Errors
+/// Fails if no controller is available.
+pub(super) async fn resign_partitions(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> Result<usize, ErrorCode> {
+    let command = Command::GiveUpPartitions { replica: cluster.incarnation(), partitions: partitions.to_vec() };
+    let applied = cluster.propose(command).await?;
+    Ok(applied.into_items().iter().filter(|outcome| outcome.is_ok()).count())
+}
+
+/// The partitions that are unwritable here and that another replica can take over.
+fn unwritable_partitions(cluster: &Cluster) -> Vec<PartitionId> {
+    let partitions = cluster.partitions();
+    let is_offline = partitions.log_dir().state().offline().is_some();
+    if !is_offline && partitions.offline_count() == 0 {
+        return Vec::new();
+    }
+    let mut candidates = cluster.image().partitions_with_fallback(cluster.node_id());
+    candidates.retain(|id| is_offline || partitions.is_damaged(id.topic_id, id.partition));
+    candidates
+}

@@ -1,0 +1,69 @@
+//! Moves leadership away from a broker that rejects producers for lack of disk space, since other brokers may have free
+//! space. The broker keeps following while data fits, and rejoins the ISR.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::cluster::{PartitionId, is_internal};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::disk_failover::resign_partitions;
+use super::preferred_leader::TRANSFER_BATCH_MAX;
+use crate::cluster::Cluster;
+use crate::partition::LeadershipTransfer;
+
+/// The initial backoff between step-downs, doubled each time. If all disks are full, leadership would otherwise
+/// circulate endlessly.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(30);
+const BACKOFF_MAX: Duration = Duration::from_secs(600);
+
+/// Checks once per heartbeat interval until `stop` changes.
+pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
+    let (mut pause, mut next_backoff) = (interval, INITIAL_BACKOFF);
+    loop {
+        tokio::select! {
+            () = sleep(pause) => pause = interval,
+            _ = stop.changed() => return,
+        }
+        if !cluster.partitions().is_disk_full() {
+            next_backoff = INITIAL_BACKOFF;
+            continue;
+        }
+        let partitions_to_move = movable_leaderships(&cluster);
+        if partitions_to_move.is_empty() {
+            // Leadership has not come back, so it is not circulating.
+            next_backoff = INITIAL_BACKOFF;
+        }
+        let mut moved = 0;
+        for partitions in partitions_to_move.chunks(TRANSFER_BATCH_MAX) {
+            moved += transfer_leadership(&cluster, partitions).await;
+        }
+        if moved > 0 {
+            warn!(partitions = moved, "the disk is nearly full; moved partition leadership to other brokers");
+            (pause, next_backoff) = (next_backoff, BACKOFF_MAX.min(next_backoff * 2));
+        }
+    }
+}
+
+/// The led partitions that another replica can take over. Internal topics are excluded because they may use the disk
+/// reserve.
+fn movable_leaderships(cluster: &Cluster) -> Vec<PartitionId> {
+    let image = cluster.image();
+    let mut led = image.partitions_with_fallback(cluster.node_id());
+    led.retain(|id| {
+        let topic = image.topic_by_id(id.topic_id).filter(|topic| !is_internal(&topic.name));
+        let leader = topic.and_then(|topic| Some(topic.partition(id.partition)?.leader));
+        leader == Some(cluster.node_id())
+    });
+    led
+}
+
+/// Returns how many partitions moved. The next check retries the rest.
+async fn transfer_leadership(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> usize {
+    let open = partitions.iter().filter_map(|id| cluster.partitions().get_open(id.topic_id, id.partition)).collect();
+    let Some(_transfer) = LeadershipTransfer::start(open).await else { return 0 };
+    resign_partitions(cluster, partitions).await.unwrap_or(0)
+}

@@ -1,0 +1,21 @@
+//! A per-thread scratch buffer for TLS encryption and decryption. Faulting in fresh pages would cost more than either.
+
+use std::cell::Cell;
+
+/// Large enough for a typical batch after encryption.
+pub(super) const SCRATCH_BYTES: usize = 80 << 10;
+
+thread_local! {
+    static SCRATCH: Cell<Box<[u8]>> = Cell::default();
+}
+
+/// Returns a buffer of `SCRATCH_BYTES` with arbitrary contents.
+pub(super) fn take_scratch() -> Box<[u8]> {
+    let buffer = SCRATCH.take();
+    if buffer.len() == SCRATCH_BYTES { buffer } else { vec![0; SCRATCH_BYTES].into() }
+}
+
+/// Returns the buffer to the current thread, which need not be the one that lent it.
+pub(super) fn return_scratch(buffer: Box<[u8]>) {
+    SCRATCH.set(buffer);
+}

@@ -1,0 +1,111 @@
+//! Reads several TLS records from a socket at once and decrypts them in place. Unconsumed data is kept for the next
+//! read.
+
+use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use security::{RECORD_MAX_BYTES, TlsSession, record_bytes};
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::Error;
+
+use super::scratch_buffer::{SCRATCH_BYTES, return_scratch, take_scratch};
+
+/// TLS overhead is estimated as the data length divided by this.
+const OVERHEAD_DIVISOR: usize = 512;
+
+/// Received but unconsumed bytes. Between reads a connection keeps only these, usually one or two records.
+#[derive(Default)]
+pub(super) struct TlsReadBuffer {
+    /// The thread's scratch buffer during a read; otherwise an exact-size copy of the remaining bytes.
+    buffer: Box<[u8]>,
+    /// The range of decrypted data.
+    plaintext: Range<usize>,
+    /// The range of records that are still encrypted.
+    ciphertext: Range<usize>,
+}
+
+impl TlsReadBuffer {
+    /// Starts with the records that arrived with the end of the handshake.
+    pub(super) fn new(ciphertext: Vec<u8>) -> TlsReadBuffer {
+        TlsReadBuffer { plaintext: 0..0, ciphertext: 0..ciphertext.len(), buffer: ciphertext.into() }
+    }
+
+    /// Whether decrypted data or a complete record is buffered.
+    pub(super) fn has_data_or_record(&self) -> bool {
+        let is_whole = |bytes: Option<usize>| bytes.is_some_and(|bytes| bytes <= self.ciphertext.len());
+        !self.plaintext.is_empty() || record_bytes(&self.buffer[self.ciphertext.clone()]).map_or(true, is_whole)
+    }
+
+    /// Decrypts buffered records until plaintext is available. Returns whether there is any.
+    pub(super) fn decrypt(&mut self, session: &mut TlsSession) -> io::Result<bool> {
+        while self.plaintext.is_empty() && !session.has_peer_closed() {
+            let bytes = session.record_bytes(&self.buffer[self.ciphertext.clone()]).map_err(invalid)?;
+            let Some(bytes) = bytes.filter(|bytes| *bytes <= self.ciphertext.len()) else { return Ok(false) };
+            let start = self.ciphertext.start;
+            // A rejected record is not consumed, so the error repeats.
+            let data = session.decrypt_record(&mut self.buffer[start..start + bytes]).map_err(invalid)?;
+            self.plaintext = start + data.start..start + data.end;
+            self.ciphertext.start += bytes;
+        }
+        Ok(!self.plaintext.is_empty())
+    }
+
+    /// Copies as much plaintext as fits into `out`.
+    pub(super) fn copy_to(&mut self, out: &mut ReadBuf<'_>) {
+        let count = out.remaining().min(self.plaintext.len());
+        out.put_slice(&self.buffer[self.plaintext.start..self.plaintext.start + count]);
+        self.plaintext.start += count;
+    }
+
+    /// Reads from the socket, enough for `wanted` bytes of plaintext if available. Call only when at most a partial
+    /// record is buffered.
+    pub(super) fn poll_read(
+        &mut self,
+        socket: &mut TcpStream,
+        context: &mut Context<'_>,
+        wanted: usize,
+    ) -> Poll<io::Result<()>> {
+        self.release_scratch();
+        let mut scratch = take_scratch();
+        let partial_bytes = self.ciphertext.len();
+        let limit = (wanted + wanted / OVERHEAD_DIVISOR).clamp(RECORD_MAX_BYTES, SCRATCH_BYTES);
+        let mut free = ReadBuf::new(&mut scratch[partial_bytes..limit]);
+        let read = Pin::new(socket).poll_read(context, &mut free).map_ok(|()| free.filled().len());
+        match read {
+            Poll::Ready(Ok(count)) if count > 0 => {
+                scratch[..partial_bytes].copy_from_slice(&self.buffer[self.ciphertext.clone()]);
+                (self.buffer, self.plaintext, self.ciphertext) = (scratch, 0..0, 0..partial_bytes + count);
+                Poll::Ready(Ok(()))
+            }
+            nothing => {
+                return_scratch(scratch);
+                // EOF without close_notify may be a truncation by a third party.
+                ready!(nothing)?;
+                Poll::Ready(Err(ErrorKind::UnexpectedEof.into()))
+            }
+        }
+    }
+
+    /// Returns the scratch buffer and keeps a copy of the unconsumed bytes.
+    pub(super) fn release_scratch(&mut self) {
+        let is_scratch = self.buffer.len() == SCRATCH_BYTES;
+        let start = if self.plaintext.is_empty() { self.ciphertext.start } else { self.plaintext.start };
+        if !is_scratch && start < self.ciphertext.end {
+            return;
+        }
+        let rest = self.buffer[start..self.ciphertext.end].into();
+        let buffer = std::mem::replace(&mut self.buffer, rest);
+        if is_scratch {
+            return_scratch(buffer);
+        }
+        self.plaintext = if self.plaintext.is_empty() { 0..0 } else { 0..self.plaintext.len() };
+        self.ciphertext = self.ciphertext.start - start..self.ciphertext.end - start;
+    }
+}
+
+fn invalid(error: Error) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, error)
+}
