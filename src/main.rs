@@ -37,9 +37,9 @@ fn main() -> ExitCode {
             broker::healthcheck(address.as_deref(), &ConfigInput::from_process(Vec::new(), config))
         }
         Invocation::Tool(tool) => cli::run(tool, broker_settings),
-        Invocation::Face(call) => cli::run_face(&call, broker_settings),
+        Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, broker_settings),
         Invocation::Completion(shell) => cli::print_completion(shell),
-        Invocation::FaceNames(names) => cli::print_lines(&names),
+        Invocation::KafkaToolNames(names) => cli::print_lines(&names),
     }
 }
 

@@ -8,23 +8,23 @@ use clap_complete::Shell;
 use client::Acks;
 use protocol::records::Codec;
 
-use crate::acl::AclVerb;
-use crate::cert::CertVerb;
-use crate::config::ConfigVerb;
+use crate::acl::AclCommand;
+use crate::cert::CertCommand;
+use crate::config::ConfigCommand;
 use crate::connector::ConnectorArgs;
 use crate::consume::ConsumeArgs;
 use crate::doctor::DoctorArgs;
-use crate::faces::{self, FaceCall};
-use crate::group::GroupVerb;
-use crate::log::LogVerb;
-use crate::perf::PerfVerb;
+use crate::group::GroupCommand;
+use crate::kafka_tools::{self, KafkaToolCall};
+use crate::log::LogCommand;
+use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
-use crate::quota::QuotaVerb;
+use crate::quota::QuotaCommand;
 use crate::recover::RecoverArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
-use crate::topic::TopicVerb;
-use crate::user::UserVerb;
+use crate::topic::TopicCommand;
+use crate::user::UserCommand;
 
 /// The setting that `--cluster` sets.
 const CLUSTER_KEY: &str = "controller.quorum.bootstrap.servers";
@@ -52,11 +52,11 @@ pub enum Invocation {
     /// Run a native subcommand.
     Tool(Tool),
     /// Run a Kafka-compatible tool.
-    Face(FaceCall),
+    KafkaTool(KafkaToolCall),
     /// Print the completion script for this shell.
     Completion(Shell),
     /// Print the names of the Kafka-compatible tools, one per line.
-    FaceNames(Vec<&'static str>),
+    KafkaToolNames(Vec<&'static str>),
 }
 
 /// A native subcommand with its global options.
@@ -66,26 +66,26 @@ pub struct Tool {
     pub(crate) bootstrap: Option<String>,
     /// The client properties file.
     pub(crate) config: Option<PathBuf>,
-    pub(crate) verb: Verb,
+    pub(crate) subcommand: NativeCommand,
 }
 
 /// A native subcommand with its arguments.
 #[derive(Debug)]
-pub(crate) enum Verb {
-    Topic(TopicVerb),
+pub(crate) enum NativeCommand {
+    Topic(TopicCommand),
     Produce(ProduceArgs),
     Consume(Box<ConsumeArgs>),
-    Group(GroupVerb),
-    Config(ConfigVerb),
-    User(UserVerb),
-    Acl(AclVerb),
-    Quota(QuotaVerb),
-    Cert(CertVerb),
+    Group(GroupCommand),
+    Config(ConfigCommand),
+    User(UserCommand),
+    Acl(AclCommand),
+    Quota(QuotaCommand),
+    Cert(CertCommand),
     Cluster(OutputArgs),
     Recover(RecoverArgs),
     Doctor(DoctorArgs),
-    Perf(Box<PerfVerb>),
-    Log(LogVerb),
+    Perf(Box<PerfCommand>),
+    Log(LogCommand),
     Schema(SchemaArgs),
     Snippet(SnippetArgs),
     Connector(ConnectorArgs),
@@ -93,15 +93,15 @@ pub(crate) enum Verb {
 
 /// Parses the command line of this process. Exits after printing help, or with code 2 after a usage error.
 pub fn parse() -> Invocation {
-    let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-    if let Some(call) = faces::asked(&words) {
-        return match faces::broker(&call) {
+    let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if let Some(call) = kafka_tools::select(&args) {
+        return match kafka_tools::broker(&call) {
             Ok(Some((config, set))) => Invocation::Broker { config: Some(config), set },
-            Ok(None) => Invocation::Face(call),
+            Ok(None) => Invocation::KafkaTool(call),
             Err(code) => std::process::exit(code),
         };
     }
-    let parsed = CommandLine::from_arg_matches(&declaration().get_matches());
+    let parsed = CommandLine::from_arg_matches(&command_definition().get_matches());
     match parsed.and_then(|line| line.into_invocation(&|name| std::env::var(name).ok())) {
         Ok(invocation) => invocation,
         Err(error) => error.exit(),
@@ -152,14 +152,14 @@ enum Command {
     Broker(BrokerArgs),
     /// Manage topics
     #[command(subcommand)]
-    Topic(TopicVerb),
+    Topic(TopicCommand),
     /// Produce each line of standard input as a record
     Produce(ProduceArgs),
     /// Consume records from topics and print them
     Consume(Box<ConsumeArgs>),
     /// Manage consumer groups and their offsets
     #[command(subcommand)]
-    Group(GroupVerb),
+    Group(GroupCommand),
     /// Check whether a broker responds; exits with 0 if it does, and with 1 otherwise
     ///
     /// Without --bootstrap-server, the address is taken from the broker configuration in the environment and in
@@ -171,16 +171,16 @@ enum Command {
     },
     /// Show and change the configuration of topics, brokers and groups
     #[command(subcommand)]
-    Config(ConfigVerb),
+    Config(ConfigCommand),
     /// Manage users and their passwords (stored as SCRAM credentials)
     #[command(subcommand)]
-    User(UserVerb),
+    User(UserCommand),
     /// Manage ACLs and check a user's permissions
     #[command(subcommand)]
-    Acl(AclVerb),
+    Acl(AclCommand),
     /// Manage client quotas for users, client IDs and IP addresses
     #[command(subcommand)]
-    Quota(QuotaVerb),
+    Quota(QuotaCommand),
     /// Print client code or configuration for connecting to this cluster from Java, Python, Go and others
     Snippet(SnippetArgs),
     /// Manage the connectors of a Kafka Connect cluster
@@ -189,17 +189,17 @@ enum Command {
     Schema(SchemaArgs),
     /// Generate TLS certificates for brokers and clients (works offline)
     #[command(subcommand)]
-    Cert(CertVerb),
+    Cert(CertCommand),
     /// Show the cluster's brokers and health, or recover a cluster from one data directory
     Cluster(ClusterArgs),
     /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
     /// Benchmark any Kafka-compatible cluster
     #[command(subcommand)]
-    Perf(PerfVerb),
+    Perf(PerfCommand),
     /// Inspect the log segments of a partition (works offline)
     #[command(subcommand)]
-    Log(LogVerb),
+    Log(LogCommand),
     /// Print a shell completion script
     ///
     /// To enable completion in the current shell, run `source <(ottla completion bash)`.
@@ -214,11 +214,11 @@ struct ClusterArgs {
     #[command(flatten)]
     output: OutputArgs,
     #[command(subcommand)]
-    verb: Option<ClusterVerb>,
+    command: Option<ClusterCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-enum ClusterVerb {
+enum ClusterCommand {
     /// Show the brokers, the controller and unhealthy partitions (the default)
     #[command(visible_aliases = ["info", "status"])]
     Describe(OutputArgs),
@@ -245,9 +245,9 @@ impl CommandLine {
         let environment = |name| environment(name).filter(|value| !value.is_empty());
         let CommandLine { broker: outer, bootstrap, command_config, list_kafka_tools, list_faces, command } = self;
         if list_kafka_tools || list_faces {
-            return Ok(Invocation::FaceNames(faces::names().collect()));
+            return Ok(Invocation::KafkaToolNames(kafka_tools::names().collect()));
         }
-        let verb = match command.unwrap_or(Command::Broker(BrokerArgs::default())) {
+        let subcommand = match command.unwrap_or(Command::Broker(BrokerArgs::default())) {
             Command::Broker(_) if bootstrap.is_some() => {
                 return Err(conflict(
                     "--bootstrap-server applies only to client commands; to set a broker's address, use --set \
@@ -259,7 +259,7 @@ impl CommandLine {
                     "--command-config applies only to client commands; to configure a broker, use --config",
                 ));
             }
-            Command::Broker(inner) => return Ok(outer.then(inner)),
+            Command::Broker(inner) => return Ok(outer.merge(inner)),
             Command::Healthcheck { config } => {
                 let address = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
                 return Ok(Invocation::Healthcheck { address, config: config.or(outer.config) });
@@ -270,38 +270,42 @@ impl CommandLine {
                      --command-config",
                 ));
             }
-            Command::Topic(verb) => Verb::Topic(verb),
+            Command::Topic(subcommand) => NativeCommand::Topic(subcommand),
             Command::Produce(args) if args.idempotent && args.acks != Acks::All => {
                 return Err(conflict("--idempotent requires --acks all"));
             }
-            Command::Produce(args) => Verb::Produce(args),
-            Command::Consume(args) => Verb::Consume(args),
-            Command::Group(verb) => Verb::Group(verb),
-            Command::Config(verb) => Verb::Config(verb),
-            Command::User(verb) => Verb::User(verb),
-            Command::Acl(verb) => Verb::Acl(verb),
-            Command::Quota(verb) => Verb::Quota(verb),
-            Command::Snippet(args) => Verb::Snippet(args),
-            Command::Connector(args) => Verb::Connector(args),
-            Command::Schema(args) => Verb::Schema(args),
-            Command::Cert(verb) => Verb::Cert(verb),
-            Command::Cluster(ClusterArgs { output, verb: None })
-            | Command::Cluster(ClusterArgs { verb: Some(ClusterVerb::Describe(output)), .. }) => Verb::Cluster(output),
-            Command::Cluster(ClusterArgs { verb: Some(ClusterVerb::Recover(args)), .. }) => Verb::Recover(args),
+            Command::Produce(args) => NativeCommand::Produce(args),
+            Command::Consume(args) => NativeCommand::Consume(args),
+            Command::Group(subcommand) => NativeCommand::Group(subcommand),
+            Command::Config(subcommand) => NativeCommand::Config(subcommand),
+            Command::User(subcommand) => NativeCommand::User(subcommand),
+            Command::Acl(subcommand) => NativeCommand::Acl(subcommand),
+            Command::Quota(subcommand) => NativeCommand::Quota(subcommand),
+            Command::Snippet(args) => NativeCommand::Snippet(args),
+            Command::Connector(args) => NativeCommand::Connector(args),
+            Command::Schema(args) => NativeCommand::Schema(args),
+            Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
+            Command::Cluster(ClusterArgs { output, command: None })
+            | Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Describe(output)), .. }) => {
+                NativeCommand::Cluster(output)
+            }
+            Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Recover(args)), .. }) => {
+                NativeCommand::Recover(args)
+            }
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
-            Command::Doctor(args) => Verb::Doctor(args),
-            Command::Log(verb) => Verb::Log(verb),
-            Command::Perf(verb) => Verb::Perf(Box::new(verb)),
+            Command::Doctor(args) => NativeCommand::Doctor(args),
+            Command::Log(subcommand) => NativeCommand::Log(subcommand),
+            Command::Perf(subcommand) => NativeCommand::Perf(Box::new(subcommand)),
         };
         let bootstrap = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
         let config = command_config.or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
-        Ok(Invocation::Tool(Tool { bootstrap, config, verb }))
+        Ok(Invocation::Tool(Tool { bootstrap, config, subcommand }))
     }
 }
 
 impl BrokerArgs {
     /// Merges the options given before and after the `broker` subcommand.
-    fn then(self, inner: BrokerArgs) -> Invocation {
+    fn merge(self, inner: BrokerArgs) -> Invocation {
         let cluster = inner.cluster.or(self.cluster).map(|nodes| format!("{CLUSTER_KEY}={nodes}"));
         let set = cluster.into_iter().chain(self.set).chain(inner.set).collect();
         Invocation::Broker { config: inner.config.or(self.config), set }
@@ -309,14 +313,14 @@ impl BrokerArgs {
 }
 
 /// Returns the clap command definition, with examples attached.
-pub(crate) fn declaration() -> clap::Command {
+pub(crate) fn command_definition() -> clap::Command {
     crate::examples::attach(CommandLine::command(), "ottla")
 }
 
 /// Generates the completion script for a shell.
 pub(crate) fn completion(shell: Shell) -> Vec<u8> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut declaration(), "ottla", &mut script);
+    clap_complete::generate(shell, &mut command_definition(), "ottla", &mut script);
     script
 }
 
@@ -344,43 +348,43 @@ pub(crate) fn codec(text: &str) -> Result<Codec, String> {
 mod tests {
     use super::*;
 
-    fn parse(words: &str, environment: Option<&str>) -> Result<Invocation, clap::Error> {
-        let words = std::iter::once("ottla").chain(words.split_whitespace());
+    fn parse(args: &str, environment: Option<&str>) -> Result<Invocation, clap::Error> {
+        let args = std::iter::once("ottla").chain(args.split_whitespace());
         let variable = |name: &str| environment.filter(|_| name == BOOTSTRAP_VARIABLE).map(str::to_owned);
-        CommandLine::try_parse_from(words)?.into_invocation(&variable)
+        CommandLine::try_parse_from(args)?.into_invocation(&variable)
     }
 
     #[test]
-    fn the_declaration_is_sound() {
+    fn clap_definition_is_valid() {
         CommandLine::command().debug_assert();
     }
 
     #[test]
-    fn a_broker_is_what_it_is_without_a_command() {
-        for words in [
+    fn no_subcommand_starts_a_broker() {
+        for args in [
             "--config f --set a=1 --set b=2",
             "broker --config f --set a=1 --set b=2",
             "--set a=1 broker --config f --set b=2",
         ] {
-            match parse(words, None).unwrap() {
+            match parse(args, None).unwrap() {
                 Invocation::Broker { config, set } => {
-                    assert_eq!((config, set), (Some("f".into()), vec!["a=1".to_string(), "b=2".into()]), "{words}");
+                    assert_eq!((config, set), (Some("f".into()), vec!["a=1".to_string(), "b=2".into()]), "{args}");
                 }
-                other => panic!("{words}: {other:?}"),
+                other => panic!("{args}: {other:?}"),
             }
         }
         assert!(matches!(parse("", None), Ok(Invocation::Broker { config: None, set }) if set.is_empty()));
-        for words in ["--cluster a,b --set node.id=1", "--set node.id=1 broker --cluster a,b"] {
-            let Ok(Invocation::Broker { set, .. }) = parse(words, None) else { panic!("{words}") };
-            assert_eq!(set, ["controller.quorum.bootstrap.servers=a,b", "node.id=1"], "{words}");
+        for args in ["--cluster a,b --set node.id=1", "--set node.id=1 broker --cluster a,b"] {
+            let Ok(Invocation::Broker { set, .. }) = parse(args, None) else { panic!("{args}") };
+            assert_eq!(set, ["controller.quorum.bootstrap.servers=a,b", "node.id=1"], "{args}");
         }
     }
 
     #[test]
     fn the_broker_address_comes_from_the_option_then_the_environment() {
-        let bootstrap = |words, environment| match parse(words, environment).unwrap() {
+        let bootstrap = |args, environment| match parse(args, environment).unwrap() {
             Invocation::Tool(tool) => tool.bootstrap,
-            other => panic!("{words} is a tool: {other:?}"),
+            other => panic!("{args} is a tool: {other:?}"),
         };
         assert_eq!(bootstrap("topic list", None), None);
         assert_eq!(bootstrap("topic list", Some("")), None);
@@ -390,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn completion_knows_every_verb() {
+    fn completion_includes_every_subcommand() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = String::from_utf8(completion(shell)).unwrap();
             for command in CommandLine::command().get_subcommands() {
@@ -400,10 +404,10 @@ mod tests {
     }
 
     #[test]
-    fn a_healthcheck_asks_where_it_is_told_or_where_the_configuration_says() {
-        let parsed = |words, environment| match parse(words, environment).unwrap() {
+    fn healthcheck_address_comes_from_option_environment_or_config() {
+        let parsed = |args, environment| match parse(args, environment).unwrap() {
             Invocation::Healthcheck { address, config } => (address, config),
-            other => panic!("{words}: {other:?}"),
+            other => panic!("{args}: {other:?}"),
         };
         assert_eq!(parsed("healthcheck", None), (None, None));
         assert_eq!(parsed("healthcheck -b k:2 --config f", Some("k:1")), (Some("k:2".into()), Some("f".into())));
@@ -411,8 +415,8 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_with_code_2() {
-        for words in [
+    fn invalid_arguments_exit_with_code_2() {
+        for args in [
             "--set a=1 topic list",
             "--cluster a,b topic list",
             "broker -b k:1",
@@ -459,8 +463,8 @@ mod tests {
             "perf run",
             "nonsense",
         ] {
-            let error = parse(words, None).expect_err(words);
-            assert_eq!(error.exit_code(), 2, "{words}: {error}");
+            let error = parse(args, None).expect_err(args);
+            assert_eq!(error.exit_code(), 2, "{args}: {error}");
         }
     }
 }

@@ -13,9 +13,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
 
-use crate::faces::BrokerSettings;
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::kafka_tools::BrokerSettings;
+use crate::output::print_text;
 use crate::small_file::read_text;
 
 const CA: &str = "ca";
@@ -26,7 +26,7 @@ const CA_DAYS: u32 = 3650;
 const P12_PASSWORD: &str = "changeit";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum CertVerb {
+pub(crate) enum CertCommand {
     /// Create a broker certificate for the host names that clients connect to
     #[command(after_help = "\
 Examples:
@@ -57,7 +57,7 @@ pub(crate) struct CertServerArgs {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     #[command(flatten)]
-    place: CertArgs,
+    common: CertArgs,
 }
 
 #[derive(Debug, Args)]
@@ -65,7 +65,7 @@ pub(crate) struct CertClientArgs {
     /// User name; the client authenticates as the principal User:CN=NAME
     name: String,
     #[command(flatten)]
-    place: CertArgs,
+    common: CertArgs,
 }
 
 #[derive(Debug, Args)]
@@ -84,25 +84,25 @@ struct CertArgs {
     force: bool,
 }
 
-pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
-    match verb {
-        CertVerb::Server(args) => {
+pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettings) -> Outcome {
+    match subcommand {
+        CertCommand::Server(args) => {
             let settings = settings(args.config.clone()).map_err(Failure::Input)?;
             let text = |key: &str| settings.get(key).map(String::as_str).unwrap_or_default();
             let names = names(&args.names, text("advertised.listeners"), text("listeners"));
             let stem = "server";
             let common_name = names.first().cloned().unwrap_or_default();
-            issue(&args.place, stem, &common_name, &names)?;
-            let file = args.place.dir.join(stem).with_extension("pem");
-            say(&format!(
+            issue(&args.common, stem, &common_name, &names)?;
+            let file = args.common.dir.join(stem).with_extension("pem");
+            print_text(&format!(
                 "valid for {}\n\nadd to the broker configuration:\n  ssl.keystore.type=PEM\n  \
                  ssl.keystore.location={}\n\n{}",
                 names.join(", "),
                 file.display(),
-                trust(&args.place.dir)
+                trust_instructions(&args.common.dir)
             ))
         }
-        CertVerb::Client(args) => {
+        CertCommand::Client(args) => {
             if args.name.is_empty() || args.name.contains(['/', '\0']) || args.name.starts_with('.') {
                 return Err(Failure::Input(format!(
                     "invalid user name {:?}: it is used as a file name, so it must not be empty, start with '.' \
@@ -116,25 +116,25 @@ pub(crate) fn run(verb: &CertVerb, settings: BrokerSettings) -> Outcome {
                     args.name
                 )));
             }
-            issue(&args.place, &args.name, &args.name, &[])?;
-            let file = args.place.dir.join(&args.name);
-            let password = Some(&*args.place.password).filter(|password| *password == P12_PASSWORD);
+            issue(&args.common, &args.name, &args.name, &[])?;
+            let file = args.common.dir.join(&args.name);
+            let password = Some(&*args.common.password).filter(|password| *password == P12_PASSWORD);
             // Java clients before 3.3 cannot load an unencrypted key from a PEM file.
-            say(&format!(
+            print_text(&format!(
                 "valid for User:CN={0}\n\nadd to the client configuration:\n  Java        \
                  ssl.keystore.type=PKCS12, ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  \
                  librdkafka  ssl.certificate.location={1}.crt, ssl.key.location={1}.key\n\n{3}",
                 args.name,
                 file.display(),
                 password.unwrap_or("PASSWORD"),
-                trust(&args.place.dir)
+                trust_instructions(&args.common.dir)
             ))
         }
     }
 }
 
 /// Returns instructions for configuring clients to trust the CA.
-fn trust(dir: &Path) -> String {
+fn trust_instructions(dir: &Path) -> String {
     let file = dir.join("ca.crt");
     format!(
         "configure clients to trust {0}:\n  Java        ssl.truststore.type=PEM, ssl.truststore.location={0}\n  \
@@ -146,13 +146,13 @@ fn trust(dir: &Path) -> String {
 /// Returns the distinct host names and addresses for a broker certificate: `given`, then the advertised hosts, the
 /// listener hosts and the local names.
 fn names(given: &[String], advertised: &str, listeners: &str) -> Vec<String> {
-    let of_listeners = advertised.split(',').chain(listeners.split(',')).filter_map(host);
+    let listener_hosts = advertised.split(',').chain(listeners.split(',')).filter_map(host);
     let machine = rustix::system::uname();
-    let own = &*machine.nodename().to_string_lossy();
+    let hostname = &*machine.nodename().to_string_lossy();
     // Containers reach their host as `host.docker.internal`.
-    let usual = [own, "localhost", "127.0.0.1", "::1", "host.docker.internal"].map(str::to_owned);
+    let local_names = [hostname, "localhost", "127.0.0.1", "::1", "host.docker.internal"].map(str::to_owned);
     let mut seen = BTreeSet::new();
-    let all = given.iter().map(|name| name.trim().to_owned()).chain(of_listeners).chain(usual);
+    let all = given.iter().map(|name| name.trim().to_owned()).chain(listener_hosts).chain(local_names);
     all.filter(|name| !name.is_empty() && seen.insert(name.to_ascii_lowercase())).collect()
 }
 
@@ -167,14 +167,14 @@ fn host(listener: &str) -> Option<String> {
 
 fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Outcome {
     let CertArgs { dir, days, password, force } = args;
-    let path = |ending: &str| dir.join(format!("{stem}.{ending}"));
+    let path = |extension: &str| dir.join(format!("{stem}.{extension}"));
     if !force && path("pem").exists() {
         let path = path("pem");
         return Err(Failure::Input(format!("{} already exists; use --force to replace it", path.display())));
     }
     fs::create_dir_all(dir).map_err(|error| Failure::Input(format!("{}: {error}", dir.display())))?;
-    let authority = authority(dir)?;
-    let issued = authority.issue(common_name, names, *days).map_err(Failure::Input)?;
+    let ca = load_or_create_ca(dir)?;
+    let issued = ca.issue(common_name, names, *days).map_err(Failure::Input)?;
     let (chain, key) = (&issued.certificate_pem, issued.key_pem.reveal());
     let p12 = issued.pkcs12(&Secret::new(password)).map_err(Failure::Input)?;
     write(&path("crt"), chain.as_bytes(), false)?;
@@ -182,11 +182,11 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     write(&path("p12"), &p12, true)?;
     // The `.pem` file is written last, so its presence means that the set is complete.
     write(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
-    say(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
+    print_text(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
 }
 
 /// Loads the CA in `dir`, or creates one if there is none.
-fn authority(dir: &Path) -> Result<CertificateAuthority, Failure> {
+fn load_or_create_ca(dir: &Path) -> Result<CertificateAuthority, Failure> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     match (certificate.exists(), key.exists()) {
         (true, true) => {
@@ -195,22 +195,22 @@ fn authority(dir: &Path) -> Result<CertificateAuthority, Failure> {
             CertificateAuthority::load(&read_text(&certificate)?, &key).map_err(in_file)
         }
         (false, false) => {
-            let authority = CertificateAuthority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
-            write(&key, authority.key_pem().reveal().as_bytes(), true)?;
-            write(&certificate, authority.certificate_pem().as_bytes(), false)?;
-            say(&format!(
+            let ca = CertificateAuthority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
+            write(&key, ca.key_pem().reveal().as_bytes(), true)?;
+            write(&certificate, ca.certificate_pem().as_bytes(), false)?;
+            print_text(&format!(
                 "created a certificate authority (CA): {}; keep {} secret\n",
                 certificate.display(),
                 key.display()
             ))?;
-            Ok(authority)
+            Ok(ca)
         }
-        (is_there, _) => {
-            let (there, missing) = if is_there { (&certificate, &key) } else { (&key, &certificate) };
+        (has_certificate, _) => {
+            let (existing, missing) = if has_certificate { (&certificate, &key) } else { (&key, &certificate) };
             Err(Failure::Input(format!(
                 "{} exists but {} is missing, and the CA requires both; restore the missing file, or use a \
                  different --dir",
-                there.display(),
+                existing.display(),
                 missing.display()
             )))
         }
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_broker_is_known_by_all_names_that_lead_to_it() {
+    fn broker_certificate_covers_advertised_listener_and_local_names() {
         let advertised = "SASL_SSL://kafka.example.com:9094,INNER://[fd00::1]:9092";
         let found = names(&["Extra".into()], advertised, "SASL_SSL://0.0.0.0:9094,INNER://:9092,X://localhost:1");
         assert_eq!(found[..4], ["Extra", "kafka.example.com", "fd00::1", "localhost"]);
@@ -245,14 +245,14 @@ mod tests {
     }
 
     #[test]
-    fn one_authority_signs_all_and_keys_are_closed_to_others() {
+    fn one_ca_signs_all_certificates_and_key_files_are_private() {
         let dir = tempfile::tempdir().unwrap();
         let args = |force| CertArgs { dir: dir.path().join("new"), days: 30, password: "p".into(), force };
         issue(&args(false), "alice", "alice", &[]).unwrap();
         let read = |name: &str| fs::read(dir.path().join("new").join(name)).unwrap();
-        let authority = read("ca.crt");
+        let ca_certificate = read("ca.crt");
         issue(&args(false), "bob", "bob", &[]).unwrap();
-        assert_eq!(read("ca.crt"), authority);
+        assert_eq!(read("ca.crt"), ca_certificate);
         assert!(issue(&args(false), "bob", "bob", &[]).unwrap_err().to_string().contains("--force"));
         issue(&args(true), "bob", "bob", &[]).unwrap();
         for (name, mode) in

@@ -8,13 +8,13 @@ use serde::Serialize;
 
 use crate::admin::quorum::Node;
 use crate::arguments::OutputArgs;
-use crate::condition::{Members, dangers};
 use crate::failure::Outcome;
+use crate::health::{Membership, partition_risks};
 use crate::output::print_as;
 use crate::table::Table;
 
 #[derive(Serialize)]
-struct Described {
+struct ClusterDescription {
     cluster_id: String,
     controller: Option<i32>,
     brokers: Vec<Broker>,
@@ -74,13 +74,14 @@ impl Broker {
 
 pub(crate) async fn run(cluster: &Cluster, output: OutputArgs) -> Outcome {
     let connection = cluster.any().await?;
-    let Members { cluster: found, controller, silences, voters, endpoints } = Members::ask(&connection).await?;
+    let Membership { cluster: found, controller, ms_since_contact, voters, endpoints } =
+        Membership::query(&connection).await?;
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let metadata = connection.send(&request).await?;
     ClientError::check("the topics", metadata.error_code, None)?;
-    let dangers = dangers(Some(connection.as_ref()), &metadata, &silences).await;
+    let dangers = partition_risks(Some(connection.as_ref()), &metadata, &ms_since_contact).await;
     let broker = |broker: DescribeClusterBroker| Broker {
-        silent_ms: silences.get(&broker.broker_id).copied().filter(|_| broker.is_fenced),
+        silent_ms: ms_since_contact.get(&broker.broker_id).copied().filter(|_| broker.is_fenced),
         broker: broker.broker_id,
         host: broker.host,
         port: broker.port,
@@ -89,11 +90,11 @@ pub(crate) async fn run(cluster: &Cluster, output: OutputArgs) -> Outcome {
     };
     let brokers = found.brokers.into_iter().map(broker).collect();
     let voters = voters.iter().map(|voter| Controller::new(voter, &endpoints)).collect();
-    let described = Described { cluster_id: found.cluster_id, controller, brokers, voters, dangers };
+    let described = ClusterDescription { cluster_id: found.cluster_id, controller, brokers, voters, dangers };
     print_as(output, &described, show)
 }
 
-fn show(described: &Described) -> String {
+fn show(described: &ClusterDescription) -> String {
     let mut table = Table::new(&["BROKER", "HOST", "PORT", "RACK", "NOTE"]);
     for broker in &described.brokers {
         let (rack, note) = (broker.rack.clone().unwrap_or_default(), broker.note(described.controller));
@@ -111,11 +112,11 @@ fn show(described: &Described) -> String {
         text.push_str(&table.to_string());
     }
     if described.controller.is_none() {
-        let (what, cure) = NO_CONTROLLER;
-        text.push_str(&format!("{what}: {cure}\n"));
+        let (problem, remedy) = NO_CONTROLLER;
+        text.push_str(&format!("{problem}: {remedy}\n"));
     }
-    for danger in &described.dangers {
-        text.push_str(&format!("{}: {}\n", danger.what, danger.cure));
+    for risk in &described.dangers {
+        text.push_str(&format!("{}: {}\n", risk.what, risk.cure));
     }
     text
 }

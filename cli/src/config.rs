@@ -4,15 +4,15 @@ use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
 
-use crate::admin::configs::{self, Change, Kind, source};
+use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 use crate::table::Table;
 use crate::units::config_entry;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum ConfigVerb {
+pub(crate) enum ConfigCommand {
     /// Show the settings that differ from their defaults
     #[command(visible_aliases = ["get", "describe"])]
     Show(ConfigShowArgs),
@@ -53,7 +53,7 @@ pub(crate) struct ConfigUnsetArgs {
     pub(crate) names: Vec<String>,
 }
 
-/// Whose settings.
+/// The resource to configure.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct EntityArgs {
@@ -81,17 +81,17 @@ struct Setting {
     sensitive: bool,
 }
 
-pub(crate) async fn run(cluster: &Cluster, verb: &ConfigVerb) -> Outcome {
-    match verb {
-        ConfigVerb::Show(args) => show(cluster, args).await,
-        ConfigVerb::Set(ConfigSetArgs { entity, settings }) => {
+pub(crate) async fn run(cluster: &Cluster, subcommand: &ConfigCommand) -> Outcome {
+    match subcommand {
+        ConfigCommand::Show(args) => show(cluster, args).await,
+        ConfigCommand::Set(ConfigSetArgs { entity, settings }) => {
             let change = |text: &String| {
                 let (name, value) = text.split_once('=').unwrap_or((text, ""));
                 (name.trim().to_string(), Some(value.trim().to_string()))
             };
             alter(cluster, entity, settings.iter().map(change).collect()).await
         }
-        ConfigVerb::Unset(ConfigUnsetArgs { entity, names }) => {
+        ConfigCommand::Unset(ConfigUnsetArgs { entity, names }) => {
             alter(cluster, entity, names.iter().map(|name| (name.clone(), None)).collect()).await
         }
     }
@@ -99,12 +99,12 @@ pub(crate) async fn run(cluster: &Cluster, verb: &ConfigVerb) -> Outcome {
 
 impl EntityArgs {
     /// Returns the resource type, the resource name (empty for all brokers) and a description for messages.
-    fn entity(&self) -> (Kind, &str, String) {
+    fn entity(&self) -> (ResourceType, &str, String) {
         match (&self.topic, &self.broker, &self.group) {
-            (Some(topic), _, _) => (Kind::Topic, topic, format!("topic {topic}")),
-            (_, Some(broker), _) => (Kind::Broker, broker, format!("broker {broker}")),
-            (_, _, Some(group)) => (Kind::Group, group, format!("group {group}")),
-            _ => (Kind::Broker, "", "all brokers".into()),
+            (Some(topic), _, _) => (ResourceType::Topic, topic, format!("topic {topic}")),
+            (_, Some(broker), _) => (ResourceType::Broker, broker, format!("broker {broker}")),
+            (_, _, Some(group)) => (ResourceType::Group, group, format!("group {group}")),
+            _ => (ResourceType::Broker, "", "all brokers".into()),
         }
     }
 }
@@ -133,5 +133,5 @@ async fn show(cluster: &Cluster, args: &ConfigShowArgs) -> Outcome {
 async fn alter(cluster: &Cluster, entity: &EntityArgs, changes: Vec<Change>) -> Outcome {
     let (kind, name, text) = entity.entity();
     configs::alter(cluster, kind, name, changes, false).await?;
-    say(&format!("updated the configuration of {text}\n"))
+    print_text(&format!("updated the configuration of {text}\n"))
 }

@@ -14,21 +14,21 @@ use readable::{Coordinator, Filter, FilterInput, Part, csv};
 use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::admin::available;
-use crate::bounded;
+use crate::admin::best_effort;
+use crate::consume_range;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::units::{duration_ms, timestamp_ms};
 
-use crate::output::say_data;
+use crate::output::print_data;
 use crate::print::{PrintArgs, RecordFormat, write_record, write_row};
 use crate::schema::{Decoder, RegistryArgs};
 use crate::subscription::{ReadSettings, Subscription};
 
 /// The duration of one poll when no timeout is set.
-const WAIT: Duration = Duration::from_secs(60);
+const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The retry backoff while waiting for a broker.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a group member checks whether it has caught up.
 const END_POLL: Duration = Duration::from_millis(50);
 /// The timeout for leaving the group.
@@ -86,7 +86,7 @@ impl ConsumeArgs {
     }
 }
 
-/// What is read, whatever becomes of it.
+/// The options that select which records to read.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ReadArgs {
     /// Topics to consume
@@ -118,12 +118,12 @@ pub(crate) struct ReadArgs {
     /// Whether a group member stops when it has caught up.
     #[arg(skip)]
     pub(crate) stops_at_end: bool,
-    /// Whether a topic that does not exist is made by asking for it, where the broker does that.
+    /// Whether to allow the broker to auto-create a missing topic.
     #[arg(skip)]
     pub(crate) create: bool,
-    /// Whether to wait for brokers and topics that are not there, as Kafka's tool does.
+    /// Whether to wait for unavailable brokers and topics, as Kafka's tool does.
     #[arg(skip)]
-    pub(crate) is_patient: bool,
+    pub(crate) waits_for_cluster: bool,
     #[arg(skip)]
     pub(crate) settings: Box<ReadSettings>,
 }
@@ -138,17 +138,17 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         if args.read.topics.len() > 1 {
             return Err(Failure::Usage("CSV output has no topic column; consume one topic at a time".into()));
         }
-        say_data(csv::HEADER_ROW)?;
+        print_data(csv::HEADER_ROW)?;
     }
     let scope = if io::stdout().is_terminal() { LogicalScope::All } else { LogicalScope::Decimals };
     let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
         let mut decode = |scope| match Coordinator::for_topic(&record.topic) {
-            Some(coordinator) => Ok(of_coordinator(coordinator, record)),
+            Some(coordinator) => Ok(decode_coordinator_record(coordinator, record)),
             None => decoder.decoded(record, scope),
         };
         // Decode all logical types so that a filter matches the same records as in the console.
         if let Some(filter) = &args.filter
-            && !filter.matches(&sought(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
+            && !filter.matches(&filter_input(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
         {
             return Ok(false);
         }
@@ -161,27 +161,29 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         Ok(true)
     };
     if args.is_bounded() && args.read.group.is_none() {
-        return bounded::read(cluster, args, &mut write).await;
+        return consume_range::read(cluster, args, &mut write).await;
     }
     let mut reading = args.read.clone();
     reading.settings.isolation = args.isolation();
     if args.exit_at_end {
         // A group member cannot skip a partition, so it does not join if one is unavailable.
         let (_, partitions) = Subscription::open(cluster, &reading).await?;
-        bounded::incomplete(&available::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable)?;
+        consume_range::require_all_available(
+            &best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
+        )?;
         (reading.stops_at_end, reading.from_beginning) = (true, true);
     }
     read(cluster, &reading, &mut write).await.1
 }
 
 /// Decodes a coordinator record as JSON. Returns `None` if it cannot be decoded.
-fn of_coordinator(coordinator: Coordinator, record: &FetchedRecord) -> Option<FetchedRecord> {
+fn decode_coordinator_record(coordinator: Coordinator, record: &FetchedRecord) -> Option<FetchedRecord> {
     let read = coordinator.read(record.key.as_ref()?, record.value.as_ref(), true).ok()??;
     let value = read.value.map(|(_, json)| json.into());
     Some(FetchedRecord { key: Some(read.key.into()), value, ..record.clone() })
 }
 
-fn sought(record: &FetchedRecord) -> FilterInput<'_> {
+fn filter_input(record: &FetchedRecord) -> FilterInput<'_> {
     let headers = record.headers.iter().map(|(name, value)| (name.into(), part(value))).collect();
     FilterInput { key: part(&record.key), value: part(&record.value), headers }
 }
@@ -206,21 +208,21 @@ async fn read_counting(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_
     };
     let Some(mut source) = opened else { return Ok(()) };
     let outcome = tokio::select! {
-        outcome = pump(&mut source, args, write, count) => outcome,
+        outcome = print_records(&mut source, args, write, count) => outcome,
         () = interrupts.next() => Ok(()),
     };
     outcome.and(source.close().await)
 }
 
-/// Opens the source. With `is_patient`, waits for unavailable brokers and topics, and returns `None` if the record
+/// Opens the source. With `waits_for_cluster`, waits for unavailable brokers and topics, and returns `None` if the record
 /// timeout expires first.
 async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, ClientError> {
     let end = args.timeout_ms.map(|timeout_ms| Instant::now() + Duration::from_millis(timeout_ms));
     loop {
         match Source::open(cluster, args).await {
-            Err(error) if args.is_patient && error.is_retriable() => {
+            Err(error) if args.waits_for_cluster && error.is_retriable() => {
                 eprintln!("waiting: {error}");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 if end.is_some_and(|end| end <= Instant::now()) {
                     return Ok(None);
                 }
@@ -231,13 +233,13 @@ async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, Clie
 }
 
 /// Prints records until the record limit or the timeout is reached.
-async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
-    let mut out = crate::output::data();
+async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
+    let mut out = crate::output::data_writer();
     let limit = args.timeout_ms.map(Duration::from_millis);
     while args.max_messages.is_none_or(|max| *printed < max) {
         // As in Kafka's tool, the time spent joining a group counts toward the timeout.
-        let end = limit.filter(|_| args.is_patient).map(|limit| Instant::now() + limit);
-        let record = match by(end, source.next(Duration::ZERO)).await? {
+        let end = limit.filter(|_| args.waits_for_cluster).map(|limit| Instant::now() + limit);
+        let record = match with_deadline(end, source.next(Duration::ZERO)).await? {
             Some(record) => record,
             // No record is ready. Stop at the end, or flush the output before waiting for more.
             None if args.stops_at_end => match source.next_before_end(limit).await? {
@@ -246,8 +248,9 @@ async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, prin
             },
             None => {
                 out.flush()?;
-                let wait = end.map_or(limit.unwrap_or(WAIT), |end| end.saturating_duration_since(Instant::now()));
-                match by(end, source.next(wait)).await? {
+                let wait = end
+                    .map_or(limit.unwrap_or(DEFAULT_POLL_TIMEOUT), |end| end.saturating_duration_since(Instant::now()));
+                match with_deadline(end, source.next(wait)).await? {
                     Some(record) => record,
                     None if limit.is_some() => break,
                     None => continue,
@@ -260,7 +263,7 @@ async fn pump(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, prin
 }
 
 /// Waits for `record` until the deadline `end`, so that an unreachable coordinator cannot block past the timeout.
-async fn by(
+async fn with_deadline(
     end: Option<Instant>,
     record: impl Future<Output = Result<Option<FetchedRecord>, ClientError>>,
 ) -> Result<Option<FetchedRecord>, ClientError> {
@@ -279,8 +282,8 @@ struct Source {
 }
 
 enum Reader {
-    Alone(Box<Consumer>),
-    InGroup(Box<GroupConsumer>),
+    Standalone(Box<Consumer>),
+    Group(Box<GroupConsumer>),
 }
 
 impl Source {
@@ -297,19 +300,19 @@ impl Source {
                 let topics: Vec<&str> = subscription.topics.iter().map(String::as_str).collect();
                 let protocol = args.settings.protocol;
                 let config = GroupConfig { start, isolation, protocol, ..GroupConfig::new(group_id, &topics) };
-                Reader::InGroup(Box::new(GroupConsumer::new(cluster, config)))
+                Reader::Group(Box::new(GroupConsumer::new(cluster, config)))
             }
             None => {
                 let mut consumer = Consumer::new(cluster).isolation(isolation);
                 match args.offset {
                     None => consumer.assign(&partitions, start).await?,
                     Some(offset) if offset >= 0 => {
-                        let offsets = partitions.iter().map(|place| (place.clone(), offset)).collect();
-                        consumer.assign_at(offsets, args.is_patient.then_some(start));
+                        let offsets = partitions.iter().map(|partition| (partition.clone(), offset)).collect();
+                        consumer.assign_at(offsets, args.waits_for_cluster.then_some(start));
                     }
                     Some(offset) => consumer.assign_at(before_end(cluster, &partitions, offset).await?, None),
                 }
-                Reader::Alone(Box::new(consumer))
+                Reader::Standalone(Box::new(consumer))
             }
         };
         Ok(Source { cluster: cluster.clone(), subscription, start, reader })
@@ -319,20 +322,20 @@ impl Source {
     async fn next(&mut self, wait: Duration) -> Result<Option<FetchedRecord>, ClientError> {
         let deadline = Instant::now() + wait;
         loop {
-            let next_look = self.subscription.next_look().filter(|due| *due <= deadline);
-            if next_look.is_some_and(|due| due <= Instant::now()) {
-                self.look_again().await?;
+            let next_refresh = self.subscription.next_refresh().filter(|due| *due <= deadline);
+            if next_refresh.is_some_and(|due| due <= Instant::now()) {
+                self.refresh_subscription().await?;
                 continue;
             }
-            let wait = next_look.unwrap_or(deadline).saturating_duration_since(Instant::now());
+            let wait = next_refresh.unwrap_or(deadline).saturating_duration_since(Instant::now());
             let record = match &mut self.reader {
-                Reader::Alone(consumer) => consumer.next(wait).await,
-                Reader::InGroup(consumer) => consumer.next(wait).await,
+                Reader::Standalone(consumer) => consumer.next(wait).await,
+                Reader::Group(consumer) => consumer.next(wait).await,
             };
             let record = match record {
-                Err(error) if self.subscription.is_patient() && error.is_retriable() => {
+                Err(error) if self.subscription.waits_for_cluster() && error.is_retriable() => {
                     eprintln!("waiting: {error}");
-                    tokio::time::sleep_until(deadline.min(Instant::now() + PAUSE)).await;
+                    tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_BACKOFF)).await;
                     if Instant::now() < deadline {
                         continue;
                     }
@@ -340,7 +343,7 @@ impl Source {
                 }
                 record => record?,
             };
-            if record.is_some() || next_look.is_none() {
+            if record.is_some() || next_refresh.is_none() {
                 return Ok(record);
             }
         }
@@ -348,8 +351,8 @@ impl Source {
 
     /// Returns a group member's next record, or `None` once it has caught up.
     async fn next_before_end(&mut self, limit: Option<Duration>) -> Result<Option<FetchedRecord>, Failure> {
-        let deadline = Instant::now() + limit.unwrap_or(WAIT);
-        while !matches!(&self.reader, Reader::InGroup(consumer) if consumer.is_caught_up()) {
+        let deadline = Instant::now() + limit.unwrap_or(DEFAULT_POLL_TIMEOUT);
+        while !matches!(&self.reader, Reader::Group(consumer) if consumer.is_caught_up()) {
             if let Some(record) = self.next(END_POLL).await? {
                 return Ok(Some(record));
             }
@@ -362,18 +365,18 @@ impl Source {
 
     /// Refreshes the subscription to pick up new topics and partitions. A group consumer handles new partitions
     /// itself.
-    async fn look_again(&mut self) -> Result<(), ClientError> {
-        let fresh = match self.subscription.look(&self.cluster).await {
+    async fn refresh_subscription(&mut self) -> Result<(), ClientError> {
+        let fresh = match self.subscription.refresh(&self.cluster).await {
             Ok(fresh) => fresh,
             Err(error) if error.is_retriable() => {
-                self.subscription.postpone();
+                self.subscription.schedule_retry();
                 return Ok(());
             }
             Err(error) => return Err(error),
         };
         match &mut self.reader {
-            Reader::Alone(consumer) => consumer.add(&fresh, self.start).await?,
-            Reader::InGroup(consumer) => consumer.subscribe(&self.subscription.topics).await,
+            Reader::Standalone(consumer) => consumer.add(&fresh, self.start).await?,
+            Reader::Group(consumer) => consumer.subscribe(&self.subscription.topics).await,
         }
         Ok(())
     }
@@ -381,8 +384,8 @@ impl Source {
     /// Commits offsets and leaves the group, if there is one.
     async fn close(self) -> Outcome {
         match self.reader {
-            Reader::Alone(_) => Ok(()),
-            Reader::InGroup(consumer) => leave(*consumer).await,
+            Reader::Standalone(_) => Ok(()),
+            Reader::Group(consumer) => leave(*consumer).await,
         }
     }
 }
@@ -392,11 +395,11 @@ impl Source {
 /// # Errors
 /// Fails if the coordinator returns an error or does not respond in time.
 pub(crate) async fn leave(consumer: GroupConsumer) -> Outcome {
-    in_time(LEAVE_TIMEOUT, consumer.leave()).await
+    leave_with_timeout(LEAVE_TIMEOUT, consumer.leave()).await
 }
 
-async fn in_time(patience: Duration, leaving: impl Future<Output = Result<(), ClientError>>) -> Outcome {
-    match timeout(patience, leaving).await {
+async fn leave_with_timeout(limit: Duration, leaving: impl Future<Output = Result<(), ClientError>>) -> Outcome {
+    match timeout(limit, leaving).await {
         Ok(left) => Ok(left?),
         Err(_) => Err(io::Error::other("timed out leaving the group: the coordinator did not respond").into()),
     }
@@ -410,8 +413,8 @@ async fn before_end(
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let first = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
     let mut offsets = list_offsets(cluster, partitions, StartOffset::Latest).await?;
-    for (place, offset) in &mut offsets {
-        *offset = offset.saturating_add(back).max(first.get(place).copied().unwrap_or(0));
+    for (partition, offset) in &mut offsets {
+        *offset = offset.saturating_add(back).max(first.get(partition).copied().unwrap_or(0));
     }
     Ok(offsets)
 }
@@ -421,9 +424,9 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nobody_waits_for_a_coordinator_that_does_not_answer() {
-        assert!(in_time(LEAVE_TIMEOUT, std::future::ready(Ok(()))).await.is_ok());
-        let failure = in_time(Duration::from_millis(1), std::future::pending()).await.unwrap_err();
+    async fn leaving_the_group_times_out_if_the_coordinator_is_unresponsive() {
+        assert!(leave_with_timeout(LEAVE_TIMEOUT, std::future::ready(Ok(()))).await.is_ok());
+        let failure = leave_with_timeout(Duration::from_millis(1), std::future::pending()).await.unwrap_err();
         assert!(failure.to_string().contains("coordinator did not respond"), "{failure}");
     }
 }

@@ -157,20 +157,20 @@ pub(crate) fn attach(command: Command, path: &str) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::declaration;
+    use crate::arguments::command_definition;
 
     #[test]
     fn every_example_parses() {
         for line in EXAMPLES.iter().flat_map(|(_, lines)| *lines) {
-            let words = line.split(' ').take_while(|word| !["<", ">"].contains(word));
-            let parsed = declaration().try_get_matches_from(words.map(|word| word.trim_matches('\'')));
+            let args = line.split(' ').take_while(|arg| !["<", ">"].contains(arg));
+            let parsed = command_definition().try_get_matches_from(args.map(|arg| arg.trim_matches('\'')));
             assert!(parsed.is_ok(), "{line}: {parsed:?}");
         }
     }
 
     #[test]
     fn every_command_has_examples() {
-        let mut commands = vec![declaration()];
+        let mut commands = vec![command_definition()];
         while let Some(mut command) = commands.pop() {
             commands.extend(command.get_subcommands().cloned());
             assert!(command.render_long_help().to_string().contains("Examples:"), "{}", command.get_name());

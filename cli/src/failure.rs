@@ -7,7 +7,7 @@ use client::ClientError;
 use protocol::ErrorCode;
 use security::escape;
 
-use crate::schema::Refusal;
+use crate::schema::RegistryError;
 
 /// The reason why a command failed.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub(crate) enum Failure {
     /// Like `Client`, but printed as a Java exception by the Kafka-compatible tools.
     Exception(ClientError),
     /// A request to the Schema Registry failed.
-    Registry(Refusal),
+    Registry(RegistryError),
     /// Reading standard input or writing standard output failed.
     Io(io::Error),
     /// Invalid input. The text is the complete message.
@@ -26,8 +26,8 @@ pub(crate) enum Failure {
     Usage(String),
 
     /// The tool has already reported the error in its own format.
-    Said,
-    /// Several independent operations failed. See [`keep`].
+    AlreadyReported,
+    /// Several independent operations failed. See [`add_failure`].
     Several(Vec<Failure>),
 }
 
@@ -35,7 +35,7 @@ pub(crate) enum Failure {
 pub(crate) type Outcome = Result<(), Failure>;
 
 /// Adds a failure to `outcome`, so that a command can continue with its other operations and report every failure.
-pub(crate) fn keep(outcome: &mut Outcome, failure: impl Into<Failure>) {
+pub(crate) fn add_failure(outcome: &mut Outcome, failure: impl Into<Failure>) {
     let failure = failure.into();
     *outcome = Err(match std::mem::replace(outcome, Ok(())) {
         Ok(()) => failure,
@@ -91,24 +91,24 @@ impl Failure {
             text.push_str(&format!(" [broker {bootstrap}]"));
         }
         text.push('\n');
-        text + &self.cure_line()
+        text + &self.remedy_line()
     }
 
     /// Returns the remedy as an indented line, or an empty string if there is none.
-    pub(crate) fn cure_line(&self) -> String {
-        self.cure().map(|cure| format!("  {cure}\n")).unwrap_or_default()
+    pub(crate) fn remedy_line(&self) -> String {
+        self.remedy().map(|remedy| format!("  {remedy}\n")).unwrap_or_default()
     }
 
     /// Formats the error and its remedy on one line.
-    pub(crate) fn with_cure(&self) -> String {
-        match self.cure() {
-            Some(cure) => format!("{self}; {cure}"),
+    pub(crate) fn with_remedy(&self) -> String {
+        match self.remedy() {
+            Some(remedy) => format!("{self}; {remedy}"),
             None => self.to_string(),
         }
     }
 
     /// Returns the remedy, if one is known.
-    pub(crate) fn cure(&self) -> Option<&'static str> {
+    pub(crate) fn remedy(&self) -> Option<&'static str> {
         match self {
             Failure::Client(ClientError::NoBroker { reason }) if reason.contains("it closed the connection") => Some(
                 "the listener may require TLS or SASL; run `ottla doctor` to check, and pass the client settings \
@@ -132,16 +132,18 @@ impl Failure {
                 Some("upgrade the broker to a version that supports it")
             }
             Failure::Client(error) | Failure::Exception(error) => {
-                login_cure(error).or_else(|| error.code().and_then(cure_of))
+                authentication_remedy(error).or_else(|| error.code().and_then(remedy_for_code))
             }
-            Failure::Registry(refusal) => refusal.cure(),
-            Failure::Io(_) | Failure::Input(_) | Failure::Usage(_) | Failure::Said | Failure::Several(_) => None,
+            Failure::Registry(rejection) => rejection.remedy(),
+            Failure::Io(_) | Failure::Input(_) | Failure::Usage(_) | Failure::AlreadyReported | Failure::Several(_) => {
+                None
+            }
         }
     }
 }
 
 /// Returns the remedy for a SASL authentication failure, by matching the error messages of Kafka's brokers.
-pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
+pub(crate) fn authentication_remedy(error: &ClientError) -> Option<&'static str> {
     Some(match error {
         ClientError::Login { reason, .. } if reason.contains("enabled mechanisms are []") => {
             "this listener does not use SASL; set security.protocol to PLAINTEXT or SSL, or connect to another \
@@ -162,7 +164,7 @@ pub(crate) fn login_cure(error: &ClientError) -> Option<&'static str> {
     })
 }
 
-fn cure_of(code: ErrorCode) -> Option<&'static str> {
+fn remedy_for_code(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
             "run `ottla topic list` to see the existing topics, or `ottla topic create NAME` to create one"
@@ -208,10 +210,10 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Failure::Client(error) | Failure::Exception(error) => f.write_str(&escape::line(&error.to_string())),
-            Failure::Registry(refusal) => refusal.fmt(f),
+            Failure::Registry(rejection) => rejection.fmt(f),
             Failure::Io(error) => error.fmt(f),
             Failure::Input(text) | Failure::Usage(text) => f.write_str(text),
-            Failure::Said => Ok(()),
+            Failure::AlreadyReported => Ok(()),
             Failure::Several(all) => {
                 let all: Vec<String> = all.iter().map(Failure::to_string).collect();
                 f.write_str(&all.join("; "))
@@ -225,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failure_names_the_broker_once_and_the_cure() {
+    fn failure_message_names_the_broker_once_and_a_remedy() {
         let unknown = ClientError::check("topic t", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
         let text = Failure::from(unknown).explain("k:1");
         assert!(
@@ -243,23 +245,23 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_is_told() {
+    fn every_failure_is_reported() {
         let mut outcome = Ok(());
         for (topic, code) in [
             ("a", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
             ("b", ErrorCode::TOPIC_AUTHORIZATION_FAILED),
             ("c", ErrorCode::NOT_CONTROLLER),
         ] {
-            keep(&mut outcome, ClientError::check(format!("topic {topic}"), code, None).unwrap_err());
+            add_failure(&mut outcome, ClientError::check(format!("topic {topic}"), code, None).unwrap_err());
         }
         let text = outcome.unwrap_err().explain("k:1");
-        let told: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("ottla: topic ")).collect();
-        assert!(told.len() == 3 && told[2].starts_with("c: NOT_CONTROLLER"), "{text}");
+        let reported: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("ottla: topic ")).collect();
+        assert!(reported.len() == 3 && reported[2].starts_with("c: NOT_CONTROLLER"), "{text}");
         assert!(text.contains("ottla topic list") && text.contains("ottla acl check"), "each has its cure: {text}");
     }
 
     #[test]
-    fn a_reader_that_went_away_is_no_failure() {
+    fn broken_pipe_is_recognized() {
         assert!(Failure::from(io::Error::from(io::ErrorKind::BrokenPipe)).is_closed_pipe());
         assert!(!Failure::from(io::Error::from(io::ErrorKind::NotFound)).is_closed_pipe());
     }

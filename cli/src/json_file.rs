@@ -25,8 +25,8 @@ pub(crate) fn check_keys(text: &str, list: &str, item_keys: &[&str]) -> Outcome 
             if item_keys.contains(&key.as_str()) {
                 return Err(Failure::Input(format!("The key {key:?} belongs in the entries of {list:?}")));
             }
-            if let Some(meant) = declared::nearest(key, known) {
-                return Err(Failure::Input(format!("Unknown key {key:?}; did you mean {meant:?}?")));
+            if let Some(suggestion) = declared::nearest(key, known) {
+                return Err(Failure::Input(format!("Unknown key {key:?}; did you mean {suggestion:?}?")));
             }
             ignored.insert(key);
         }

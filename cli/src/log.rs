@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use protocol::records::{Batch, BatchError};
 
-use crate::faces::{BATCH_MAX_BYTES, Batches};
 use crate::failure::{Failure, Outcome};
+use crate::kafka_tools::{BATCH_MAX_BYTES, BatchReader};
 
 /// Longer keys and values are truncated in the output.
 const SHOWN_BYTES: usize = 120;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum LogVerb {
+pub(crate) enum LogCommand {
     /// Print the segments, record batches and records of a partition
     Dump(LogDumpArgs),
 }
@@ -30,13 +30,13 @@ pub(crate) struct LogDumpArgs {
 /// Dumps one segment, or all the segments in a partition directory.
 pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     let segments = segments(&args.path)?;
-    let mut out = crate::output::data();
-    let mut is_sound = true;
+    let mut out = crate::output::data_writer();
+    let mut is_intact = true;
     for segment in &segments {
-        is_sound &= show(&mut out, segment, args.records)?;
+        is_intact &= dump_segment(&mut out, segment, args.records)?;
     }
     out.flush()?;
-    match is_sound {
+    match is_intact {
         true => Ok(()),
         false => Err(Failure::Input(format!("{}: the log contains corrupt data", args.path.display()))),
     }
@@ -44,13 +44,13 @@ pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
 
 /// Returns the segment files at `path`, sorted by base offset.
 fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let about = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
-    if !path.metadata().map_err(about)?.is_dir() {
+    let with_path = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
+    if !path.metadata().map_err(with_path)?.is_dir() {
         return Ok(vec![path.into()]);
     }
     let mut found = Vec::new();
-    for entry in path.read_dir().map_err(about)? {
-        let path = entry.map_err(about)?.path();
+    for entry in path.read_dir().map_err(with_path)? {
+        let path = entry.map_err(with_path)?.path();
         if path.extension().is_some_and(|extension| extension == "log") {
             found.push(path);
         }
@@ -67,19 +67,19 @@ fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 /// Dumps one segment and returns whether it is free of corruption.
-fn show(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, Failure> {
-    let about = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
-    let size = path.metadata().map_err(about)?.len();
+fn dump_segment(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, Failure> {
+    let with_path = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
+    let size = path.metadata().map_err(with_path)?.len();
     writeln!(out, "{}  {size} bytes", path.display())?;
-    let mut batches = Batches::open(path, 0, u64::MAX)?;
-    let (mut position, mut count, mut is_sound) = (0, 0_u64, true);
-    while let Some(bytes) = batches.next().map_err(about)? {
+    let mut batches = BatchReader::open(path, 0, u64::MAX)?;
+    let (mut position, mut count, mut is_intact) = (0, 0_u64, true);
+    while let Some(bytes) = batches.next().map_err(with_path)? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
-        is_sound &= batch.is_crc_valid();
+        is_intact &= batch.is_crc_valid();
         write_batch(out, &batch, position)?;
         if with_records && let Err(error) = write_records(out, &batch)? {
             writeln!(out, "    CORRUPT: {error}")?;
-            is_sound = false;
+            is_intact = false;
         }
         position += batch.size_bytes() as u64;
         count += u64::from(batch.record_count().max(0) as u32);
@@ -87,9 +87,9 @@ fn show(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, F
     writeln!(out, "  {count} records")?;
     if position < size {
         writeln!(out, "  CORRUPT: {} bytes at position {position} are not a valid record batch", size - position)?;
-        is_sound = false;
+        is_intact = false;
     }
-    Ok(is_sound)
+    Ok(is_intact)
 }
 
 fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Result<()> {
@@ -108,13 +108,13 @@ fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Re
         let (id, epoch) = (batch.producer_id(), batch.producer_epoch());
         write!(out, "  producer {id}/{epoch} from {}", batch.base_sequence())?;
     }
-    for (is_so, word) in [
+    for (applies, label) in [
         (batch.is_transactional(), "transactional"),
         (batch.is_control(), "control"),
         (!batch.is_crc_valid(), "CORRUPT: CRC mismatch"),
     ] {
-        if is_so {
-            write!(out, "  {word}")?;
+        if applies {
+            write!(out, "  {label}")?;
         }
     }
     writeln!(out)
@@ -131,10 +131,10 @@ fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(
             Ok(record) => record,
             Err(error) => return Ok(Err(error)),
         };
-        let (key, value) = (shown(record.key), shown(record.value));
+        let (key, value) = (format_bytes(record.key), format_bytes(record.value));
         write!(out, "    {}  time {}  key {key}  value {value}", record.offset, record.timestamp)?;
         for header in record.headers.iter() {
-            write!(out, "  {}={}", header.key.escape_ascii(), shown(header.value))?;
+            write!(out, "  {}={}", header.key.escape_ascii(), format_bytes(header.value))?;
         }
         writeln!(out)?;
     }
@@ -142,7 +142,7 @@ fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(
 }
 
 /// Quotes text and escapes binary data. A long value is truncated and followed by its length.
-fn shown(bytes: Option<&[u8]>) -> String {
+fn format_bytes(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else { return "null".into() };
     let head = &bytes[..bytes.len().min(SHOWN_BYTES)];
     let tail = if bytes.len() > SHOWN_BYTES { format!("… ({} bytes)", bytes.len()) } else { String::new() };
@@ -159,14 +159,14 @@ mod tests {
     use super::*;
 
     /// Dumps a segment with these bytes. Returns the output and whether the segment is intact.
-    fn shown_of(bytes: &[u8], with_records: bool) -> (String, bool) {
+    fn dump_bytes(bytes: &[u8], with_records: bool) -> (String, bool) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("00000000000000000000.log");
         std::fs::write(&path, bytes).unwrap();
         assert_eq!(segments(directory.path()).unwrap(), std::slice::from_ref(&path));
         let mut out = Vec::new();
-        let is_sound = show(&mut out, &path, with_records).unwrap();
-        (String::from_utf8(out).unwrap(), is_sound)
+        let is_intact = dump_segment(&mut out, &path, with_records).unwrap();
+        (String::from_utf8(out).unwrap(), is_intact)
     }
 
     fn segment() -> Vec<u8> {
@@ -179,10 +179,10 @@ mod tests {
     }
 
     #[test]
-    fn batches_and_records_are_shown_as_they_are() {
-        let (text, is_sound) = shown_of(&segment(), true);
+    fn dump_prints_batches_and_records() {
+        let (text, is_intact) = dump_bytes(&segment(), true);
         let lines: Vec<&str> = text.lines().collect();
-        assert!(is_sound && lines.len() == 7, "{text}");
+        assert!(is_intact && lines.len() == 7, "{text}");
         assert!(lines[1].starts_with("  batch 0..1  records 2  time 6  none  "), "{text}");
         assert!(lines[1].ends_with("  producer 7/1 from 3"), "{text}");
         assert_eq!(lines[2], "    0  time 5  key \"key\"  value \"größe\"");
@@ -192,21 +192,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_broken_is_said_and_where() {
+    fn truncated_batch_and_crc_mismatch_are_reported_as_corrupt() {
         let whole = segment();
-        let (text, is_sound) = shown_of(&whole[..whole.len() - 1], false);
-        assert!(!is_sound && text.contains("CORRUPT") && text.contains("2 records"), "{text}");
+        let (text, is_intact) = dump_bytes(&whole[..whole.len() - 1], false);
+        assert!(!is_intact && text.contains("CORRUPT") && text.contains("2 records"), "{text}");
         let mut flipped = whole;
         flipped[70] ^= 1;
-        let (text, is_sound) = shown_of(&flipped, false);
-        assert!(!is_sound && text.contains("CORRUPT: CRC mismatch"), "{text}");
+        let (text, is_intact) = dump_bytes(&flipped, false);
+        assert!(!is_intact && text.contains("CORRUPT: CRC mismatch"), "{text}");
     }
 
     #[test]
-    fn a_path_without_segments_says_what_to_give() {
+    fn path_without_segments_fails_with_a_hint() {
         let directory = tempfile::tempdir().unwrap();
-        let refused = segments(directory.path()).unwrap_err().to_string();
-        assert!(refused.contains("specify a partition directory"), "{refused}");
+        let error = segments(directory.path()).unwrap_err().to_string();
+        assert!(error.contains("specify a partition directory"), "{error}");
         assert!(segments(&directory.path().join("gone")).is_err());
     }
 }

@@ -18,36 +18,36 @@ pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl Fn
             json
         }
     };
-    say(&text)
+    print_text(&text)
 }
 
 /// Prints text with its control characters escaped. Unlike `print!`, returns an error on a closed pipe instead of
 /// panicking.
-pub(crate) fn say(text: &str) -> Outcome {
+pub(crate) fn print_text(text: &str) -> Outcome {
     let mut stdout = io::stdout().lock();
     stdout.write_all(escape::lines(text).as_bytes())?;
     Ok(stdout.flush()?)
 }
 
 /// Prints exactly one line, escaping any line breaks in `text`.
-pub(crate) fn say_line(text: &str) -> Outcome {
-    say(&format!("{}\n", escape::line(text)))
+pub(crate) fn print_line(text: &str) -> Outcome {
+    print_text(&format!("{}\n", escape::line(text)))
 }
 
-/// Prints machine-readable text through [`data`].
-pub(crate) fn say_data(text: &str) -> Outcome {
-    let mut out = data();
+/// Prints machine-readable text through [`data_writer`].
+pub(crate) fn print_data(text: &str) -> Outcome {
+    let mut out = data_writer();
     out.write_all(text.as_bytes())?;
     Ok(out.flush()?)
 }
 
 /// Prints to standard error, with control characters escaped.
-pub(crate) fn complain(text: &str) {
+pub(crate) fn print_stderr(text: &str) {
     let _ = io::stderr().write_all(escape::lines(text).as_bytes());
 }
 
 /// Standard output for records and other data: byte-exact into a pipe or a file, escaped on a terminal.
-pub(crate) fn data() -> BufWriter<Box<dyn Write + Send>> {
+pub(crate) fn data_writer() -> BufWriter<Box<dyn Write + Send>> {
     match io::stdout().is_terminal() {
         true => BufWriter::new(Box::new(Escaped(io::stdout()))),
         false => BufWriter::new(Box::new(io::stdout())),
@@ -74,7 +74,7 @@ pub(crate) fn commas(numbers: &[i32]) -> String {
 }
 
 /// Formats a value, or returns an empty string for `None`.
-pub(crate) fn or_nothing<T: ToString>(number: Option<T>) -> String {
+pub(crate) fn or_empty<T: ToString>(number: Option<T>) -> String {
     number.map(|number| number.to_string()).unwrap_or_default()
 }
 

@@ -135,8 +135,8 @@ fn write_headers(out: &mut (impl Write + ?Sized), record: &FetchedRecord) -> io:
     if record.headers.is_empty() {
         return out.write_all(b"NO_HEADERS");
     }
-    for (place, (name, value)) in record.headers.iter().enumerate() {
-        out.write_all(if place == 0 { b"" } else { b"," })?;
+    for (index, (name, value)) in record.headers.iter().enumerate() {
+        out.write_all(if index == 0 { b"" } else { b"," })?;
         write!(out, "{name}:")?;
         out.write_all(or_null(value))?;
     }
@@ -183,7 +183,7 @@ mod tests {
         String::from_utf8(line).unwrap()
     }
 
-    fn nothing() -> PrintArgs {
+    fn default_args() -> PrintArgs {
         PrintArgs {
             print_key: false,
             print_partition: false,
@@ -197,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn lines_hold_what_was_asked_for() {
-        assert_eq!(printed(nothing(), Some("k"), &[]), "v\n");
-        let key = PrintArgs { print_key: true, ..nothing() };
+    fn text_output_contains_the_requested_fields() {
+        assert_eq!(printed(default_args(), Some("k"), &[]), "v\n");
+        let key = PrintArgs { print_key: true, ..default_args() };
         assert_eq!(printed(key.clone(), Some("k"), &[]), "k\tv\n");
         assert_eq!(printed(key, None, &[]), "null\tv\n");
         let all = PrintArgs {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_tells_what_a_schema_has_read() {
+    fn csv_row_marks_schema_decoded_values_as_json() {
         let record = FetchedRecord {
             topic: "t".into(),
             partition: 1,
@@ -236,8 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn json_holds_everything() {
-        let json = PrintArgs { json: true, ..nothing() };
+    fn json_output_contains_all_fields() {
+        let json = PrintArgs { json: true, ..default_args() };
         let expected = r#"{"topic":"t","partition":1,"offset":42,"timestamp_ms":7,"key":null,"value":"v","headers":[{"name":"a","value":"1"}]}"#;
         assert_eq!(printed(json, None, &[("a", Some("1"))]), format!("{expected}\n"));
     }

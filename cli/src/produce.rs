@@ -11,7 +11,7 @@ use protocol::records::Codec;
 use crate::arguments::{acks, codec, key_value};
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::print_text;
 use crate::schema::{Encoder, Registry, RegistryArgs};
 use crate::stdin;
 
@@ -45,7 +45,7 @@ pub(crate) struct ProduceArgs {
 }
 
 /// The settings for producing lines.
-pub(crate) struct Writing<'a> {
+pub(crate) struct ProduceSettings<'a> {
     pub(crate) topic: &'a str,
     pub(crate) acks: Acks,
     pub(crate) compression: Codec,
@@ -53,7 +53,7 @@ pub(crate) struct Writing<'a> {
     pub(crate) partition: Option<i32>,
     pub(crate) idempotent: bool,
     /// Whether to report and skip oversized records instead of failing.
-    pub(crate) goes_on: bool,
+    pub(crate) skips_oversized: bool,
     /// The prompt shown before each line on a terminal.
     pub(crate) prompt: Option<&'a str>,
 }
@@ -73,25 +73,27 @@ pub(crate) type ReadLine<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failure>
 pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<Registry>) -> Outcome {
     let encoder = match (&args.schema, registry) {
         (None, _) => None,
-        (Some(schema), Some(registry)) => Some(Encoder::find(&registry.needed(), &args.topic, schema)?),
+        (Some(schema), Some(registry)) => Some(Encoder::find(&registry.required(), &args.topic, schema)?),
         (Some(_), None) => {
             return Err(Failure::Input(
                 "--schema requires a Schema Registry, but the registry is set to none; set --registry URL".into(),
             ));
         }
     };
-    let writing = Writing {
+    let settings = ProduceSettings {
         topic: &args.topic,
         acks: args.acks,
         compression: args.compression,
         partition: args.partition,
         idempotent: args.idempotent,
-        goes_on: false,
+        skips_oversized: false,
         prompt: None,
     };
     let value = |line: Bytes, number: usize| match &encoder {
         None => Ok(Some(line)),
-        Some(encoder) => encoder.encode(&line).map(Some).map_err(|why| Failure::Input(format!("line {number}: {why}"))),
+        Some(encoder) => {
+            encoder.encode(&line).map(Some).map_err(|reason| Failure::Input(format!("line {number}: {reason}")))
+        }
     };
     let header = |text: &String| {
         let (name, value) = text.split_once('=').unwrap_or((text, ""));
@@ -107,65 +109,65 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
             Ok(Line { key: Some(key), value: value(rest, number)?, headers: headers.clone() })
         }
     };
-    write(cluster, &writing, &read).await
+    write(cluster, &settings, &read).await
 }
 
 /// Produces every line of standard input.
-pub(crate) async fn write(cluster: &Cluster, writing: &Writing<'_>, read: ReadLine<'_>) -> Outcome {
-    let topic = cluster.topic_or_create(writing.topic).await?;
-    let mut producer = if writing.idempotent {
-        Producer::idempotent(cluster, writing.compression).await?
+pub(crate) async fn write(cluster: &Cluster, settings: &ProduceSettings<'_>, read: ReadLine<'_>) -> Outcome {
+    let topic = cluster.topic_or_create(settings.topic).await?;
+    let mut producer = if settings.idempotent {
+        Producer::idempotent(cluster, settings.compression).await?
     } else {
-        Producer::new(cluster, writing.acks, writing.compression)
+        Producer::new(cluster, settings.acks, settings.compression)
     };
-    if let Some(partition) = writing.partition
+    if let Some(partition) = settings.partition
         && !topic.partitions.iter().any(|known| known.index == partition)
     {
         let what = format!("{}-{partition}", topic.name);
         ClientError::check(what, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
     }
-    let mut spread = Spread::new(topic.partition_count());
+    let mut partitioner = Partitioner::new(topic.partition_count());
     let mut lines_before = 0;
     let mut input = stdin::bundles();
-    say(writing.prompt.unwrap_or_default())?;
-    while let Some(bundle) = input.recv().await {
-        let bundle = bundle?;
-        let count = bundle.len();
-        let (by_partition, outcome) = spread.place(writing.partition, read, bundle, lines_before);
+    print_text(settings.prompt.unwrap_or_default())?;
+    while let Some(chunk) = input.recv().await {
+        let chunk = chunk?;
+        let count = chunk.len();
+        let (by_partition, outcome) = partitioner.assign(settings.partition, read, chunk, lines_before);
         let slices: Vec<_> = by_partition.iter().map(|(partition, records)| (*partition, records.as_slice())).collect();
         // The lines before an invalid line are still produced.
-        match producer.send_all(writing.topic, &slices).await {
-            Err(error) if writing.goes_on && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
+        match producer.send_all(settings.topic, &slices).await {
+            Err(error) if settings.skips_oversized && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
                 for error in std::iter::once(error).chain(producer.drain_rejections()) {
-                    eprintln!("Error when sending message to topic {}: {}", writing.topic, error.kafka_message());
+                    eprintln!("Error when sending message to topic {}: {}", settings.topic, error.kafka_message());
                 }
             }
             sent => drop(sent?),
         }
         outcome?;
         lines_before += count;
-        say(writing.prompt.unwrap_or_default())?;
+        print_text(settings.prompt.unwrap_or_default())?;
     }
     Ok(())
 }
 
 /// The partitioner.
-struct Spread {
+struct Partitioner {
     partitions: i32,
     /// The partition for the next bundle's keyless records. They share a partition because one large batch is cheaper
     /// than many small ones (KIP-480).
     next: i32,
 }
 
-impl Spread {
-    fn new(partitions: i32) -> Spread {
+impl Partitioner {
+    fn new(partitions: i32) -> Partitioner {
         // Vary the first partition, so that producers that start together do not all pick the same one.
         let start = (now_ms() % i64::from(partitions.max(1))) as i32;
-        Spread { partitions, next: start }
+        Partitioner { partitions, next: start }
     }
 
     /// Parses a bundle of lines and groups the records by partition, stopping at the first invalid line.
-    fn place(
+    fn assign(
         &mut self,
         fixed: Option<i32>,
         read: ReadLine<'_>,
@@ -173,32 +175,32 @@ impl Spread {
         lines_before: usize,
     ) -> (BTreeMap<i32, Vec<OutgoingRecord>>, Outcome) {
         let timestamp_ms = now_ms();
-        let mut placed: BTreeMap<i32, Vec<OutgoingRecord>> = BTreeMap::new();
-        for (place, line) in lines.into_iter().enumerate() {
-            let Line { key, value, headers } = match read(Bytes::from(line), lines_before + place + 1) {
+        let mut by_partition: BTreeMap<i32, Vec<OutgoingRecord>> = BTreeMap::new();
+        for (index, line) in lines.into_iter().enumerate() {
+            let Line { key, value, headers } = match read(Bytes::from(line), lines_before + index + 1) {
                 Ok(line) => line,
-                Err(failure) => return (placed, Err(failure)),
+                Err(failure) => return (by_partition, Err(failure)),
             };
             let partition = match (&key, fixed) {
                 (_, Some(partition)) => partition,
                 (Some(key), None) => partition_for_key(key, self.partitions),
                 (None, None) => self.next,
             };
-            placed.entry(partition).or_default().push(OutgoingRecord { key, value, headers, timestamp_ms });
+            by_partition.entry(partition).or_default().push(OutgoingRecord { key, value, headers, timestamp_ms });
         }
         self.next = (self.next + 1) % self.partitions.max(1);
-        (placed, Ok(()))
+        (by_partition, Ok(()))
     }
 }
 
 /// Splits a line at the first occurrence of `separator`.
 pub(crate) fn split(line: &Bytes, separator: &str) -> Option<(Bytes, Bytes)> {
     let separator = separator.as_bytes();
-    let place = match separator {
+    let index = match separator {
         [] => 0,
         _ => line.windows(separator.len()).position(|window| window == separator)?,
     };
-    Some((line.slice(..place), line.slice(place + separator.len()..)))
+    Some((line.slice(..index), line.slice(index + separator.len()..)))
 }
 
 #[cfg(test)]

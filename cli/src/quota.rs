@@ -6,17 +6,17 @@ use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
 
-use crate::admin::quotas::{self, Described, Part};
+use crate::admin::quotas::{self, EntityComponent, EntityQuotas};
 use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 use crate::table::Table;
 
 /// The name that selects the default quota.
-const OTHERS: &str = "*";
+const DEFAULT_ENTITY: &str = "*";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum QuotaVerb {
+pub(crate) enum QuotaCommand {
     /// List all quotas
     #[command(visible_alias = "ls")]
     List(OutputArgs),
@@ -30,7 +30,7 @@ pub(crate) enum QuotaVerb {
 #[derive(Debug, Args)]
 pub(crate) struct QuotaSetArgs {
     #[command(flatten)]
-    whose: WhoseArgs,
+    entity: QuotaEntityArgs,
     /// Quotas to set: producer-byte-rate and consumer-byte-rate (per second, such as 10MiB), controller-mutation-rate
     /// and request-percentage, or connection-creation-rate with --ip
     #[arg(required = true, value_name = "LIMIT=NUMBER", value_parser = limit)]
@@ -40,7 +40,7 @@ pub(crate) struct QuotaSetArgs {
 #[derive(Debug, Args)]
 pub(crate) struct QuotaUnsetArgs {
     #[command(flatten)]
-    whose: WhoseArgs,
+    entity: QuotaEntityArgs,
     /// Quotas to remove, such as producer-byte-rate
     #[arg(required = true, value_name = "LIMIT")]
     limits: Vec<String>,
@@ -49,7 +49,7 @@ pub(crate) struct QuotaUnsetArgs {
 /// The quota entity; `*` is the default for those without a quota of their own.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
-struct WhoseArgs {
+struct QuotaEntityArgs {
     /// User name, or * for the default user quota
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
@@ -61,11 +61,11 @@ struct WhoseArgs {
     ip: Option<String>,
 }
 
-impl WhoseArgs {
-    fn entity(&self) -> Vec<Part<'_>> {
+impl QuotaEntityArgs {
+    fn entity(&self) -> Vec<EntityComponent<'_>> {
         let parts = [("user", &self.user), ("client-id", &self.client_id), ("ip", &self.ip)];
         let named = parts.into_iter().filter_map(|(kind, name)| Some((kind, name.as_deref()?)));
-        named.map(|(kind, name)| (kind, if name == OTHERS { "" } else { name })).collect()
+        named.map(|(kind, name)| (kind, if name == DEFAULT_ENTITY { "" } else { name })).collect()
     }
 }
 
@@ -73,30 +73,31 @@ impl WhoseArgs {
 fn limit(text: &str) -> Result<(String, f64), String> {
     let wrong = || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
     let (key, limit) = text.split_once('=').ok_or_else(wrong)?;
-    let key = kafkas(key);
+    let key = to_kafka_name(key);
     let limit = if key.ends_with("_byte_rate") { crate::units::size_bytes(limit)? } else { limit.to_owned() };
     Ok((key, limit.trim().parse().map_err(|_| wrong())?))
 }
 
 /// Converts a quota name to Kafka's spelling, with underscores.
-fn kafkas(key: &str) -> String {
+fn to_kafka_name(key: &str) -> String {
     key.trim().replace('-', "_")
 }
 
-pub(crate) async fn run(cluster: &Cluster, verb: &QuotaVerb) -> Outcome {
-    let (whose, changes) = match verb {
-        QuotaVerb::List(output) => return list(cluster, *output).await,
-        QuotaVerb::Set(QuotaSetArgs { whose, limits }) => {
-            (whose, limits.iter().map(|(key, limit)| (key.clone(), Some(*limit))).collect())
+pub(crate) async fn run(cluster: &Cluster, subcommand: &QuotaCommand) -> Outcome {
+    let (entity, changes) = match subcommand {
+        QuotaCommand::List(output) => return list(cluster, *output).await,
+        QuotaCommand::Set(QuotaSetArgs { entity, limits }) => {
+            (entity, limits.iter().map(|(key, limit)| (key.clone(), Some(*limit))).collect())
         }
-        QuotaVerb::Unset(QuotaUnsetArgs { whose, limits }) => {
-            (whose, limits.iter().map(|key| (kafkas(key), None)).collect())
+        QuotaCommand::Unset(QuotaUnsetArgs { entity, limits }) => {
+            (entity, limits.iter().map(|key| (to_kafka_name(key), None)).collect())
         }
     };
-    let entity = whose.entity();
+    let entity = entity.entity();
     quotas::alter(cluster, &entity, changes).await?;
-    let named = |(kind, name): &Part<'_>| format!("{kind} {}", if name.is_empty() { OTHERS } else { name });
-    say(&format!("updated the quotas of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")))
+    let named =
+        |(kind, name): &EntityComponent<'_>| format!("{kind} {}", if name.is_empty() { DEFAULT_ENTITY } else { name });
+    print_text(&format!("updated the quotas of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")))
 }
 
 #[derive(Serialize)]
@@ -108,12 +109,15 @@ struct ListedQuota {
 
 async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
     let found = quotas::describe(cluster, &[]).await?.into_iter();
-    let all: Vec<_> = found.map(|Described { entity, values }| ListedQuota { entity, limits: values }).collect();
+    let all: Vec<_> = found.map(|EntityQuotas { entity, values }| ListedQuota { entity, limits: values }).collect();
     print_as(output, &all, |all| {
         let mut table = Table::new(&["USER", "CLIENT-ID", "IP", "LIMITS"]);
         for quota in all {
             let name = |kind: &str| {
-                quota.entity.get(kind).map_or_else(String::new, |name| name.clone().unwrap_or_else(|| OTHERS.into()))
+                quota
+                    .entity
+                    .get(kind)
+                    .map_or_else(String::new, |name| name.clone().unwrap_or_else(|| DEFAULT_ENTITY.into()))
             };
             let limits = quota.limits.iter().map(|(key, limit)| format!("{}={limit}", key.replace('_', "-")));
             table.row([name("user"), name("client-id"), name("ip"), limits.collect::<Vec<_>>().join(",")]);
@@ -127,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_are_written_as_people_or_kafka_write_them() {
+    fn quota_names_accept_hyphens_or_underscores() {
         for text in ["producer-byte-rate=1e6", "producer_byte_rate = 1000000"] {
             assert_eq!(limit(text), Ok(("producer_byte_rate".to_owned(), 1_000_000.0)), "{text}");
         }

@@ -50,11 +50,11 @@ struct Partition {
 pub(crate) fn run(args: &RecoverArgs) -> Outcome {
     let step = if args.execute { raft::recover } else { raft::plan_recovery };
     let plan = step(&raft::OsDisk, &args.dir).map_err(|error| Failure::Input(error.to_string()))?;
-    print_as(args.output, &Report::of(plan, args.execute), Report::text)
+    print_as(args.output, &Report::from_plan(plan, args.execute), Report::text)
 }
 
 impl Partition {
-    fn of(plan: RecoveredPartition) -> Partition {
+    fn from_plan(plan: RecoveredPartition) -> Partition {
         let mut risks = Vec::new();
         match plan.takeover {
             RecoveryOutcome::InSync => {}
@@ -81,7 +81,7 @@ impl Partition {
 }
 
 impl Report {
-    fn of(plan: RecoveryPlan, executed: bool) -> Report {
+    fn from_plan(plan: RecoveryPlan, executed: bool) -> Report {
         Report {
             executed,
             cluster_id: plan.cluster_id,
@@ -89,7 +89,7 @@ impl Report {
             fenced_nodes: plan.fenced,
             last_metadata_entry: plan.last_entry,
             unreadable_metadata_entries: plan.unreadable_entries,
-            partitions: plan.partitions.into_iter().map(Partition::of).collect(),
+            partitions: plan.partitions.into_iter().map(Partition::from_plan).collect(),
             stray_partitions: plan.strays,
             old_metadata: plan.old_metadata,
         }

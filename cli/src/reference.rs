@@ -7,19 +7,19 @@ use clap::builder::ValueRange;
 use clap::{Arg, ArgAction, Command};
 
 use crate::arguments;
-use crate::faces::{FACES, Face, Flag, Takes, Work};
+use crate::kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
 
 /// Returns the listing for the native subcommands and the Kafka-compatible tools.
 pub fn command_lines() -> Vec<String> {
-    let mut declaration = arguments::declaration();
+    let mut declaration = arguments::command_definition();
     declaration.build();
     let mut lines = Vec::new();
-    describe_verb("ottla", &declaration, &mut lines);
-    FACES.iter().for_each(|face| describe_face(face, &mut lines));
+    describe_command("ottla", &declaration, &mut lines);
+    KAFKA_TOOLS.iter().for_each(|tool| describe_kafka_tool(tool, &mut lines));
     lines
 }
 
-fn describe_verb(path: &str, command: &Command, lines: &mut Vec<String>) {
+fn describe_command(path: &str, command: &Command, lines: &mut Vec<String>) {
     let is_top = !path.contains(' ');
     // Global options are listed only once, at the top level.
     let own = |argument: &&Arg| argument.get_id() != "help" && (is_top || !argument.is_global_set());
@@ -28,10 +28,10 @@ fn describe_verb(path: &str, command: &Command, lines: &mut Vec<String>) {
         arguments.iter().filter(|argument| argument.is_required_set()).map(|a| format!("needs={}", name(a))).collect();
     lines.push(line(&format!("verb {path}"), needs));
     for argument in arguments {
-        lines.push(line(&format!("verb {path} {}", name(argument)), of_argument(argument)));
+        lines.push(line(&format!("verb {path} {}", name(argument)), argument_attributes(argument)));
     }
-    for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help") {
-        describe_verb(&format!("{path} {}", verb.get_name()), verb, lines);
+    for subcommand in command.get_subcommands().filter(|subcommand| subcommand.get_name() != "help") {
+        describe_command(&format!("{path} {}", subcommand.get_name()), subcommand, lines);
     }
 }
 
@@ -39,51 +39,52 @@ fn describe_verb(path: &str, command: &Command, lines: &mut Vec<String>) {
 fn name(argument: &Arg) -> String {
     match (argument.get_long(), argument.get_index()) {
         (Some(long), _) => format!("--{long}"),
-        (None, Some(place)) => format!("<{place}>"),
+        (None, Some(index)) => format!("<{index}>"),
         (None, None) => argument.get_short().map_or_else(|| argument.get_id().to_string(), |short| format!("-{short}")),
     }
 }
 
-fn of_argument(argument: &Arg) -> Vec<String> {
-    let mut words = Vec::new();
-    words.extend(argument.get_short().map(|short| format!("-{short}")));
+fn argument_attributes(argument: &Arg) -> Vec<String> {
+    let mut attributes = Vec::new();
+    attributes.extend(argument.get_short().map(|short| format!("-{short}")));
     let is_repeatable = matches!(argument.get_action(), ArgAction::Append | ArgAction::Count);
     let takes_several = argument.get_num_args().is_some_and(|count: ValueRange| count.max_values() > 1);
-    words.extend((is_repeatable || takes_several).then(|| "repeatable".to_owned()));
-    words.extend(argument.is_global_set().then(|| "everywhere".to_owned()));
+    attributes.extend((is_repeatable || takes_several).then(|| "repeatable".to_owned()));
+    attributes.extend(argument.is_global_set().then(|| "everywhere".to_owned()));
     if !argument.get_action().takes_values() {
-        words.push("switch".to_owned());
-        return words;
+        attributes.push("switch".to_owned());
+        return attributes;
     }
-    words.push("value".to_owned());
+    attributes.push("value".to_owned());
     let defaults: Vec<_> = argument.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
-    words.push(format!("default={}", defaults.join(",")));
+    attributes.push(format!("default={}", defaults.join(",")));
     let values: Vec<_> = argument.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
-    words.extend((!values.is_empty()).then(|| format!("one-of={}", values.join(","))));
-    words
+    attributes.extend((!values.is_empty()).then(|| format!("one-of={}", values.join(","))));
+    attributes
 }
 
-fn describe_face(face: &Face, lines: &mut Vec<String>) {
-    let works = !matches!(face.work, Work::Absent(_));
-    lines.push(line(&format!("tool {}", face.name), works.then(|| "works".to_owned())));
-    for flag in face.flags {
-        lines.push(line(&format!("tool {} --{}", face.name, flag.name), of_flag(flag)));
+fn describe_kafka_tool(tool: &KafkaTool, lines: &mut Vec<String>) {
+    let works = !matches!(tool.runner, Runner::Unimplemented(_));
+    lines.push(line(&format!("tool {}", tool.name), works.then(|| "works".to_owned())));
+    for flag in tool.flags {
+        lines.push(line(&format!("tool {} --{}", tool.name, flag.name), flag_attributes(flag)));
     }
 }
 
-fn of_flag(flag: &Flag) -> Vec<String> {
-    let takes = match flag.takes {
-        Takes::Nothing => "switch",
-        Takes::Value(_) | Takes::Number(_) => "value",
-        Takes::Optional(_) => "optional-value",
-        Takes::Several(_) => "values",
+fn flag_attributes(flag: &Flag) -> Vec<String> {
+    let takes = match flag.arity {
+        Arity::NoValue => "switch",
+        Arity::Value(_) | Arity::Number(_) => "value",
+        Arity::Optional(_) => "optional-value",
+        Arity::Several(_) => "values",
     };
     let hyphens = |name: &str| if name.len() == 1 { "-" } else { "--" };
-    let also = flag.also.iter().map(|also| format!("{}{also}", hyphens(also)));
-    std::iter::once(takes.to_owned()).chain(also).collect()
+    let aliases = flag.aliases.iter().map(|aliases| format!("{}{aliases}", hyphens(aliases)));
+    std::iter::once(takes.to_owned()).chain(aliases).collect()
 }
 
-fn line(name: &str, words: impl IntoIterator<Item = String>) -> String {
-    let words: String = words.into_iter().map(|word| format!(" {}", word.replace(char::is_whitespace, "_"))).collect();
-    format!("{name}:{words}")
+fn line(name: &str, attributes: impl IntoIterator<Item = String>) -> String {
+    let attributes: String =
+        attributes.into_iter().map(|attribute| format!(" {}", attribute.replace(char::is_whitespace, "_"))).collect();
+    format!("{name}:{attributes}")
 }

@@ -12,7 +12,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// Reads a whole file. Fails if it is unreadable or larger than 1 MiB.
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     let path = path.as_ref();
-    let problem = |what: &dyn std::fmt::Display| Failure::Input(format!("{}: {what}", path.display()));
+    let problem = |cause: &dyn std::fmt::Display| Failure::Input(format!("{}: {cause}", path.display()));
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     match read {

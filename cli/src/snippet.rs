@@ -8,9 +8,9 @@ use client::Target;
 use security::Mechanism;
 use snippets::{ClientAuthn, ConnectionSettings};
 
-use crate::faces::Properties;
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::kafka_tools::Properties;
+use crate::output::print_text;
 use crate::small_file::read_text;
 
 #[derive(Debug, Args)]
@@ -24,42 +24,50 @@ pub(crate) struct SnippetArgs {
 }
 
 pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) -> Outcome {
-    let (tls, login) = (&target.security.tls, &target.security.sasl);
-    let login = match login {
-        Some(login) if login.mechanism() == Mechanism::OAuthBearer => {
+    let (tls, authentication) = (&target.security.tls, &target.security.sasl);
+    let authentication = match authentication {
+        Some(authentication) if authentication.mechanism() == Mechanism::OAuthBearer => {
             return Err(Failure::Input(
                 "no snippet is available for OAUTHBEARER, because obtaining a token depends on your identity \
                  provider"
                     .into(),
             ));
         }
-        Some(login) => ClientAuthn::Password { mechanism: login.mechanism().name(), user: login.user() },
+        Some(authentication) => {
+            ClientAuthn::Password { mechanism: authentication.mechanism().name(), user: authentication.user() }
+        }
         None if tls.is_some() && has_certificate(properties) => ClientAuthn::Certificate,
         None => ClientAuthn::None,
     };
     let brokers: Vec<String> = target.bootstrap.split(',').map(|broker| broker.trim().to_owned()).collect();
-    let authority = tls.as_ref().and_then(|_| authority(properties));
+    let ca_certificate = tls.as_ref().and_then(|_| ca_certificate(properties));
     let (has_tls, topic) = (tls.is_some(), args.topic.as_str());
-    let access = ConnectionSettings { brokers: &brokers, has_tls, authn: login, ca_pem: authority.as_deref(), topic };
+    let access = ConnectionSettings {
+        brokers: &brokers,
+        has_tls,
+        authn: authentication,
+        ca_pem: ca_certificate.as_deref(),
+        topic,
+    };
     let wanted = snippets::all(&access).into_iter().find(|snippet| snippet.name == args.client);
     let text = wanted.map(|snippet| snippet.text).unwrap_or_default();
-    say(&text)?;
-    let left = left_to_do(&text, properties, access.ca_pem.is_some());
-    if !left.is_empty() {
+    print_text(&text)?;
+    let steps = next_steps(&text, properties, access.ca_pem.is_some());
+    if !steps.is_empty() {
         // Use standard error, so that redirected output contains only the snippet.
-        eprintln!("\nottla: next steps: {}", left.join("; "));
+        eprintln!("\nottla: next steps: {}", steps.join("; "));
     }
     Ok(())
 }
 
 /// Lists the manual steps that the snippet requires.
-fn left_to_do(text: &str, properties: &Properties, is_authority_pem: bool) -> Vec<String> {
+fn next_steps(text: &str, properties: &Properties, is_ca_pem: bool) -> Vec<String> {
     let has = |word: &str| text.contains(word);
     let named = properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
-    let authority = named.filter(|_| is_authority_pem).unwrap_or("the CA certificate");
+    let ca_certificate = named.filter(|_| is_ca_pem).unwrap_or("the CA certificate");
     let all = [
         has("PASSWORD").then(|| "replace PASSWORD with the user's password".to_owned()),
-        has("ca.pem").then(|| format!("copy {authority} to ca.pem in the same directory")),
+        has("ca.pem").then(|| format!("copy {ca_certificate} to ca.pem in the same directory")),
         has("client.pem").then(|| "copy the client's certificate and key to client.pem".to_owned()),
         has("client.crt").then(|| "copy the client's certificate to client.crt and its key to client.key".to_owned()),
     ];
@@ -73,7 +81,7 @@ fn has_certificate(properties: &Properties) -> bool {
 }
 
 /// Returns the CA certificate named by the properties, if it is in PEM format.
-fn authority(properties: &Properties) -> Option<String> {
+fn ca_certificate(properties: &Properties) -> Option<String> {
     let given = properties.get("ssl.truststore.certificates").or_else(|| properties.get("ssl.ca.pem"));
     let file = || properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
     let text = given.map(str::to_owned).or_else(|| read_text(Path::new(file()?)).ok());

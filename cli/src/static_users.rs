@@ -3,8 +3,8 @@
 use client::Cluster;
 
 use crate::admin::nodes;
-use crate::condition::broker_settings;
 use crate::failure::Failure;
+use crate::health::broker_settings;
 
 /// A read-only broker config that lists the user names, separated by semicolons.
 pub(crate) const NAMES_KEY: &str = "ottla.users.names";
@@ -22,7 +22,7 @@ pub(crate) fn split(value: &str) -> impl Iterator<Item = &str> {
 }
 
 /// If `name` is a static user, returns an error that explains how to perform `action` in the configuration.
-pub(crate) async fn refusal(cluster: &Cluster, name: &str, action: &str) -> Option<Failure> {
+pub(crate) async fn static_user_error(cluster: &Cluster, name: &str, action: &str) -> Option<Failure> {
     names(cluster).await.iter().any(|known| known == name).then(|| {
         Failure::Input(format!(
             "user {name} is defined in OTTLA_USERS (ottla.users or ottla.users.file), not stored in the cluster; to \

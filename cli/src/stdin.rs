@@ -17,7 +17,7 @@ const BUNDLES_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
 /// A longer line of spaces is never treated as blank. This bounds the memory for lines that are held back.
 const BLANK_MAX_BYTES: usize = 256;
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Lines without their line endings.
 pub(crate) type Bundle = io::Result<Vec<Vec<u8>>>;
@@ -43,16 +43,16 @@ struct Lines {
     input: BufReader<Box<dyn Read>>,
     /// On a terminal, an empty line is intentional and is sent immediately.
     is_interactive: bool,
-    has_begun: bool,
+    has_started: bool,
     has_content: bool,
     /// Blank lines are held back until a line with content shows that they are not the end of the input.
-    held: Vec<Vec<u8>>,
+    pending_blank: Vec<Vec<u8>>,
 }
 
 impl Lines {
     fn new(input: Box<dyn Read>, is_interactive: bool) -> Lines {
         let input = BufReader::with_capacity(READ_BYTES, input);
-        Lines { input, is_interactive, has_begun: false, has_content: false, held: Vec::new() }
+        Lines { input, is_interactive, has_started: false, has_content: false, pending_blank: Vec::new() }
     }
 
     /// Returns the lines available without blocking a second time. An empty bundle means the end of the input.
@@ -62,10 +62,10 @@ impl Lines {
             bytes += line.len();
             let is_blank =
                 !self.is_interactive && line.len() <= BLANK_MAX_BYTES && line.iter().all(|byte| *byte == b' ');
-            self.held.push(line);
-            if !is_blank || self.held.len() >= BUNDLE_LINES {
+            self.pending_blank.push(line);
+            if !is_blank || self.pending_blank.len() >= BUNDLE_LINES {
                 self.has_content = true;
-                lines.append(&mut self.held);
+                lines.append(&mut self.pending_blank);
             }
             let is_full = bytes >= BUNDLE_BYTES || lines.len() >= BUNDLE_LINES;
             if !lines.is_empty() && (is_full || !self.input.buffer().contains(&b'\n')) {
@@ -73,11 +73,11 @@ impl Lines {
             }
         }
         // If the input has only blank lines, as from `echo`, they are the intended records.
-        Ok(if self.has_content { lines } else { std::mem::take(&mut self.held) })
+        Ok(if self.has_content { lines } else { std::mem::take(&mut self.pending_blank) })
     }
 
     fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let is_first = !std::mem::replace(&mut self.has_started, true);
         if is_first {
             self.decode_utf16()?;
         }
@@ -89,8 +89,8 @@ impl Lines {
         if !has_line_feed && line.len() as u64 >= LINE_MAX_BYTES {
             return Err(io::Error::other(format!("a line of standard input is longer than {LINE_MAX_BYTES} bytes")));
         }
-        if is_first && line.starts_with(UTF8_MARK) {
-            line.drain(..UTF8_MARK.len());
+        if is_first && line.starts_with(UTF8_BOM) {
+            line.drain(..UTF8_BOM.len());
         }
         if !has_line_feed && is_first && line.contains(&b'\r') && is_text(&line) {
             // Text without any LF uses CR line endings, as classic Mac OS and its spreadsheets do.
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_lose_their_ends_and_nothing_else() {
+    fn only_line_endings_are_stripped() {
         assert_eq!(read("a\r\n\n b \n"), [["a", "", " b "]]);
         assert_eq!(read("a\nlast"), [["a"], ["last"]]);
         assert!(read("").is_empty());
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn how_a_file_was_saved_does_not_change_its_records() {
+    fn encoding_and_line_endings_do_not_change_the_records() {
         for end in ["\n", "\r\n", "\r"] {
             for tail in [String::new(), end.to_owned(), format!("{end}{end}  {end}")] {
                 let text = format!("\u{feff}a{end}{end}ü {tail}");

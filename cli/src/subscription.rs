@@ -9,12 +9,12 @@ use tokio::time::Instant;
 
 use crate::admin::topics;
 use crate::consume::ReadArgs;
-use crate::faces::Pattern;
+use crate::kafka_tools::Pattern;
 
 /// The default metadata refresh interval, as in Kafka's clients (`metadata.max.age.ms`).
-const LOOK_INTERVAL: Duration = Duration::from_secs(300);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 /// The retry backoff after a failed refresh.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const REFRESH_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Consumer settings that the Kafka-compatible tools need in addition to the options of `ottla consume`.
 #[derive(Clone, Debug, Default)]
@@ -24,7 +24,7 @@ pub(crate) struct ReadSettings {
     /// Whether `include` also matches internal topics.
     pub(crate) include_internal: bool,
     /// The metadata refresh interval.
-    pub(crate) look_interval: Option<Duration>,
+    pub(crate) refresh_interval: Option<Duration>,
     pub(crate) isolation: Isolation,
     /// The group protocol, if the consumer joins a group.
     pub(crate) protocol: GroupProtocol,
@@ -36,7 +36,7 @@ pub(crate) struct Subscription {
     /// The subscribed topics, as of the last refresh.
     pub(crate) topics: Vec<String>,
     known: BTreeSet<TopicPartition>,
-    next_look: Option<Instant>,
+    next_refresh: Option<Instant>,
 }
 
 impl Subscription {
@@ -58,32 +58,36 @@ impl Subscription {
                 }
             }
         }
-        let mut subscription =
-            Subscription { args: args.clone(), topics: args.topics.clone(), known: BTreeSet::new(), next_look: None };
-        let found = subscription.look(cluster).await?;
+        let mut subscription = Subscription {
+            args: args.clone(),
+            topics: args.topics.clone(),
+            known: BTreeSet::new(),
+            next_refresh: None,
+        };
+        let found = subscription.refresh(cluster).await?;
         Ok((subscription, found))
     }
 
     /// Returns whether to keep waiting while a broker is unavailable.
-    pub(crate) fn is_patient(&self) -> bool {
-        self.args.is_patient
+    pub(crate) fn waits_for_cluster(&self) -> bool {
+        self.args.waits_for_cluster
     }
 
     /// Returns the time of the next refresh, or `None` if explicit partitions or offsets were requested.
-    pub(crate) fn next_look(&self) -> Option<Instant> {
-        self.next_look
+    pub(crate) fn next_refresh(&self) -> Option<Instant> {
+        self.next_refresh
     }
 
     /// Schedules a retry after a failed refresh.
-    pub(crate) fn postpone(&mut self) {
-        self.next_look = Some(Instant::now() + LOOK_AGAIN);
+    pub(crate) fn schedule_retry(&mut self) {
+        self.next_refresh = Some(Instant::now() + REFRESH_BACKOFF);
     }
 
     /// Refreshes the metadata and returns the new partitions. The partitions of a deleted topic stay known, in case it
     /// is recreated.
-    pub(crate) async fn look(&mut self, cluster: &Cluster) -> Result<Vec<TopicPartition>, ClientError> {
+    pub(crate) async fn refresh(&mut self, cluster: &Cluster) -> Result<Vec<TopicPartition>, ClientError> {
         if let Some(pattern) = &self.args.settings.include {
-            let is_wanted = |topic: &topics::TopicName| {
+            let is_wanted = |topic: &topics::TopicListing| {
                 (self.args.settings.include_internal || !topic.is_internal) && pattern.matches(&topic.name)
             };
             let listed = topics::list(cluster).await?;
@@ -95,13 +99,13 @@ impl Subscription {
             // Skip topics with errors. The next refresh tries them again.
             for topic in cluster.topics(Some(&names)).await?.into_iter().flatten() {
                 let is_wanted = |index| self.args.partition.is_empty() || self.args.partition.contains(&index);
-                fresh.extend(topic.all_partitions().filter(|place| is_wanted(place.partition)));
+                fresh.extend(topic.all_partitions().filter(|partition| is_wanted(partition.partition)));
             }
         }
-        fresh.retain(|place| self.known.insert(place.clone()));
+        fresh.retain(|partition| self.known.insert(partition.clone()));
         let is_fixed = !self.args.partition.is_empty() || self.args.offset.is_some();
-        let interval = self.args.settings.look_interval.unwrap_or(LOOK_INTERVAL);
-        self.next_look = (!is_fixed).then(|| Instant::now() + interval);
+        let interval = self.args.settings.refresh_interval.unwrap_or(REFRESH_INTERVAL);
+        self.next_refresh = (!is_fixed).then(|| Instant::now() + interval);
         Ok(fresh)
     }
 }

@@ -28,11 +28,11 @@ impl Table {
 
     fn write_line<'a>(f: &mut fmt::Formatter<'_>, columns: &[Column], cell: impl Fn(usize) -> &'a str) -> fmt::Result {
         let mut line = String::new();
-        for (place, column) in columns.iter().enumerate() {
+        for (index, column) in columns.iter().enumerate() {
             let width = column.width;
-            let text = cell(place);
+            let text = cell(index);
             let padded = if column.is_number { format!("{text:>width$}") } else { format!("{text:<width$}") };
-            line.push_str(if place == 0 { "" } else { GAP });
+            line.push_str(if index == 0 { "" } else { GAP });
             line.push_str(&padded);
         }
         writeln!(f, "{}", line.trim_end())
@@ -47,15 +47,15 @@ struct Column {
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let column = |(place, heading): (usize, &&str)| {
-            let cells = || self.rows.iter().map(|row| Table::cell(row, place));
+        let column = |(index, heading): (usize, &&str)| {
+            let cells = || self.rows.iter().map(|row| Table::cell(row, index));
             let widest = cells().map(|cell| cell.chars().count()).max().unwrap_or(0);
             let is_number = cells().all(|cell| cell == "-" || cell.parse::<i64>().is_ok());
             Column { width: widest.max(heading.len()), is_number: is_number && !self.rows.is_empty() }
         };
         let columns: Vec<Column> = self.headings.iter().enumerate().map(column).collect();
-        Table::write_line(f, &columns, |place| self.headings[place])?;
-        self.rows.iter().try_for_each(|row| Table::write_line(f, &columns, |place| Table::cell(row, place)))
+        Table::write_line(f, &columns, |index| self.headings[index])?;
+        self.rows.iter().try_for_each(|row| Table::write_line(f, &columns, |index| Table::cell(row, index)))
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_stand_right_text_left_and_nothing_is_a_dash() {
+    fn numbers_align_right_text_left_and_empty_cells_are_dashes() {
         let mut table = Table::new(&["NAME", "N", "NOTE"]);
         table.row(["a".into(), "7".into(), String::new()]);
         table.row(["größer".into(), "100".into(), "x".into()]);
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_table_is_its_headings() {
+    fn empty_table_prints_only_headings() {
         assert_eq!(Table::new(&["NAME", "N"]).to_string(), "NAME  N\n");
     }
 }

@@ -4,8 +4,8 @@
 use client::Target;
 
 use crate::arguments::Tool;
-use crate::faces::Properties;
 use crate::failure::Failure;
+use crate::kafka_tools::Properties;
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 
@@ -13,14 +13,14 @@ pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 ///
 /// # Errors
 /// Fails if the properties file is unreadable or its security settings are invalid.
-pub(crate) fn of_tool(tool: &Tool) -> Result<(Target, Properties), Failure> {
+pub(crate) fn resolve(tool: &Tool) -> Result<(Target, Properties), Failure> {
     let path = tool.config.as_ref().map(|path| path.to_string_lossy());
-    let mut properties = Properties::of_client(path.as_deref())?;
+    let mut properties = Properties::load_client(path.as_deref())?;
     let all = properties.clone();
     let security = properties.take_security()?;
     // The Java client's key, then librdkafka's.
-    let of_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
-    let bootstrap = tool.bootstrap.clone().or(of_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
+    let from_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
+    let bootstrap = tool.bootstrap.clone().or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
     Ok((Target { bootstrap, security }, all))
 }
 
@@ -29,16 +29,16 @@ mod tests {
     use std::io::Write;
 
     use super::*;
-    use crate::arguments::{Format, OutputArgs, Verb};
+    use crate::arguments::{Format, NativeCommand, OutputArgs};
 
     #[test]
-    fn a_file_says_where_unless_somebody_else_does() {
+    fn bootstrap_option_overrides_the_properties_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         writeln!(file, "bootstrap.servers = k:1").unwrap();
         let target = |bootstrap: Option<&str>, config: bool| {
-            let verb = Verb::Cluster(OutputArgs { output: Format::Table });
+            let subcommand = NativeCommand::Cluster(OutputArgs { output: Format::Table });
             let config = config.then(|| file.path().to_owned());
-            of_tool(&Tool { bootstrap: bootstrap.map(str::to_owned), config, verb }).unwrap().0.bootstrap
+            resolve(&Tool { bootstrap: bootstrap.map(str::to_owned), config, subcommand }).unwrap().0.bootstrap
         };
         assert_eq!(target(None, false), DEFAULT_BOOTSTRAP);
         assert_eq!(target(None, true), "k:1");

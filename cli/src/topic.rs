@@ -11,12 +11,12 @@ use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use serde::Serialize;
 
 use crate::admin;
-use crate::admin::configs::{Kind, source};
-use crate::admin::topics::{self, BROKERS_DEFAULT};
-use crate::admin::{available, records};
+use crate::admin::configs::{ResourceType, source};
+use crate::admin::topics::{self, BROKER_DEFAULT};
+use crate::admin::{best_effort, records};
 use crate::arguments::OutputArgs;
-use crate::failure::{Outcome, keep};
-use crate::output::{commas, or_nothing, print_as, say};
+use crate::failure::{Outcome, add_failure};
+use crate::output::{commas, or_empty, print_as, print_text};
 use crate::quorum_watch::warn_if_stale;
 use crate::table::Table;
 use crate::topic_apply::{self, TopicApplyArgs};
@@ -26,7 +26,7 @@ use crate::units::config_entry;
 const WARNINGS_MAX: usize = 10;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum TopicVerb {
+pub(crate) enum TopicCommand {
     /// Create a topic
     Create(TopicCreateArgs),
     /// List topics
@@ -135,16 +135,16 @@ pub(crate) struct TopicDeleteArgs {
     pub(crate) if_exists: bool,
 }
 
-pub(crate) async fn run(cluster: &Cluster, verb: &TopicVerb) -> Outcome {
-    match verb {
-        TopicVerb::Create(args) => create(cluster, args).await,
-        TopicVerb::List(args) => list(cluster, args).await,
-        TopicVerb::Describe(args) => describe(cluster, args).await,
-        TopicVerb::Grow(args) => grow(cluster, args).await,
-        TopicVerb::Alter(args) => alter(cluster, args).await,
-        TopicVerb::Purge(args) => purge(cluster, args).await,
-        TopicVerb::Delete(args) => delete(cluster, args).await,
-        TopicVerb::Apply(args) => topic_apply::run(cluster, args).await,
+pub(crate) async fn run(cluster: &Cluster, subcommand: &TopicCommand) -> Outcome {
+    match subcommand {
+        TopicCommand::Create(args) => create(cluster, args).await,
+        TopicCommand::List(args) => list(cluster, args).await,
+        TopicCommand::Describe(args) => describe(cluster, args).await,
+        TopicCommand::Grow(args) => grow(cluster, args).await,
+        TopicCommand::Alter(args) => alter(cluster, args).await,
+        TopicCommand::Purge(args) => purge(cluster, args).await,
+        TopicCommand::Delete(args) => delete(cluster, args).await,
+        TopicCommand::Apply(args) => topic_apply::run(cluster, args).await,
     }
 }
 
@@ -155,14 +155,14 @@ async fn create(cluster: &Cluster, args: &TopicCreateArgs) -> Outcome {
     };
     let topic = CreatableTopic {
         name: args.name.clone(),
-        num_partitions: args.partitions.unwrap_or(BROKERS_DEFAULT.into()),
-        replication_factor: args.replication_factor.unwrap_or(BROKERS_DEFAULT),
+        num_partitions: args.partitions.unwrap_or(BROKER_DEFAULT.into()),
+        replication_factor: args.replication_factor.unwrap_or(BROKER_DEFAULT),
         configs: args.config.iter().map(config).collect(),
         ..Default::default()
     };
     let topic = match topics::create(cluster, topic, false).await {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) && args.if_not_exists => {
-            return say(&format!("topic {} already exists\n", args.name));
+            return print_text(&format!("topic {} already exists\n", args.name));
         }
         created => created?,
     };
@@ -176,7 +176,7 @@ async fn create(cluster: &Cluster, args: &TopicCreateArgs) -> Outcome {
             plural(replicas.into())
         ));
     }
-    say(&format!("{line}\n"))
+    print_text(&format!("{line}\n"))
 }
 
 #[derive(Serialize)]
@@ -206,14 +206,16 @@ async fn list(cluster: &Cluster, args: &TopicListArgs) -> Outcome {
     for topic in cluster.topics(None).await? {
         let topic = topic?;
         if !topic.is_internal || args.internal {
-            let led = || topic.partitions.iter().filter(|partition| partition.leader.is_some());
+            let with_leader = || topic.partitions.iter().filter(|partition| partition.leader.is_some());
             topics.push(ListedTopic {
                 name: topic.name.to_string(),
                 partitions: topic.partitions.len(),
                 replication_factor: replication_factor(&topic),
                 internal: topic.is_internal,
-                offline_partitions: topic.partitions.len() - led().count(),
-                under_replicated_partitions: led().filter(|one| one.isr.len() < one.replicas.len()).count(),
+                offline_partitions: topic.partitions.len() - with_leader().count(),
+                under_replicated_partitions: with_leader()
+                    .filter(|partition| partition.isr.len() < partition.replicas.len())
+                    .count(),
                 stale,
             });
         }
@@ -284,17 +286,17 @@ async fn describe(cluster: &Cluster, args: &TopicDescribeArgs) -> Outcome {
 async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, ClientError> {
     let topic = cluster.topic(name).await?;
     let all: Vec<_> = topic.all_partitions().collect();
-    let available::Offsets { found: next, unavailable } =
-        available::offsets(cluster, &all, StartOffset::Latest).await?;
+    let best_effort::PartialOffsets { found: next, unavailable } =
+        best_effort::offsets(cluster, &all, StartOffset::Latest).await?;
     if !unavailable.is_empty() {
-        eprintln!("ottla: warning: offsets are unknown: {}", available::unavailable(&unavailable));
+        eprintln!("ottla: warning: offsets are unknown: {}", best_effort::unavailable(&unavailable));
     }
-    let places: Vec<_> = next.keys().cloned().collect();
-    let first = list_offsets(cluster, &places, StartOffset::Earliest).await?;
+    let partitions: Vec<_> = next.keys().cloned().collect();
+    let first = list_offsets(cluster, &partitions, StartOffset::Earliest).await?;
 
     let mut elrs = elrs(cluster, name).await?;
     let partition = |partition: &PartitionMetadata| {
-        let place = TopicPartition::new(topic.name.clone(), partition.index);
+        let topic_partition = TopicPartition::new(topic.name.clone(), partition.index);
         DescribedPartition {
             partition: partition.index,
             leader: partition.leader,
@@ -302,8 +304,8 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
             replicas: partition.replicas.clone(),
             isr: partition.isr.clone(),
             elr: elrs.remove(&partition.index).unwrap_or_default(),
-            first_offset: first.get(&place).copied(),
-            next_offset: next.get(&place).copied(),
+            first_offset: first.get(&topic_partition).copied(),
+            next_offset: next.get(&topic_partition).copied(),
         }
     };
     Ok(DescribedTopic {
@@ -327,12 +329,14 @@ async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
         described => described?,
     };
     let partitions = topics.into_iter().flat_map(|topic| topic.partitions);
-    Ok(partitions.filter_map(|one| Some((one.partition_index, one.eligible_leader_replicas?))).collect())
+    Ok(partitions
+        .filter_map(|partition| Some((partition.partition_index, partition.eligible_leader_replicas?)))
+        .collect())
 }
 
 /// Returns the topic's config overrides.
 pub(crate) async fn configs(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Option<String>>, ClientError> {
-    let described = admin::configs::describe(cluster, Kind::Topic, name).await?;
+    let described = admin::configs::describe(cluster, ResourceType::Topic, name).await?;
     let set = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
     Ok(set.map(|config| (config.name, config.value)).collect())
 }
@@ -352,21 +356,21 @@ fn show(topic: &DescribedTopic) -> String {
     for partition in &topic.partitions {
         table.row([
             partition.partition.to_string(),
-            or_nothing(partition.leader),
-            or_nothing(Some(partition.leader_epoch).filter(|epoch| *epoch >= 0)),
+            or_empty(partition.leader),
+            or_empty(Some(partition.leader_epoch).filter(|epoch| *epoch >= 0)),
             commas(&partition.replicas),
             commas(&partition.isr),
             commas(&partition.elr),
-            or_nothing(partition.first_offset),
-            or_nothing(partition.next_offset),
+            or_empty(partition.first_offset),
+            or_empty(partition.next_offset),
         ]);
     }
     format!("{text}\n{table}")
 }
 
 async fn grow(cluster: &Cluster, args: &TopicGrowArgs) -> Outcome {
-    topics::grow(cluster, &args.name, args.partitions, None, false).await?;
-    say(&format!("topic {} now has {} partitions\n", args.name, args.partitions))
+    topics::add_partitions(cluster, &args.name, args.partitions, None, false).await?;
+    print_text(&format!("topic {} now has {} partitions\n", args.name, args.partitions))
 }
 
 async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
@@ -375,8 +379,8 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
     let changes: Vec<_> = set.chain(args.delete_config.iter().map(|key| (key.clone(), None))).collect();
     // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
     if !changes.is_empty() {
-        admin::configs::alter(cluster, Kind::Topic, &args.name, changes, false).await?;
-        say(&format!("updated the configuration of topic {}\n", args.name))?;
+        admin::configs::alter(cluster, ResourceType::Topic, &args.name, changes, false).await?;
+        print_text(&format!("updated the configuration of topic {}\n", args.name))?;
     }
     match args.partitions {
         Some(partitions) => grow(cluster, &TopicGrowArgs { name: args.name.clone(), partitions }).await,
@@ -385,19 +389,20 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
 }
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
-    let mut places = topics::partitions(cluster, &args.name).await?;
+    let mut partitions = topics::partitions(cluster, &args.name).await?;
     if let Some(partition) = args.partition {
-        places.retain(|place| place.partition == partition);
-        if places.is_empty() {
+        partitions.retain(|topic_partition| topic_partition.partition == partition);
+        if partitions.is_empty() {
             ClientError::check(format!("{}-{partition}", args.name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
         }
     }
-    let before = places.into_iter().map(|place| (place, args.before.unwrap_or(records::ALL))).collect();
+    let before =
+        partitions.into_iter().map(|topic_partition| (topic_partition, args.before.unwrap_or(records::ALL))).collect();
     let mut failure = Ok(());
-    for (place, result) in records::delete(cluster, &before).await? {
+    for (topic_partition, result) in records::delete(cluster, &before).await? {
         match result {
-            Ok(first) => say(&format!("{place} now starts at offset {first}\n"))?,
-            Err(error) => keep(&mut failure, error),
+            Ok(first) => print_text(&format!("{topic_partition} now starts at offset {first}\n"))?,
+            Err(error) => add_failure(&mut failure, error),
         }
     }
     failure
@@ -407,11 +412,11 @@ async fn delete(cluster: &Cluster, args: &TopicDeleteArgs) -> Outcome {
     let mut failure = Ok(());
     for (name, result) in topics::delete(cluster, &args.names).await? {
         match result {
-            Ok(()) => say(&format!("deleted topic {name}\n"))?,
+            Ok(()) => print_text(&format!("deleted topic {name}\n"))?,
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) && args.if_exists => {
-                say(&format!("topic {name} does not exist\n"))?;
+                print_text(&format!("topic {name} does not exist\n"))?;
             }
-            Err(error) => keep(&mut failure, error),
+            Err(error) => add_failure(&mut failure, error),
         }
     }
     failure

@@ -1,6 +1,6 @@
 //! Durations, sizes and times in arguments, with the units that topic files accept.
 
-use crate::clock::{now_ms, read_moment};
+use crate::clock::{now_ms, parse_timestamp_ms};
 
 /// Converts a config value to the broker's units: `7d` to milliseconds and `1GiB` to bytes. Any other value is passed
 /// on unchanged for the broker to validate.
@@ -38,7 +38,7 @@ pub(crate) fn timestamp_ms(text: &str) -> Result<i64, String> {
         let ago_ms = i64::try_from(duration_ms(text).ok().filter(|_| has_unit)?).ok()?;
         Some((now_ms() - ago_ms).max(0))
     };
-    let parsed = text.parse().ok().or_else(|| read_moment(text)).or_else(ago).filter(|time_ms| *time_ms >= 0);
+    let parsed = text.parse().ok().or_else(|| parse_timestamp_ms(text)).or_else(ago).filter(|time_ms| *time_ms >= 0);
     parsed.ok_or_else(|| {
         "expected milliseconds since the epoch, a time such as 2026-01-31T12:00Z, or a duration such as 2h".to_owned()
     })

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use crate::admin::scram::{self, ITERATIONS, Password};
 use crate::arguments::OutputArgs;
-use crate::failure::{Failure, Outcome, keep};
-use crate::output::{or_nothing, print_as, say};
+use crate::failure::{Failure, Outcome, add_failure};
+use crate::output::{or_empty, print_as, print_text};
 use crate::small_file::read_text;
 use crate::static_users;
 use crate::table::Table;
@@ -25,7 +25,7 @@ const PASSWORD_MAX_BYTES: u64 = 64 << 10;
 const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum UserVerb {
+pub(crate) enum UserCommand {
     /// List the users that have SCRAM credentials
     #[command(visible_alias = "ls")]
     List(OutputArgs),
@@ -64,7 +64,7 @@ pub(crate) struct PasswordArgs {
     pub(crate) output: OutputArgs,
 }
 
-/// The mechanisms that the cluster keeps credentials for.
+/// The SCRAM mechanisms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scram {
     #[value(name = "SCRAM-SHA-256")]
@@ -84,10 +84,10 @@ impl Scram {
     }
 }
 
-pub(crate) async fn run(cluster: &Cluster, verb: &UserVerb) -> Outcome {
-    match verb {
-        UserVerb::List(output) => list(cluster, *output).await,
-        UserVerb::Create(args) => {
+pub(crate) async fn run(cluster: &Cluster, subcommand: &UserCommand) -> Outcome {
+    match subcommand {
+        UserCommand::List(output) => list(cluster, *output).await,
+        UserCommand::Create(args) => {
             if exists(cluster, &args.name).await? {
                 let name = &args.name;
                 return Err(Failure::Input(format!(
@@ -95,17 +95,19 @@ pub(crate) async fn run(cluster: &Cluster, verb: &UserVerb) -> Outcome {
                     ShellOperand(name)
                 )));
             }
-            if let Some(notice) = static_users::refusal(cluster, &args.name, "change the configured password").await {
+            if let Some(notice) =
+                static_users::static_user_error(cluster, &args.name, "change the configured password").await
+            {
                 eprintln!("ottla: warning: {notice}");
             }
-            give_password(cluster, args, "created").await
+            set_password(cluster, args, "created").await
         }
-        UserVerb::SetPassword(args) => match exists(cluster, &args.name).await? {
-            true => give_password(cluster, args, "changed").await,
-            false => Err(unknown(cluster, &args.name, "change the password").await),
+        UserCommand::SetPassword(args) => match exists(cluster, &args.name).await? {
+            true => set_password(cluster, args, "changed").await,
+            false => Err(unknown_user_error(cluster, &args.name, "change the password").await),
         },
-        UserVerb::Delete { names } => delete(cluster, names).await,
-        UserVerb::Apply(args) => user_apply::run(cluster, args).await,
+        UserCommand::Delete { names } => delete(cluster, names).await,
+        UserCommand::Apply(args) => user_apply::run(cluster, args).await,
     }
 }
 
@@ -121,8 +123,10 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
     let mut users = Vec::new();
     for (name, credentials) in scram::describe(&*cluster.any().await?, None).await? {
         let credentials = credentials?;
-        let of = |mechanism| credentials.iter().find(|(known, _)| *known == mechanism).map(|(_, count)| *count);
-        let (scram_sha_256, scram_sha_512) = (of(Mechanism::ScramSha256), of(Mechanism::ScramSha512));
+        let iterations_for =
+            |mechanism| credentials.iter().find(|(known, _)| *known == mechanism).map(|(_, count)| *count);
+        let (scram_sha_256, scram_sha_512) =
+            (iterations_for(Mechanism::ScramSha256), iterations_for(Mechanism::ScramSha512));
         users.push(ListedUser { name, scram_sha_256, scram_sha_512 });
     }
     let configured = static_users::names(cluster).await;
@@ -132,61 +136,66 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
     print_as(output, &users, |users| {
         let mut table = Table::new(&["NAME", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
         for user in users {
-            table.row([user.name.clone(), or_nothing(user.scram_sha_256), or_nothing(user.scram_sha_512)]);
+            table.row([user.name.clone(), or_empty(user.scram_sha_256), or_empty(user.scram_sha_512)]);
         }
         table.to_string()
     })
 }
 
-type Described = (String, Result<scram::Credentials, client::ClientError>);
+type UserCredentials = (String, Result<scram::Credentials, client::ClientError>);
 
 /// Returns whether the user has a SCRAM credential.
 pub(crate) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
-    Ok(matches!(described(cluster, name).await?, Some((_, Ok(_)))))
+    Ok(matches!(describe_user(cluster, name).await?, Some((_, Ok(_)))))
 }
 
 /// Describes one user's credentials.
-async fn described(cluster: &Cluster, name: &str) -> Result<Option<Described>, Failure> {
+async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
     let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
     match found {
-        Some((_, Err(error))) if !scram::is_absence(&error) => Err(error.into()),
+        Some((_, Err(error))) if !scram::is_not_found(&error) => Err(error.into()),
         found => Ok(found),
     }
 }
 
-async fn unknown(cluster: &Cluster, name: &str, action: &str) -> Failure {
-    static_users::refusal(cluster, name, action).await.unwrap_or_else(|| {
+async fn unknown_user_error(cluster: &Cluster, name: &str, action: &str) -> Failure {
+    static_users::static_user_error(cluster, name, action).await.unwrap_or_else(|| {
         Failure::Input(format!("user {name} does not exist; run `ottla user list` to see the SCRAM users"))
     })
 }
 
 #[derive(Serialize)]
-struct GivenPassword<'a> {
+struct PasswordResult<'a> {
     name: &'a str,
     mechanisms: Vec<&'static str>,
     /// Set only if the password was generated.
     password: Option<&'a str>,
 }
 
-async fn give_password(cluster: &Cluster, args: &PasswordArgs, done: &str) -> Outcome {
+async fn set_password(cluster: &Cluster, args: &PasswordArgs, action: &str) -> Outcome {
     let given = match (&args.password, &args.password_file) {
         (Some(password), _) => Some(Secret::new(password)),
         (None, Some(file)) => Some(read_password(file)?),
         (None, None) => None,
     };
-    let is_made = given.is_none();
-    let password = given.map_or_else(make_password, Ok)?;
+    let is_generated = given.is_none();
+    let password = given.map_or_else(generate_password, Ok)?;
     let chosen = if args.mechanism.is_empty() { &Scram::ALL[..] } else { &args.mechanism };
     let mechanisms: Vec<Mechanism> = chosen.iter().map(|scram| scram.mechanism()).collect();
     set(cluster, &args.name, &password, &mechanisms, args.iterations).await?;
-    let told = GivenPassword {
+    let result = PasswordResult {
         name: &args.name,
         mechanisms: mechanisms.iter().map(|mechanism| mechanism.name()).collect(),
-        password: is_made.then(|| password.reveal()),
+        password: is_generated.then(|| password.reveal()),
     };
-    print_as(args.output, &told, |told| {
-        let made = told.password.map(|password| format!("password: {password}\n"));
-        format!("{done} user {} for {}\n{}", told.name, told.mechanisms.join(" and "), made.unwrap_or_default())
+    print_as(args.output, &result, |result| {
+        let password_line = result.password.map(|password| format!("password: {password}\n"));
+        format!(
+            "{action} user {} for {}\n{}",
+            result.name,
+            result.mechanisms.join(" and "),
+            password_line.unwrap_or_default()
+        )
     })
 }
 
@@ -229,15 +238,15 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     Ok(Secret::new(password))
 }
 
-pub(crate) fn make_password() -> Result<Secret, Failure> {
+pub(crate) fn generate_password() -> Result<Secret, Failure> {
     let mut password = String::new();
     while password.len() < PASSWORD_LENGTH {
         let mut random = [0; PASSWORD_LENGTH];
         getrandom::fill(&mut random)
             .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
         // Rejection sampling avoids modulo bias.
-        let fair = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
-        let letters = fair.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
+        let unbiased = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
+        let letters = unbiased.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
         password.extend(letters.take(PASSWORD_LENGTH - password.len()));
     }
     Ok(Secret::new(password))
@@ -247,14 +256,14 @@ async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
     let connection = cluster.any().await?;
     let mut outcome = Ok(());
     for name in names {
-        let Some((_, Ok(credentials))) = described(cluster, name).await? else {
-            keep(&mut outcome, unknown(cluster, name, "delete the user").await);
+        let Some((_, Ok(credentials))) = describe_user(cluster, name).await? else {
+            add_failure(&mut outcome, unknown_user_error(cluster, name, "delete the user").await);
             continue;
         };
         for (mechanism, _) in credentials {
             scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
-        say(&format!(
+        print_text(&format!(
             "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`\n",
             ShellOperand(name)
         ))?;
@@ -270,13 +279,13 @@ mod tests {
 
     #[test]
     fn passwords_are_long_and_differ() {
-        let (one, other) = (make_password().unwrap(), make_password().unwrap());
+        let (one, other) = (generate_password().unwrap(), generate_password().unwrap());
         assert!(one.reveal().len() == PASSWORD_LENGTH && one != other);
         assert!(one.reveal().bytes().all(|byte| LETTERS.contains(&byte)));
     }
 
     #[test]
-    fn a_file_has_a_password_and_perhaps_a_line_break() {
+    fn password_file_may_end_with_line_breaks() {
         for (written, read) in [("a b", "a b"), ("a\n", "a"), ("a\r\n", "a"), ("a\n\n", "a"), ("\u{feff}a\r \r", "a")] {
             let mut file = tempfile::NamedTempFile::new().unwrap();
             file.write_all(written.as_bytes()).unwrap();

@@ -13,12 +13,15 @@ use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
 
-use crate::admin::acls::{self, CLUSTER_NAME, Entry, Filter, Operation, Pattern, Permission, Place, Resource, Rule};
+use crate::admin::acls::{
+    self, AccessControlEntry, AclBinding, AclFilter, CLUSTER_NAME, Operation, Pattern, Permission, Resource,
+    ResourcePattern,
+};
 use crate::admin::quotas;
 use crate::admin::scram::ITERATIONS;
 use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 use crate::{topic_apply, user};
 
 /// The quota entity type of users.
@@ -38,7 +41,7 @@ pub(crate) struct UserApplyArgs {
 
 /// The result for one user.
 #[derive(Serialize)]
-struct Applied {
+struct ApplyResult {
     /// The principal, as used in ACLs.
     user: String,
     /// The location of the declaration, as `FILE:LINE`.
@@ -57,52 +60,52 @@ pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
     let is_text = args.output.output == Format::Table;
     let mut applied = Vec::new();
     for found in declared::read_users(&sources) {
-        let done = match found {
+        let result = match found {
             Ok(user) => apply(cluster, &user, args.dry_run).await,
-            Err((place, reason)) => {
-                let (user, source) = (String::new(), place.to_string());
-                Applied { user, source, changes: Vec::new(), password: None, error: Some(reason) }
+            Err((location, reason)) => {
+                let (user, source) = (String::new(), location.to_string());
+                ApplyResult { user, source, changes: Vec::new(), password: None, error: Some(reason) }
             }
         };
         if is_text {
-            report(&done, args.dry_run)?;
+            report(&result, args.dry_run)?;
         }
-        applied.push(done);
+        applied.push(result);
     }
     if !is_text {
         print_as(args.output, &applied, |_| String::new())?;
     }
-    match (applied.iter().filter(|done| done.error.is_some()).count(), applied.len()) {
+    match (applied.iter().filter(|result| result.error.is_some()).count(), applied.len()) {
         (0, 0) => Err(Failure::Input("the input contains no KafkaUser resources".into())),
         (0, _) => Ok(()),
         (failed, all) => Err(Failure::Input(format!("{failed} of {all} users failed; the others were processed"))),
     }
 }
 
-fn report(done: &Applied, dry_run: bool) -> Outcome {
-    if let Some(error) = &done.error {
-        eprintln!("ottla: {} ({}): {error}", done.user, done.source);
+fn report(result: &ApplyResult, dry_run: bool) -> Outcome {
+    if let Some(error) = &result.error {
+        eprintln!("ottla: {} ({}): {error}", result.user, result.source);
     }
-    if done.changes.is_empty() && done.error.is_none() {
-        return say(&format!("{}: unchanged\n", done.user));
+    if result.changes.is_empty() && result.error.is_none() {
+        return print_text(&format!("{}: unchanged\n", result.user));
     }
     let would = if dry_run { "would " } else { "" };
-    for change in &done.changes {
-        say(&format!("{}: {would}{change}\n", done.user))?;
+    for change in &result.changes {
+        print_text(&format!("{}: {would}{change}\n", result.user))?;
     }
-    match &done.password {
-        Some(password) => say(&format!("{}: password: {password}\n", done.user)),
+    match &result.password {
+        Some(password) => print_text(&format!("{}: password: {password}\n", result.user)),
         None => Ok(()),
     }
 }
 
-async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> Applied {
+async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> ApplyResult {
     // The principal of a TLS client is its certificate's full subject.
     let name = match declared.authentication {
         DeclaredAuthentication::Certificate => format!("CN={}", declared.name),
         _ => declared.name.clone(),
     };
-    let mut done = Applied {
+    let mut result = ApplyResult {
         user: format!("User:{name}"),
         source: declared.location.to_string(),
         changes: Vec::new(),
@@ -111,29 +114,34 @@ async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> App
     };
     let outcome = async {
         let connection = cluster.any().await?;
-        log_in(cluster, declared, dry_run, &mut done).await?;
-        if let Some(rules) = &declared.rules {
-            rule(&connection, rules, dry_run, &mut done).await?;
+        apply_credentials(cluster, declared, dry_run, &mut result).await?;
+        if let Some(declared_acls) = &declared.rules {
+            apply_acls(&connection, declared_acls, dry_run, &mut result).await?;
         }
         if let Some(limits) = &declared.quotas {
-            limit(cluster, &name, limits, dry_run, &mut done).await?;
+            apply_quotas(cluster, &name, limits, dry_run, &mut result).await?;
         }
         Ok::<(), Failure>(())
     };
     if let Err(failure) = outcome.await {
-        done.error = Some(failure.with_cure());
+        result.error = Some(failure.with_remedy());
     }
-    done
+    result
 }
 
-async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done: &mut Applied) -> Outcome {
+async fn apply_credentials(
+    cluster: &Cluster,
+    declared: &DeclaredUser,
+    dry_run: bool,
+    result: &mut ApplyResult,
+) -> Outcome {
     let name = &declared.name;
     match &declared.authentication {
         DeclaredAuthentication::Certificate | DeclaredAuthentication::Unspecified => Ok(()),
         // The current password cannot be compared, so it is always set.
         DeclaredAuthentication::PasswordFromSecret { secret, password: Some(password) } => {
-            let password = plain(secret, password)?;
-            done.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));
+            let password = decode_password(secret, password)?;
+            result.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));
             if dry_run {
                 return Ok(());
             }
@@ -146,18 +154,18 @@ async fn log_in(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool, done:
             ShellOperand(name)
         ))),
         DeclaredAuthentication::GeneratedPassword => {
-            done.changes.push("generate a SCRAM-SHA-512 password".into());
+            result.changes.push("generate a SCRAM-SHA-512 password".into());
             if !dry_run {
-                let password = user::make_password()?;
+                let password = user::generate_password()?;
                 user::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await?;
-                done.password = Some(password.reveal().to_owned());
+                result.password = Some(password.reveal().to_owned());
             }
             Ok(())
         }
     }
 }
 
-fn plain(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
+fn decode_password(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
     let text = match password {
         SecretText::Plain(text) => Some(text.clone()),
         // The `base64` command wraps its output.
@@ -174,20 +182,25 @@ fn plain(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
     })
 }
 
-async fn rule(connection: &Connection, declared: &[DeclaredAcl], dry_run: bool, done: &mut Applied) -> Outcome {
+async fn apply_acls(
+    connection: &Connection,
+    declared: &[DeclaredAcl],
+    dry_run: bool,
+    result: &mut ApplyResult,
+) -> Outcome {
     let mut wanted = BTreeSet::new();
-    for rule in declared {
-        wanted.extend(rules(rule, &done.user)?);
+    for acl in declared {
+        wanted.extend(expand_rule(acl, &result.user)?);
     }
-    let there: BTreeSet<Rule> = acls::describe(connection, &Filter::default())
+    let existing: BTreeSet<AclBinding> = acls::describe(connection, &AclFilter::default())
         .await?
         .into_iter()
-        .filter(|(_, entry)| entry.principal == done.user)
+        .filter(|(_, entry)| entry.principal == result.user)
         .collect();
-    let new: Vec<Rule> = wanted.difference(&there).cloned().collect();
-    let old: Vec<Rule> = there.difference(&wanted).cloned().collect();
-    done.changes.extend(new.iter().map(|rule| format!("add ACL: {}", crate::acl::sentence(rule))));
-    done.changes.extend(old.iter().map(|rule| format!("remove ACL: {}", crate::acl::sentence(rule))));
+    let new: Vec<AclBinding> = wanted.difference(&existing).cloned().collect();
+    let old: Vec<AclBinding> = existing.difference(&wanted).cloned().collect();
+    result.changes.extend(new.iter().map(|acl| format!("add ACL: {}", crate::acl::format_acl(acl))));
+    result.changes.extend(old.iter().map(|acl| format!("remove ACL: {}", crate::acl::format_acl(acl))));
     if dry_run {
         return Ok(());
     }
@@ -195,48 +208,49 @@ async fn rule(connection: &Connection, declared: &[DeclaredAcl], dry_run: bool, 
         acls::create(connection, &new).await?;
     }
     if !old.is_empty() {
-        let filter = |(place, entry)| Filter { place: Some(place), entry: Some(entry) };
+        let filter = |(resource_pattern, entry)| AclFilter { pattern: Some(resource_pattern), entry: Some(entry) };
         acls::delete(connection, &old.into_iter().map(filter).collect::<Vec<_>>()).await?;
     }
     Ok(())
 }
 
 /// Expands a declared rule into one ACL per operation.
-fn rules(declared: &DeclaredAcl, principal: &str) -> Result<Vec<Rule>, Failure> {
+fn expand_rule(declared: &DeclaredAcl, principal: &str) -> Result<Vec<AclBinding>, Failure> {
     let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.location));
     // The parser also accepts Strimzi's spelling, such as `transactionalId`.
     let resource =
         Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("unknown resource type {}", declared.kind)))?;
     let name = if resource == Resource::CLUSTER { CLUSTER_NAME.into() } else { declared.name.clone() };
     let pattern = if declared.is_prefix { Pattern::PREFIXED } else { Pattern::LITERAL };
-    let place = Place { resource, name, pattern };
-    let rule = |text: &String| {
+    let resource_pattern = ResourcePattern { resource, name, pattern };
+    let to_acl = |text: &String| {
         let known = |operation: &Operation| *operation == Operation::ALL || resource.operations().contains(operation);
         let operation = Operation::parse(text).filter(known);
         let operation =
             operation.ok_or_else(|| wrong(format!("operation {text} is not valid for resource type {resource}")))?;
         let permission = if declared.denies { Permission::DENY } else { Permission::ALLOW };
-        let entry = Entry { principal: principal.into(), host: declared.host.clone(), operation, permission };
-        Ok((place.clone(), entry))
+        let entry =
+            AccessControlEntry { principal: principal.into(), host: declared.host.clone(), operation, permission };
+        Ok((resource_pattern.clone(), entry))
     };
-    declared.operations.iter().map(rule).collect()
+    declared.operations.iter().map(to_acl).collect()
 }
 
-async fn limit(
+async fn apply_quotas(
     cluster: &Cluster,
     name: &str,
     wanted: &BTreeMap<&'static str, f64>,
     dry_run: bool,
-    done: &mut Applied,
+    result: &mut ApplyResult,
 ) -> Outcome {
-    let there = quotas::describe(cluster, &[(USER, Some(name))]).await?.into_iter().next();
-    let there = there.map(|there| there.values).unwrap_or_default();
-    let new = wanted.iter().filter(|(key, limit)| there.get(**key) != Some(*limit));
-    let mut changes: Vec<(String, Option<f64>)> = new.map(|(key, limit)| ((*key).to_owned(), Some(*limit))).collect();
-    let old = there.keys().filter(|key| !wanted.contains_key(key.as_str()));
+    let existing = quotas::describe(cluster, &[(USER, Some(name))]).await?.into_iter().next();
+    let existing = existing.map(|existing| existing.values).unwrap_or_default();
+    let new = wanted.iter().filter(|(key, value)| existing.get(**key) != Some(*value));
+    let mut changes: Vec<(String, Option<f64>)> = new.map(|(key, value)| ((*key).to_owned(), Some(*value))).collect();
+    let old = existing.keys().filter(|key| !wanted.contains_key(key.as_str()));
     changes.extend(old.map(|key| (key.clone(), None)));
-    done.changes.extend(changes.iter().map(|(key, limit)| match limit {
-        Some(limit) => format!("set quota {key}={limit}"),
+    result.changes.extend(changes.iter().map(|(key, value)| match value {
+        Some(value) => format!("set quota {key}={value}"),
         None => format!("remove quota {key}"),
     }));
     if dry_run || changes.is_empty() {
@@ -252,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strimzis_words_are_kafkas_rules() {
+    fn strimzi_acl_rules_map_to_kafka_acls() {
         let text = "\
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaUser
@@ -271,12 +285,15 @@ spec:
 ";
         let found = read_users(&[Source { name: "f".into(), text: text.into() }]);
         let declared = found[0].as_ref().unwrap().rules.clone().unwrap();
-        let told = |place: usize| {
-            let rules = rules(&declared[place], "User:a").map_err(|failure| failure.to_string());
-            rules.map(|rules| rules.iter().map(crate::acl::sentence).collect::<Vec<_>>())
+        let formatted = |index: usize| {
+            let bindings = expand_rule(&declared[index], "User:a").map_err(|failure| failure.to_string());
+            bindings.map(|bindings| bindings.iter().map(crate::acl::format_acl).collect::<Vec<_>>())
         };
-        assert_eq!(told(0).unwrap(), ["allow a describe transactional-id:x*", "allow a write transactional-id:x*"]);
-        assert_eq!(told(1).unwrap(), ["deny a idempotent-write cluster"]);
-        assert_eq!(told(2).unwrap_err(), "f:13: operation Write is not valid for resource type GROUP");
+        assert_eq!(
+            formatted(0).unwrap(),
+            ["allow a describe transactional-id:x*", "allow a write transactional-id:x*"]
+        );
+        assert_eq!(formatted(1).unwrap(), ["deny a idempotent-write cluster"]);
+        assert_eq!(formatted(2).unwrap_err(), "f:13: operation Write is not valid for resource type GROUP");
     }
 }

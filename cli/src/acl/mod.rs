@@ -1,7 +1,7 @@
 //! `ottla acl`: lists, adds and removes ACLs, and checks whether an operation is authorized.
 
-mod decide;
-mod words;
+mod evaluate;
+mod syntax;
 
 use std::collections::BTreeSet;
 
@@ -11,19 +11,25 @@ use protocol::ErrorCode;
 use security::escape::{self, ShellOperand, ShellOption, ShellWord};
 use serde::Serialize;
 
-use self::decide::{Verdict, Wish, decide};
-use self::words::{Doing, Doings, doing, doings, place, principal, shown_operation, shown_place, shown_principal};
-use crate::admin::acls::{self, EVERYTHING, Entry, Filter, Operation, Pattern, Permission, Place, Resource, Rule};
-use crate::admin::configs::{self, Kind, source};
+use self::evaluate::{AccessRequest, Decision, evaluate};
+use self::syntax::{
+    OperationList, OperationOrRole, format_operation, format_principal, format_resource_pattern, parse_operation_list,
+    parse_operation_or_role, parse_resource_pattern, principal,
+};
+use crate::admin::acls::{
+    self, AccessControlEntry, AclBinding, AclFilter, Operation, Pattern, Permission, Resource, ResourcePattern,
+    WILDCARD,
+};
+use crate::admin::configs::{self, ResourceType, source};
 use crate::admin::nodes;
 use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 use crate::static_users;
 use crate::table::Table;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum AclVerb {
+pub(crate) enum AclCommand {
     /// List ACLs, optionally filtered by user or resource
     #[command(visible_alias = "ls")]
     List(AclListArgs),
@@ -44,8 +50,8 @@ pub(crate) struct AclListArgs {
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Show only the ACLs that apply to this resource, such as topic:orders
-    #[arg(value_name = "RESOURCE", value_parser = place)]
-    resource: Option<Place>,
+    #[arg(value_name = "RESOURCE", value_parser = parse_resource_pattern)]
+    resource: Option<ResourcePattern>,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -55,14 +61,14 @@ pub(crate) struct AclRuleArgs {
     /// User name, or * for all users
     user: String,
     /// Comma-separated operations, such as read, write, create, describe or all, or the roles produce and consume
-    #[arg(value_name = "OPERATION,…", value_parser = doings)]
-    operations: Doings,
+    #[arg(value_name = "OPERATION,…", value_parser = parse_operation_list)]
+    operations: OperationList,
     /// Resources: cluster, or TYPE:NAME, where TYPE is topic, group, transactional-id, token or user, and NAME is a
     /// literal name, a prefix (orders-*) or *
-    #[arg(value_name = "RESOURCE", required = true, value_parser = place)]
-    resources: Vec<Place>,
+    #[arg(value_name = "RESOURCE", required = true, value_parser = parse_resource_pattern)]
+    resources: Vec<ResourcePattern>,
     /// Apply the ACLs only to clients at this IP address
-    #[arg(long, value_name = "ADDRESS", default_value = EVERYTHING)]
+    #[arg(long, value_name = "ADDRESS", default_value = WILDCARD)]
     host: String,
 }
 
@@ -71,11 +77,11 @@ pub(crate) struct AclRemoveArgs {
     /// User name, or * for the ACLs that apply to all users
     user: String,
     /// Remove only the ACLs for these operations
-    #[arg(value_name = "OPERATION,…", requires = "resources", value_parser = doings)]
-    operations: Option<Doings>,
+    #[arg(value_name = "OPERATION,…", requires = "resources", value_parser = parse_operation_list)]
+    operations: Option<OperationList>,
     /// Remove only the ACLs with exactly these resource patterns
-    #[arg(value_name = "RESOURCE", value_parser = place)]
-    resources: Vec<Place>,
+    #[arg(value_name = "RESOURCE", value_parser = parse_resource_pattern)]
+    resources: Vec<ResourcePattern>,
 }
 
 #[derive(Debug, Args)]
@@ -83,30 +89,30 @@ pub(crate) struct AclCheckArgs {
     /// User name
     user: String,
     /// An operation, such as read or write, or the role produce or consume to check all of its operations
-    #[arg(value_name = "OPERATION", value_parser = doing)]
-    operation: Doing,
+    #[arg(value_name = "OPERATION", value_parser = parse_operation_or_role)]
+    operation: OperationOrRole,
     /// A single resource, such as topic:orders
-    #[arg(value_name = "RESOURCE", value_parser = place)]
-    resource: Place,
+    #[arg(value_name = "RESOURCE", value_parser = parse_resource_pattern)]
+    resource: ResourcePattern,
     /// Check for a client at this IP address
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
 }
 
-pub(crate) async fn run(cluster: &Cluster, verb: &AclVerb) -> Outcome {
+pub(crate) async fn run(cluster: &Cluster, subcommand: &AclCommand) -> Outcome {
     let connection = cluster.any().await?;
-    match verb {
-        AclVerb::List(args) => list(&connection, args).await,
-        AclVerb::Allow(args) => add(&connection, args, Permission::ALLOW).await,
-        AclVerb::Deny(args) => add(&connection, args, Permission::DENY).await,
-        AclVerb::Remove(args) => remove(&connection, args).await,
-        AclVerb::Check(args) => check(cluster, &connection, args).await,
+    match subcommand {
+        AclCommand::List(args) => list(&connection, args).await,
+        AclCommand::Allow(args) => add(&connection, args, Permission::ALLOW).await,
+        AclCommand::Deny(args) => add(&connection, args, Permission::DENY).await,
+        AclCommand::Remove(args) => remove(&connection, args).await,
+        AclCommand::Check(args) => check(cluster, &connection, args).await,
     }
 }
 
 /// An ACL formatted for output.
 #[derive(Serialize)]
-struct ShownRule {
+struct AclRow {
     permission: String,
     principal: String,
     operation: String,
@@ -114,35 +120,35 @@ struct ShownRule {
     host: String,
 }
 
-impl From<&Rule> for ShownRule {
-    fn from((place, entry): &Rule) -> ShownRule {
-        ShownRule {
+impl From<&AclBinding> for AclRow {
+    fn from((pattern, entry): &AclBinding) -> AclRow {
+        AclRow {
             permission: entry.permission.to_string().to_ascii_lowercase(),
             principal: entry.principal.clone(),
-            operation: shown_operation(entry.operation),
-            resource: shown_place(place),
+            operation: format_operation(entry.operation),
+            resource: format_resource_pattern(pattern),
             host: entry.host.clone(),
         }
     }
 }
 
-pub(crate) fn sentence((place, entry): &Rule) -> String {
-    let ShownRule { permission, operation, resource, host, .. } = ShownRule::from(&(place.clone(), entry.clone()));
-    let whence = if host == EVERYTHING { String::new() } else { format!(" from {host}") };
-    let text = format!("{permission} {} {operation} {resource}{whence}", shown_principal(&entry.principal));
+pub(crate) fn format_acl((pattern, entry): &AclBinding) -> String {
+    let AclRow { permission, operation, resource, host, .. } = AclRow::from(&(pattern.clone(), entry.clone()));
+    let from_host = if host == WILDCARD { String::new() } else { format!(" from {host}") };
+    let text = format!("{permission} {} {operation} {resource}{from_host}", format_principal(&entry.principal));
     escape::line(&text).into_owned()
 }
 
 async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     // Wildcard and prefixed ACLs also apply to a literal name.
-    let place = args.resource.clone().map(|place| match place.pattern {
-        Pattern::LITERAL => Place { pattern: Pattern::MATCH, ..place },
-        _ => place,
+    let pattern = args.resource.clone().map(|pattern| match pattern.pattern {
+        Pattern::LITERAL => ResourcePattern { pattern: Pattern::MATCH, ..pattern },
+        _ => pattern,
     });
     let wanted = args.user.as_deref().map(principal);
-    let rules = acls::describe(connection, &Filter { place, entry: None }).await?;
-    let is_wanted = |(_, entry): &&Rule| wanted.as_ref().is_none_or(|wanted| entry.principal == *wanted);
-    let shown: Vec<ShownRule> = rules.iter().filter(is_wanted).map(ShownRule::from).collect();
+    let rules = acls::describe(connection, &AclFilter { pattern, entry: None }).await?;
+    let is_wanted = |(_, entry): &&AclBinding| wanted.as_ref().is_none_or(|wanted| entry.principal == *wanted);
+    let shown: Vec<AclRow> = rules.iter().filter(is_wanted).map(AclRow::from).collect();
     print_as(args.output, &shown, |shown| {
         let mut table = Table::new(&["PERMISSION", "USER", "OPERATION", "RESOURCE", "HOST"]);
         for rule in shown {
@@ -163,26 +169,31 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
 /// topic:t group:g`.
 fn rules(
     user: &str,
-    doings: &[Doing],
-    places: &[Place],
+    operation_args: &[OperationOrRole],
+    patterns: &[ResourcePattern],
     (host, permission): (&str, Permission),
-) -> Result<Vec<Rule>, Failure> {
-    let refusal = |doing: &Doing, place: &Place| doing.operations(place.resource).err();
-    let idle_doing = doings.iter().find_map(|doing| all_refuse(places.iter().map(|place| refusal(doing, place))));
-    let idle_place = places.iter().find_map(|place| all_refuse(doings.iter().map(|doing| refusal(doing, place))));
-    if let Some(reason) = idle_doing.or(idle_place) {
+) -> Result<Vec<AclBinding>, Failure> {
+    let rejection =
+        |operation_arg: &OperationOrRole, pattern: &ResourcePattern| operation_arg.operations(pattern.resource).err();
+    let unused_operation = operation_args.iter().find_map(|operation_arg| {
+        first_if_all_rejected(patterns.iter().map(|pattern| rejection(operation_arg, pattern)))
+    });
+    let unused_pattern = patterns.iter().find_map(|pattern| {
+        first_if_all_rejected(operation_args.iter().map(|operation_arg| rejection(operation_arg, pattern)))
+    });
+    if let Some(reason) = unused_operation.or(unused_pattern) {
         return Err(Failure::Input(reason));
     }
     let mut rules = BTreeSet::new();
-    for place in places {
-        for doing in doings {
-            let operations = match doing.operations(place.resource) {
-                Err(reason) if !doing.is_role() => return Err(Failure::Input(reason)),
+    for pattern in patterns {
+        for operation_arg in operation_args {
+            let operations = match operation_arg.operations(pattern.resource) {
+                Err(reason) if !operation_arg.is_role() => return Err(Failure::Input(reason)),
                 operations => operations.unwrap_or_default(),
             };
             for operation in operations {
                 let (principal, host) = (principal(user), host.to_owned());
-                rules.insert((place.clone(), Entry { principal, host, operation, permission }));
+                rules.insert((pattern.clone(), AccessControlEntry { principal, host, operation, permission }));
             }
         }
     }
@@ -190,45 +201,46 @@ fn rules(
 }
 
 /// Returns the first error if every item is an error.
-fn all_refuse(refusals: impl Iterator<Item = Option<String>>) -> Option<String> {
-    refusals.collect::<Option<Vec<String>>>()?.into_iter().next()
+fn first_if_all_rejected(rejections: impl Iterator<Item = Option<String>>) -> Option<String> {
+    rejections.collect::<Option<Vec<String>>>()?.into_iter().next()
 }
 
 async fn add(connection: &Connection, args: &AclRuleArgs, permission: Permission) -> Outcome {
     let rules = rules(&args.user, &args.operations.0, &args.resources, (&args.host, permission))?;
     acls::create(connection, &rules).await?;
-    rules.iter().try_for_each(|rule| say(&format!("{}\n", sentence(rule))))
+    rules.iter().try_for_each(|rule| print_text(&format!("{}\n", format_acl(rule))))
 }
 
 async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     let wanted = principal(&args.user);
-    let there = acls::describe(connection, &Filter::default()).await?;
+    let existing = acls::describe(connection, &AclFilter::default()).await?;
     let operations = args.operations.clone().unwrap_or_default().0;
-    let named = rules(&args.user, &operations, &args.resources, (EVERYTHING, Permission::ALLOW))?;
-    let is_named = |(place, entry): &Rule| {
-        args.resources.is_empty() || named.iter().any(|(named, of)| named == place && of.operation == entry.operation)
+    let named = rules(&args.user, &operations, &args.resources, (WILDCARD, Permission::ALLOW))?;
+    let is_named = |(pattern, entry): &AclBinding| {
+        args.resources.is_empty()
+            || named.iter().any(|(named, named_entry)| named == pattern && named_entry.operation == entry.operation)
     };
-    let going: Vec<Filter> = there
+    let to_delete: Vec<AclFilter> = existing
         .into_iter()
         .filter(|rule| rule.1.principal == wanted && is_named(rule))
-        .map(|(place, entry)| Filter { place: Some(place), entry: Some(entry) })
+        .map(|(pattern, entry)| AclFilter { pattern: Some(pattern), entry: Some(entry) })
         .collect();
-    if going.is_empty() {
+    if to_delete.is_empty() {
         let user = &args.user;
         return Err(Failure::Input(format!(
             "no matching ACL was found for {user}; run `ottla acl list {}` to see the user's ACLs",
             ShellOption("--user", user)
         )));
     }
-    let removed = acls::delete(connection, &going).await?;
-    removed.iter().try_for_each(|rule| say(&format!("removed: {}\n", sentence(rule))))
+    let removed = acls::delete(connection, &to_delete).await?;
+    removed.iter().try_for_each(|rule| print_text(&format!("removed: {}\n", format_acl(rule))))
 }
 
 /// The broker settings that affect authorization.
 #[derive(Default)]
-struct Settings {
+struct AuthorizerSettings {
     super_users: Vec<String>,
-    is_free_without_rules: bool,
+    allows_everyone_if_no_acl: bool,
     /// False if this user may not describe the broker's configuration.
     is_known: bool,
 }
@@ -236,80 +248,85 @@ struct Settings {
 async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) -> Outcome {
     let AclCheckArgs { user, operation, resource, host } = args;
     if resource.pattern == Pattern::PREFIXED {
-        let shown = shown_place(resource);
+        let shown = format_resource_pattern(resource);
         return Err(Failure::Input(format!("{shown} is a prefix pattern; specify a single resource name")));
     }
-    let (principal, shown) = (principal(user), shown_place(resource));
+    let (principal, shown) = (principal(user), format_resource_pattern(resource));
     let settings = settings(cluster).await?;
     if settings.super_users.contains(&principal) {
-        return say(&format!("yes: {user} is a super user and is allowed all operations\n"));
+        return print_text(&format!("yes: {user} is a super user and is allowed all operations\n"));
     }
-    let applying =
-        |place: &Place| Filter { place: Some(Place { pattern: Pattern::MATCH, ..place.clone() }), entry: None };
-    let about = match acls::describe(connection, &applying(resource)).await {
+    let applying = |pattern: &ResourcePattern| AclFilter {
+        pattern: Some(ResourcePattern { pattern: Pattern::MATCH, ..pattern.clone() }),
+        entry: None,
+    };
+    let acls_for_resource = match acls::describe(connection, &applying(resource)).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
-            return say("yes: the broker has no authorizer, so all operations are allowed\n");
+            return print_text("yes: the broker has no authorizer, so all operations are allowed\n");
         }
         rules => rules?,
     };
-    let mut may = true;
+    let mut all_allowed = true;
     for operation in operation.operations(resource.resource).map_err(Failure::Input)? {
-        let wish = Wish { principal: &principal, host: host.as_deref(), operation };
-        let name = shown_operation(operation);
-        let (is_allowed, why) = match decide(&about, &wish) {
-            Verdict::Allowed(rule) => (true, format!("matched ACL: {}", sentence(rule))),
-            Verdict::Denied(rule) => (false, format!("matched ACL: {}", sentence(rule))),
-            Verdict::Unsaid { is_free: true } if settings.is_free_without_rules => {
+        let access = AccessRequest { principal: &principal, host: host.as_deref(), operation };
+        let name = format_operation(operation);
+        let (is_allowed, reason) = match evaluate(&acls_for_resource, &access) {
+            Decision::Allowed(rule) => (true, format!("matched ACL: {}", format_acl(rule))),
+            Decision::Denied(rule) => (false, format!("matched ACL: {}", format_acl(rule))),
+            Decision::NoMatch { has_no_acls: true } if settings.allows_everyone_if_no_acl => {
                 (true, format!("no ACL applies to {shown}, and allow.everyone.if.no.acl.found is true"))
             }
             // Create on the cluster allows creating any topic.
-            Verdict::Unsaid { .. } if operation == Operation::CREATE && resource.resource == Resource::TOPIC => {
-                let cluster = place("cluster").map_err(Failure::Input)?;
-                let about = acls::describe(connection, &applying(&cluster)).await?;
-                match decide(&about, &wish) {
-                    Verdict::Allowed(rule) => (true, format!("matched ACL: {}", sentence(rule))),
-                    _ => (false, missing(user, &name, &shown)),
+            Decision::NoMatch { .. } if operation == Operation::CREATE && resource.resource == Resource::TOPIC => {
+                let cluster = parse_resource_pattern("cluster").map_err(Failure::Input)?;
+                let acls_for_resource = acls::describe(connection, &applying(&cluster)).await?;
+                match evaluate(&acls_for_resource, &access) {
+                    Decision::Allowed(rule) => (true, format!("matched ACL: {}", format_acl(rule))),
+                    _ => (false, no_acl_message(user, &name, &shown)),
                 }
             }
-            Verdict::Unsaid { .. } => (false, missing(user, &name, &shown)),
+            Decision::NoMatch { .. } => (false, no_acl_message(user, &name, &shown)),
         };
-        may &= is_allowed;
-        say(&format!("{}: {user} {name} {shown}: {why}\n", if is_allowed { "yes" } else { "no" }))?;
+        all_allowed &= is_allowed;
+        print_text(&format!("{}: {user} {name} {shown}: {reason}\n", if is_allowed { "yes" } else { "no" }))?;
     }
-    if !may && !settings.is_known {
+    if !all_allowed && !settings.is_known {
         eprintln!("ottla: warning: super users were not checked; that requires DescribeConfigs on the cluster");
     }
-    if may { Ok(()) } else { Err(Failure::Said) }
+    if all_allowed { Ok(()) } else { Err(Failure::AlreadyReported) }
 }
 
-fn missing(user: &str, operation: &str, resource: &str) -> String {
+fn no_acl_message(user: &str, operation: &str, resource: &str) -> String {
     let (user, resource) = (ShellOperand(user), ShellWord(resource));
     format!("no ACL allows it; to add one, run `ottla acl allow {user} {operation} {resource}`")
 }
 
-async fn settings(cluster: &Cluster) -> Result<Settings, Failure> {
+async fn settings(cluster: &Cluster) -> Result<AuthorizerSettings, Failure> {
     let Some((broker_id, _)) = nodes::reachable(cluster, "").await else {
-        return Ok(Settings::default());
+        return Ok(AuthorizerSettings::default());
     };
-    let described = match configs::describe(cluster, Kind::Broker, &broker_id.to_string()).await {
+    let described = match configs::describe(cluster, ResourceType::Broker, &broker_id.to_string()).await {
         // The caller may be authorized to describe ACLs but not configs.
-        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => return Ok(Settings::default()),
+        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
+            return Ok(AuthorizerSettings::default());
+        }
         described => described?,
     };
     let value = |name: &str| {
         let found = described.configs.iter().find(|config| config.name == name);
         found.and_then(|config| config.value.clone()).unwrap_or_default()
     };
-    let is_set = described.configs.iter().any(|one| one.name == "super.users" && one.config_source != source::DEFAULT);
+    let is_set =
+        described.configs.iter().any(|config| config.name == "super.users" && config.config_source != source::DEFAULT);
     // The users of OTTLA_USERS are the super users unless `super.users` is set.
     let super_users = match is_set {
         true => static_users::split(&value("super.users")).map(str::to_owned).collect(),
         false => static_users::split(&value(static_users::NAMES_KEY)).map(|name| format!("User:{name}")).collect(),
     };
-    Ok(Settings {
+    Ok(AuthorizerSettings {
         super_users,
         is_known: true,
-        is_free_without_rules: value("allow.everyone.if.no.acl.found").trim() == "true",
+        allows_everyone_if_no_acl: value("allow.everyone.if.no.acl.found").trim() == "true",
     })
 }
 
@@ -318,13 +335,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_told_in_the_words_that_make_them() {
-        let (doings, places) = (["consume"].map(|text| doing(text).unwrap()), ["topic:a-*", "group:g"]);
-        let places = places.map(|text| place(text).unwrap());
-        let rules = rules("alice", &doings, &places, ("10.0.0.1", Permission::DENY)).unwrap();
-        let told: Vec<String> = rules.iter().map(sentence).collect();
+    fn acls_are_formatted_in_command_line_syntax() {
+        let (operation_args, patterns) =
+            (["consume"].map(|text| parse_operation_or_role(text).unwrap()), ["topic:a-*", "group:g"]);
+        let patterns = patterns.map(|text| parse_resource_pattern(text).unwrap());
+        let rules = rules("alice", &operation_args, &patterns, ("10.0.0.1", Permission::DENY)).unwrap();
+        let formatted: Vec<String> = rules.iter().map(format_acl).collect();
         assert_eq!(
-            told,
+            formatted,
             [
                 "deny alice read topic:a-* from 10.0.0.1",
                 "deny alice describe topic:a-* from 10.0.0.1",
@@ -334,20 +352,21 @@ mod tests {
     }
 
     #[test]
-    fn a_role_concerns_what_it_is_about_and_has_to_concern_something() {
-        let count = |doings: &str, places: &str| {
-            let places: Vec<Place> = places.split(' ').map(|text| place(text).unwrap()).collect();
-            rules("a", &self::doings(doings).unwrap().0, &places, (EVERYTHING, Permission::ALLOW))
+    fn role_applies_only_to_its_resource_types_and_must_match_one() {
+        let count = |operation_args: &str, patterns: &str| {
+            let patterns: Vec<ResourcePattern> =
+                patterns.split(' ').map(|text| parse_resource_pattern(text).unwrap()).collect();
+            rules("a", &self::parse_operation_list(operation_args).unwrap().0, &patterns, (WILDCARD, Permission::ALLOW))
                 .map(|rules| rules.len())
         };
         assert_eq!(count("produce,consume", "topic:t group:g").unwrap(), 5);
-        for (doings, places) in [
+        for (operation_args, patterns) in [
             ("produce", "topic:t group:g"),
             ("produce,consume", "group:g"),
             ("write", "topic:t group:g"),
             ("all,write", "group:g"),
         ] {
-            assert!(count(doings, places).is_err(), "{doings} {places}");
+            assert!(count(operation_args, patterns).is_err(), "{operation_args} {patterns}");
         }
     }
 }

@@ -37,9 +37,9 @@ const PERMISSIONS: Names = &["UNKNOWN", "ANY", "DENY", "ALLOW"];
 /// The fixed name of the cluster resource.
 pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
 /// The wildcard for resource names and hosts. `User:*` matches all users.
-pub(crate) const EVERYTHING: &str = "*";
+pub(crate) const WILDCARD: &str = "*";
 
-macro_rules! noun {
+macro_rules! code_type {
     ($(#[$about:meta])* $noun:ident $names:ident: $($name:ident $code:literal),*) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -57,26 +57,26 @@ macro_rules! noun {
     };
 }
 
-noun! {
+code_type! {
     /// An ACL resource type.
     Resource RESOURCES: ANY 1, TOPIC 2, GROUP 3, CLUSTER 4, TRANSACTIONAL_ID 5, DELEGATION_TOKEN 6, USER 7
 }
-noun! {
+code_type! {
     /// The pattern type, which determines how an ACL's name is matched against a resource name.
     Pattern PATTERNS: ANY 1, MATCH 2, LITERAL 3, PREFIXED 4
 }
-noun! {
+code_type! {
     /// An ACL operation.
     Operation OPERATIONS: ANY 1, ALL 2, READ 3, WRITE 4, CREATE 5, DELETE 6, ALTER 7, DESCRIBE 8, CLUSTER_ACTION 9,
         DESCRIBE_CONFIGS 10, ALTER_CONFIGS 11, IDEMPOTENT_WRITE 12, CREATE_TOKENS 13, DESCRIBE_TOKENS 14,
         TWO_PHASE_COMMIT 15
 }
-noun! {
+code_type! {
     /// An ACL permission type.
     Permission PERMISSIONS: ANY 1, DENY 2, ALLOW 3
 }
 
-macro_rules! spoken {
+macro_rules! impl_parse {
     ($($noun:ident $names:ident),*) => {
         $(impl $noun {
             /// Parses a name, ignoring case and underscores.
@@ -89,7 +89,7 @@ macro_rules! spoken {
     };
 }
 
-spoken!(Resource RESOURCES, Pattern PATTERNS, Operation OPERATIONS);
+impl_parse!(Resource RESOURCES, Pattern PATTERNS, Operation OPERATIONS);
 
 impl Resource {
     /// Returns the operations that are valid for this resource type.
@@ -119,15 +119,15 @@ impl Resource {
 
 /// A resource pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct ResourcePattern {
     pub(crate) resource: Resource,
     pub(crate) name: String,
     pub(crate) pattern: Pattern,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for ResourcePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Place { resource, name, pattern } = self;
+        let ResourcePattern { resource, name, pattern } = self;
         let name = escape::line(name);
         write!(f, "ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})")
     }
@@ -135,37 +135,37 @@ impl fmt::Display for Place {
 
 /// An access control entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Entry {
+pub(crate) struct AccessControlEntry {
     pub(crate) principal: String,
     pub(crate) host: String,
     pub(crate) operation: Operation,
     pub(crate) permission: Permission,
 }
 
-impl fmt::Display for Entry {
+impl fmt::Display for AccessControlEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Entry { principal, host, operation, permission } = self;
+        let AccessControlEntry { principal, host, operation, permission } = self;
         let (principal, host) = (escape::line(principal), escape::line(host));
         write!(f, "(principal={principal}, host={host}, operation={operation}, permissionType={permission})")
     }
 }
 
 /// An ACL binding.
-pub(crate) type Rule = (Place, Entry);
+pub(crate) type AclBinding = (ResourcePattern, AccessControlEntry);
 
 /// An ACL filter. A `None` field matches anything.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Filter {
+pub(crate) struct AclFilter {
     /// The pattern type may also be ANY or MATCH.
-    pub(crate) place: Option<Place>,
-    pub(crate) entry: Option<Entry>,
+    pub(crate) pattern: Option<ResourcePattern>,
+    pub(crate) entry: Option<AccessControlEntry>,
 }
 
-fn on_wire(Filter { place, entry }: &Filter) -> DeleteAclsFilter {
+fn to_wire(AclFilter { pattern, entry }: &AclFilter) -> DeleteAclsFilter {
     DeleteAclsFilter {
-        resource_type_filter: place.as_ref().map_or(Resource::ANY, |place| place.resource).0,
-        resource_name_filter: place.as_ref().map(|place| place.name.clone()),
-        pattern_type_filter: place.as_ref().map_or(Pattern::ANY, |place| place.pattern).0,
+        resource_type_filter: pattern.as_ref().map_or(Resource::ANY, |pattern| pattern.resource).0,
+        resource_name_filter: pattern.as_ref().map(|pattern| pattern.name.clone()),
+        pattern_type_filter: pattern.as_ref().map_or(Pattern::ANY, |pattern| pattern.pattern).0,
         principal_filter: entry.as_ref().map(|entry| entry.principal.clone()),
         host_filter: entry.as_ref().map(|entry| entry.host.clone()),
         operation: entry.as_ref().map_or(Operation::ANY, |entry| entry.operation).0,
@@ -174,8 +174,8 @@ fn on_wire(Filter { place, entry }: &Filter) -> DeleteAclsFilter {
 }
 
 /// Returns the ACLs that match the filter, sorted.
-pub(crate) async fn describe(connection: &Connection, filter: &Filter) -> Result<Vec<Rule>, ClientError> {
-    let filter = on_wire(filter);
+pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Result<Vec<AclBinding>, ClientError> {
+    let filter = to_wire(filter);
     let request = DescribeAclsRequest {
         resource_type_filter: filter.resource_type_filter,
         resource_name_filter: filter.resource_name_filter,
@@ -185,40 +185,43 @@ pub(crate) async fn describe(connection: &Connection, filter: &Filter) -> Result
         operation: filter.operation,
         permission_type: filter.permission_type,
     };
-    let answer = connection.send(&request).await?;
-    ClientError::check("ACLs", answer.error_code, answer.error_message)?;
-    let mut rules = Vec::new();
-    for resource in answer.resources {
-        let place = Place {
+    let response = connection.send(&request).await?;
+    ClientError::check("ACLs", response.error_code, response.error_message)?;
+    let mut bindings = Vec::new();
+    for resource in response.resources {
+        let resource_pattern = ResourcePattern {
             resource: Resource(resource.resource_type),
             name: resource.resource_name,
             pattern: Pattern(resource.pattern_type),
         };
-        rules.extend(resource.acls.into_iter().map(|acl| {
+        bindings.extend(resource.acls.into_iter().map(|acl| {
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
-            (place.clone(), Entry { principal: acl.principal, host: acl.host, operation, permission })
+            (
+                resource_pattern.clone(),
+                AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
+            )
         }));
     }
-    rules.sort_unstable();
-    Ok(rules)
+    bindings.sort_unstable();
+    Ok(bindings)
 }
 
 /// Creates ACLs. An ACL that already exists is left unchanged.
 ///
 /// # Errors
 /// Returns the first error in the response. The ACLs that the broker accepted are still created.
-pub(crate) async fn create(connection: &Connection, rules: &[Rule]) -> Result<(), ClientError> {
-    let creation = |(place, entry): &Rule| AclCreation {
-        resource_type: place.resource.0,
-        resource_name: place.name.clone(),
-        resource_pattern_type: place.pattern.0,
+pub(crate) async fn create(connection: &Connection, bindings: &[AclBinding]) -> Result<(), ClientError> {
+    let creation = |(pattern, entry): &AclBinding| AclCreation {
+        resource_type: pattern.resource.0,
+        resource_name: pattern.name.clone(),
+        resource_pattern_type: pattern.pattern.0,
         principal: entry.principal.clone(),
         host: entry.host.clone(),
         operation: entry.operation.0,
         permission_type: entry.permission.0,
     };
-    let answer = connection.send(&CreateAclsRequest { creations: rules.iter().map(creation).collect() }).await?;
-    let mut results = answer.results.into_iter();
+    let response = connection.send(&CreateAclsRequest { creations: bindings.iter().map(creation).collect() }).await?;
+    let mut results = response.results.into_iter();
     results.try_for_each(|result| ClientError::check("ACL", result.error_code, result.error_message))
 }
 
@@ -226,18 +229,18 @@ pub(crate) async fn create(connection: &Connection, rules: &[Rule]) -> Result<()
 ///
 /// # Errors
 /// Returns the first error in the response.
-pub(crate) async fn delete(connection: &Connection, filters: &[Filter]) -> Result<Vec<Rule>, ClientError> {
-    let answer = connection.send(&DeleteAclsRequest { filters: filters.iter().map(on_wire).collect() }).await?;
+pub(crate) async fn delete(connection: &Connection, filters: &[AclFilter]) -> Result<Vec<AclBinding>, ClientError> {
+    let response = connection.send(&DeleteAclsRequest { filters: filters.iter().map(to_wire).collect() }).await?;
     let mut removed = Vec::new();
-    for result in answer.filter_results {
+    for result in response.filter_results {
         ClientError::check("ACLs", result.error_code, result.error_message)?;
         for acl in result.matching_acls {
             ClientError::check("ACL", acl.error_code, acl.error_message)?;
             let (resource, pattern) = (Resource(acl.resource_type), Pattern(acl.pattern_type));
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
             removed.push((
-                Place { resource, name: acl.resource_name, pattern },
-                Entry { principal: acl.principal, host: acl.host, operation, permission },
+                ResourcePattern { resource, name: acl.resource_name, pattern },
+                AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
             ));
         }
     }
@@ -250,14 +253,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_kafkas_and_taken_in_any_case() {
+    fn names_match_kafka_and_parse_case_insensitively() {
         for text in ["DescribeConfigs", "DESCRIBECONFIGS", "describe_configs"] {
             assert_eq!(Operation::parse(text), Some(Operation::DESCRIBE_CONFIGS), "{text}");
         }
         assert_eq!((Operation::parse("unknown"), Operation::parse("x")), (None, None));
         assert_eq!((Operation(99).to_string(), Operation(-1).to_string()), ("UNKNOWN".into(), "UNKNOWN".into()));
-        let place = Place { resource: Resource::TRANSACTIONAL_ID, name: "t".into(), pattern: Pattern::PREFIXED };
+        let pattern =
+            ResourcePattern { resource: Resource::TRANSACTIONAL_ID, name: "t".into(), pattern: Pattern::PREFIXED };
         let text = "ResourcePattern(resourceType=TRANSACTIONAL_ID, name=t, patternType=PREFIXED)";
-        assert_eq!(place.to_string(), text);
+        assert_eq!(pattern.to_string(), text);
     }
 }

@@ -31,7 +31,7 @@ pub(crate) mod source {
 
 /// A config resource type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ResourceType {
     Topic,
     Broker,
     BrokerLogger,
@@ -39,28 +39,28 @@ pub(crate) enum Kind {
     Group,
 }
 
-impl Kind {
+impl ResourceType {
     fn name(self) -> &'static str {
         match self {
-            Kind::Topic => "topic",
-            Kind::Broker => "broker",
-            Kind::BrokerLogger => "broker logger",
-            Kind::ClientMetrics => "client metrics subscription",
-            Kind::Group => "group",
+            ResourceType::Topic => "topic",
+            ResourceType::Broker => "broker",
+            ResourceType::BrokerLogger => "broker logger",
+            ResourceType::ClientMetrics => "client metrics subscription",
+            ResourceType::Group => "group",
         }
     }
 
-    fn configuration_of(self, name: &str) -> String {
+    fn config_label(self, name: &str) -> String {
         format!("the configuration of {} {}", self.name(), if name.is_empty() { "defaults" } else { name })
     }
 
-    fn on_wire(self) -> i8 {
+    fn to_wire(self) -> i8 {
         match self {
-            Kind::Topic => 2,
-            Kind::Broker => 4,
-            Kind::BrokerLogger => 8,
-            Kind::ClientMetrics => 16,
-            Kind::Group => 32,
+            ResourceType::Topic => 2,
+            ResourceType::Broker => 4,
+            ResourceType::BrokerLogger => 8,
+            ResourceType::ClientMetrics => 16,
+            ResourceType::Group => 32,
         }
     }
 }
@@ -70,32 +70,36 @@ pub(crate) type Change = (String, Option<String>);
 
 /// Returns all configs of one resource, sorted by name. A broker's configs are requested from that broker. An empty
 /// broker name selects the cluster-wide defaults.
-pub(crate) async fn describe(cluster: &Cluster, kind: Kind, name: &str) -> Result<DescribeConfigsResult, ClientError> {
+pub(crate) async fn describe(
+    cluster: &Cluster,
+    kind: ResourceType,
+    name: &str,
+) -> Result<DescribeConfigsResult, ClientError> {
     let resource =
-        DescribeConfigsResource { resource_type: kind.on_wire(), resource_name: name.into(), configuration_keys: None };
+        DescribeConfigsResource { resource_type: kind.to_wire(), resource_name: name.into(), configuration_keys: None };
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, include_documentation: false };
-    let answer = connection(cluster, kind, name).await?.send(&request).await?;
-    let mut result = answer.results.into_iter().next().unwrap_or_default();
-    let what = kind.configuration_of(name);
-    ClientError::check(what, result.error_code, result.error_message.take())?;
+    let response = connection(cluster, kind, name).await?.send(&request).await?;
+    let mut result = response.results.into_iter().next().unwrap_or_default();
+    let label = kind.config_label(name);
+    ClientError::check(label, result.error_code, result.error_message.take())?;
     result.configs.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(result)
 }
 
 /// Lists the names of the config resources of one type.
-pub(crate) async fn list(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, ClientError> {
-    let request = ListConfigResourcesRequest { resource_types: vec![kind.on_wire()] };
-    let answer = cluster.any().await?.send(&request).await?;
-    ClientError::check(format!("the list of {} resources", kind.name()), answer.error_code, None)?;
-    Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name).collect())
+pub(crate) async fn list(cluster: &Cluster, kind: ResourceType) -> Result<Vec<String>, ClientError> {
+    let request = ListConfigResourcesRequest { resource_types: vec![kind.to_wire()] };
+    let response = cluster.any().await?.send(&request).await?;
+    ClientError::check(format!("the list of {} resources", kind.name()), response.error_code, None)?;
+    Ok(response.config_resources.into_iter().map(|resource| resource.resource_name).collect())
 }
 
 /// Alters the configs of one resource atomically. With `validate_only`, the broker validates the changes without
 /// applying them.
 pub(crate) async fn alter(
     cluster: &Cluster,
-    kind: Kind,
+    kind: ResourceType,
     name: &str,
     changes: Vec<Change>,
     validate_only: bool,
@@ -103,24 +107,24 @@ pub(crate) async fn alter(
     let change =
         |(name, value): Change| AlterableConfig { name, config_operation: if value.is_some() { 0 } else { 1 }, value };
     let resource = AlterConfigsResource {
-        resource_type: kind.on_wire(),
+        resource_type: kind.to_wire(),
         resource_name: name.into(),
         configs: changes.into_iter().map(change).collect(),
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
-    let answer = connection(cluster, kind, name).await?.send(&request).await?;
-    for result in answer.responses {
-        let what = kind.configuration_of(name);
-        ClientError::check(what, result.error_code, result.error_message)?;
+    let response = connection(cluster, kind, name).await?.send(&request).await?;
+    for result in response.responses {
+        let label = kind.config_label(name);
+        ClientError::check(label, result.error_code, result.error_message)?;
     }
     Ok(())
 }
 
 /// Requests for a broker's configs must go to that broker. A single-broker cluster falls back to the bootstrap
 /// connection, which is the only way to correct a wrong advertised address.
-async fn connection(cluster: &Cluster, kind: Kind, name: &str) -> Result<Arc<Connection>, ClientError> {
+async fn connection(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<Arc<Connection>, ClientError> {
     match (kind, name.parse()) {
-        (Kind::Broker | Kind::BrokerLogger, Ok(id)) => match cluster.broker(id).await {
+        (ResourceType::Broker | ResourceType::BrokerLogger, Ok(id)) => match cluster.broker(id).await {
             Err(_) if cluster.is_one_broker() => cluster.any().await,
             found => found,
         },

@@ -10,43 +10,43 @@ use super::TIMEOUT_MS;
 
 /// The election type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ElectionType {
     /// Elects the first replica in the assignment.
     Preferred,
     /// Elects any live replica, even one that is missing records.
     Unclean,
 }
 
-/// Elects leaders for `places`, or for all partitions if `None`, and returns a result per partition. In the latter
+/// Elects leaders for `selected`, or for all partitions if `None`, and returns a result per partition. In the latter
 /// case, the result covers only the partitions that needed an election.
 pub(crate) async fn elect(
     cluster: &Cluster,
-    kind: Kind,
-    places: Option<&[TopicPartition]>,
+    kind: ElectionType,
+    selected: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ClientError>>, ClientError> {
-    let by_topic = places.map(|places| {
+    let by_topic = selected.map(|selected| {
         let mut by_topic: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-        for place in places {
-            by_topic.entry(place.topic.to_string()).or_default().push(place.partition);
+        for topic_partition in selected {
+            by_topic.entry(topic_partition.topic.to_string()).or_default().push(topic_partition.partition);
         }
         by_topic.into_iter().map(|(topic, partitions)| TopicPartitions { topic, partitions }).collect()
     });
     let request = ElectLeadersRequest {
         election_type: match kind {
-            Kind::Preferred => 0,
-            Kind::Unclean => 1,
+            ElectionType::Preferred => 0,
+            ElectionType::Unclean => 1,
         },
         topic_partitions: by_topic,
         timeout_ms: TIMEOUT_MS,
     };
-    let answer = cluster.admin(&request, |answer: &ElectLeadersResponse| answer.error_code).await?;
-    ClientError::check("the election", answer.error_code, None)?;
+    let response = cluster.admin(&request, |response: &ElectLeadersResponse| response.error_code).await?;
+    ClientError::check("the election", response.error_code, None)?;
     let mut results = BTreeMap::new();
-    for topic in answer.replica_election_results {
+    for topic in response.replica_election_results {
         for partition in topic.partition_result {
-            let place = TopicPartition::new(topic.topic.as_str(), partition.partition_id);
-            let result = ClientError::check(place.to_string(), partition.error_code, partition.error_message);
-            results.insert(place, result);
+            let topic_partition = TopicPartition::new(topic.topic.as_str(), partition.partition_id);
+            let result = ClientError::check(topic_partition.to_string(), partition.error_code, partition.error_message);
+            results.insert(topic_partition, result);
         }
     }
     Ok(results)

@@ -40,7 +40,7 @@ impl Endpoint {
     /// `MISMATCHED_ENDPOINT_TYPE` if the address is a broker listener.
     pub(crate) async fn controller(target: &Target, client_id: &str) -> Result<Endpoint, ClientError> {
         let security = &target.security;
-        let connection = first(target, client_id).await?;
+        let connection = connect_to_first(target, client_id).await?;
         let cluster = describe(&connection, CONTROLLERS, false).await?;
         let active = cluster.brokers.iter().find(|controller| controller.broker_id == cluster.controller_id);
         let connection = match active.map(|controller| format!("{}:{}", controller.host, controller.port)) {
@@ -84,7 +84,7 @@ impl Endpoint {
     }
 }
 
-async fn first(target: &Target, client_id: &str) -> Result<Connection, ClientError> {
+async fn connect_to_first(target: &Target, client_id: &str) -> Result<Connection, ClientError> {
     let mut reason = "the list of controllers is empty".to_string();
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
         let address = address.split_once("://").map_or(address, |(_, address)| address);
@@ -103,8 +103,8 @@ async fn describe(
     include_fenced_brokers: bool,
 ) -> Result<DescribeClusterResponse, ClientError> {
     let request = DescribeClusterRequest { endpoint_type, include_fenced_brokers, ..Default::default() };
-    let mut answer = connection.send(&request).await?;
-    ClientError::check("the cluster", answer.error_code, answer.error_message.take())?;
-    answer.brokers.sort_by_key(|node| node.broker_id);
-    Ok(answer)
+    let mut response = connection.send(&request).await?;
+    ClientError::check("the cluster", response.error_code, response.error_message.take())?;
+    response.brokers.sort_by_key(|node| node.broker_id);
+    Ok(response)
 }

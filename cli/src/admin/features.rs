@@ -10,11 +10,11 @@ use super::endpoint::Endpoint;
 
 /// The upgrade type of a feature update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
-    Up,
+pub(crate) enum UpgradeType {
+    Upgrade,
     /// A downgrade that is allowed only if no metadata is lost.
-    SafelyDown,
-    Down,
+    SafeDowngrade,
+    UnsafeDowngrade,
 }
 
 /// Returns the supported and finalized features of the given node, or of the endpoint's node if `node_id` is `None`.
@@ -23,29 +23,29 @@ pub(crate) async fn describe(endpoint: &Endpoint, node_id: Option<i32>) -> Resul
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
     };
-    let answer = match node_id {
+    let response = match node_id {
         Some(id) => endpoint.node(id).await?.send(&request).await?,
         None => endpoint.send(&request).await?,
     };
-    ClientError::check("ApiVersions", answer.error_code, None)?;
-    Ok(answer)
+    ClientError::check("ApiVersions", response.error_code, None)?;
+    Ok(response)
 }
 
 /// Updates feature levels atomically. With `validate_only`, the cluster validates the update without applying it.
 pub(crate) async fn update(
     endpoint: &Endpoint,
     levels: &[(String, i16)],
-    direction: Direction,
+    direction: UpgradeType,
     validate_only: bool,
 ) -> Result<(), ClientError> {
     let update = |(feature, level): &(String, i16)| FeatureUpdateKey {
         feature: feature.clone(),
         max_version_level: *level,
-        allow_downgrade: direction != Direction::Up,
+        allow_downgrade: direction != UpgradeType::Upgrade,
         upgrade_type: match direction {
-            Direction::Up => 1,
-            Direction::SafelyDown => 2,
-            Direction::Down => 3,
+            UpgradeType::Upgrade => 1,
+            UpgradeType::SafeDowngrade => 2,
+            UpgradeType::UnsafeDowngrade => 3,
         },
     };
     let request = UpdateFeaturesRequest {
@@ -53,9 +53,9 @@ pub(crate) async fn update(
         feature_updates: levels.iter().map(update).collect(),
         validate_only,
     };
-    let answer = endpoint.send(&request).await?;
-    ClientError::check("the features", answer.error_code, answer.error_message)?;
-    for result in answer.results {
+    let response = endpoint.send(&request).await?;
+    ClientError::check("the features", response.error_code, response.error_message)?;
+    for result in response.results {
         ClientError::check(format!("feature {}", result.feature), result.error_code, result.error_message)?;
     }
     Ok(())

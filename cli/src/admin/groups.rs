@@ -24,7 +24,7 @@ const CONSUMER_MEMBER: i8 = 1;
 const LAST_NAME_VERSION: i16 = 9;
 
 /// Partition indexes by topic name.
-pub(crate) type Assigned = BTreeMap<String, Vec<i32>>;
+pub(crate) type Assignment = BTreeMap<String, Vec<i32>>;
 
 /// A group and its members.
 #[derive(Debug)]
@@ -55,16 +55,16 @@ pub(crate) struct Member {
     pub(crate) instance_id: Option<String>,
     pub(crate) client_id: String,
     pub(crate) host: String,
-    pub(crate) assigned: Assigned,
+    pub(crate) assigned: Assignment,
     /// Set only in consumer protocol groups.
-    pub(crate) target: Option<Target>,
+    pub(crate) target: Option<TargetAssignment>,
 }
 
 /// A member's epoch and target assignment.
 #[derive(Debug)]
-pub(crate) struct Target {
+pub(crate) struct TargetAssignment {
     pub(crate) member_epoch: i32,
-    pub(crate) assigned: Assigned,
+    pub(crate) assigned: Assignment,
     /// Whether the member uses the consumer protocol, if the broker reports it.
     pub(crate) is_upgraded: Option<bool>,
 }
@@ -81,18 +81,18 @@ impl Member {
 }
 
 /// Sends a request to the group's coordinator, retrying while the coordinator is loading or has moved.
-async fn ask<T>(
+async fn with_coordinator<T>(
     cluster: &Cluster,
     id: &str,
-    question: impl AsyncFn(&Connection) -> Result<T, ClientError>,
+    send: impl AsyncFn(&Connection) -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
     let mut retries = Retries::default();
     loop {
         let coordinator = cluster.coordinator(id).await?;
-        match question(&coordinator).await {
+        match send(&coordinator).await {
             // Connection failures are not retried, because the outcome of the request is unknown.
             Err(failure) if failure.code().is_some() => retries.after(failure).await?,
-            answer => return answer,
+            response => return response,
         }
     }
 }
@@ -102,16 +102,16 @@ pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<ListedGroup>, ClientEr
     let mut groups = Vec::new();
     // Each broker lists only the groups that it coordinates.
     for connection in cluster.brokers().await? {
-        let answer = connection.send(&ListGroupsRequest::default()).await?;
-        ClientError::check(format!("the groups of {}", connection.address()), answer.error_code, None)?;
-        groups.extend(answer.groups);
+        let response = connection.send(&ListGroupsRequest::default()).await?;
+        ClientError::check(format!("the groups of {}", connection.address()), response.error_code, None)?;
+        groups.extend(response.groups);
     }
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }
 
 /// Returns whether the protocol type is `consumer` or empty.
-pub(crate) fn is_of_consumers(group: &ListedGroup) -> bool {
+pub(crate) fn is_consumer_group(group: &ListedGroup) -> bool {
     group.protocol_type == "consumer" || group.protocol_type.is_empty()
 }
 
@@ -120,20 +120,20 @@ pub(crate) fn is_of_consumers(group: &ListedGroup) -> bool {
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the group does not exist.
 pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, ClientError> {
-    let either = async |coordinator: &Connection| {
-        let is_not_there = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
-        let refused = match describe_consumer(coordinator, id).await {
+    let describe_either = async |coordinator: &Connection| {
+        let is_not_found = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
+        let first_error = match describe_consumer(coordinator, id).await {
             // The group is a classic group or does not exist, or the broker supports only classic groups.
-            Err(error) if is_not_there(&error) || is_unsupported(&error) => error,
+            Err(error) if is_not_found(&error) || is_unsupported(&error) => error,
             found => return found,
         };
         match describe_classic(coordinator, id).await {
             // The first error has the more helpful message.
-            Err(error) if is_not_there(&error) && is_not_there(&refused) => Err(refused),
+            Err(error) if is_not_found(&error) && is_not_found(&first_error) => Err(first_error),
             found => found,
         }
     };
-    ask(cluster, id, either).await
+    with_coordinator(cluster, id, describe_either).await
 }
 
 fn is_unsupported(error: &ClientError) -> bool {
@@ -142,8 +142,8 @@ fn is_unsupported(error: &ClientError) -> bool {
 
 async fn describe_consumer(coordinator: &Connection, id: &str) -> Result<Group, ClientError> {
     let request = ConsumerGroupDescribeRequest { group_ids: vec![id.into()], ..Default::default() };
-    let answer = coordinator.send(&request).await?;
-    let group = answer.groups.into_iter().next().unwrap_or_default();
+    let response = coordinator.send(&request).await?;
+    let group = response.groups.into_iter().next().unwrap_or_default();
     ClientError::check(format!("group {id}"), group.error_code, group.error_message)?;
     let mut members: Vec<Member> = group.members.into_iter().map(consumer_member).collect();
     members.sort_by(|a, b| a.id.cmp(&b.id));
@@ -168,7 +168,7 @@ fn consumer_member(member: consumer_group_describe::Member) -> Member {
         client_id: member.client_id,
         host: member.client_host,
         assigned: assigned(member.assignment),
-        target: Some(Target {
+        target: Some(TargetAssignment {
             member_epoch: member.member_epoch,
             assigned: assigned(member.target_assignment),
             is_upgraded: match member.member_type {
@@ -182,8 +182,8 @@ fn consumer_member(member: consumer_group_describe::Member) -> Member {
 
 async fn describe_classic(coordinator: &Connection, id: &str) -> Result<Group, ClientError> {
     let request = DescribeGroupsRequest { groups: vec![id.into()], ..Default::default() };
-    let answer = coordinator.send(&request).await?;
-    let group = answer.groups.into_iter().next().unwrap_or_default();
+    let response = coordinator.send(&request).await?;
+    let group = response.groups.into_iter().next().unwrap_or_default();
     let what = || format!("group {id}");
     ClientError::check(what(), group.error_code, group.error_message)?;
     if group.group_state == DEAD {
@@ -203,7 +203,7 @@ async fn describe_classic(coordinator: &Connection, id: &str) -> Result<Group, C
 }
 
 fn classic_member(member: DescribedGroupMember) -> Result<Member, ClientError> {
-    let mut assigned = Assigned::new();
+    let mut assigned = Assignment::new();
     // Empty while the group rebalances.
     if !member.member_assignment.is_empty() {
         let assignment: ConsumerProtocolAssignment =
@@ -230,11 +230,11 @@ fn classic_member(member: DescribedGroupMember) -> Result<Member, ClientError> {
 pub(crate) async fn delete(cluster: &Cluster, id: &str) -> Result<(), ClientError> {
     let request = DeleteGroupsRequest { groups_names: vec![id.into()] };
     let delete = async |coordinator: &Connection| {
-        let answer = coordinator.send(&request).await?;
-        let code = answer.results.first().map_or(ErrorCode::NONE, |result| result.error_code);
+        let response = coordinator.send(&request).await?;
+        let code = response.results.first().map_or(ErrorCode::NONE, |result| result.error_code);
         ClientError::check(format!("group {id}"), code, None)
     };
-    ask(cluster, id, delete).await
+    with_coordinator(cluster, id, delete).await
 }
 
 /// Commits offsets for a group that has no members. Fails with the first partition error.
@@ -244,9 +244,9 @@ pub(crate) async fn commit(
     offsets: &BTreeMap<TopicPartition, i64>,
 ) -> Result<(), ClientError> {
     let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (place, offset) in offsets {
-        topics.entry(&place.topic).or_default().push(OffsetCommitRequestPartition {
-            partition_index: place.partition,
+    for (topic_partition, offset) in offsets {
+        topics.entry(&topic_partition.topic).or_default().push(OffsetCommitRequestPartition {
+            partition_index: topic_partition.partition,
             committed_offset: *offset,
             committed_metadata: Some(String::new()),
             ..Default::default()
@@ -272,34 +272,34 @@ pub(crate) async fn commit(
         }
         Ok(())
     };
-    ask(cluster, id, commit).await
+    with_coordinator(cluster, id, commit).await
 }
 
 /// Deletes committed offsets and returns a result per partition. A group-level error fails the whole call.
-pub(crate) async fn forget(
+pub(crate) async fn delete_offsets(
     cluster: &Cluster,
     id: &str,
-    places: &[TopicPartition],
+    partitions_to_delete: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, Result<(), ClientError>>, ClientError> {
     let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
-    for place in places {
-        let partition = OffsetDeleteRequestPartition { partition_index: place.partition };
-        topics.entry(&place.topic).or_default().push(partition);
+    for topic_partition in partitions_to_delete {
+        let partition = OffsetDeleteRequestPartition { partition_index: topic_partition.partition };
+        topics.entry(&topic_partition.topic).or_default().push(partition);
     }
     let topic = |(name, partitions): (&str, _)| OffsetDeleteRequestTopic { name: name.into(), partitions };
     let request = OffsetDeleteRequest { group_id: id.into(), topics: topics.into_iter().map(topic).collect() };
-    let forget = async |coordinator: &Connection| {
-        let answer = coordinator.send(&request).await?;
-        ClientError::check(format!("group {id}"), answer.error_code, None)?;
-        Ok(answer)
+    let delete_offsets = async |coordinator: &Connection| {
+        let response = coordinator.send(&request).await?;
+        ClientError::check(format!("group {id}"), response.error_code, None)?;
+        Ok(response)
     };
-    let answer = ask(cluster, id, forget).await?;
+    let response = with_coordinator(cluster, id, delete_offsets).await?;
     let mut results = BTreeMap::new();
-    for topic in answer.topics {
+    for topic in response.topics {
         for partition in topic.partitions {
-            let place = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-            let result = ClientError::check(place.to_string(), partition.error_code, None);
-            results.insert(place, result);
+            let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+            let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
+            results.insert(topic_partition, result);
         }
     }
     Ok(results)

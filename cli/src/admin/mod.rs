@@ -1,7 +1,7 @@
 //! Admin operations shared by the native subcommands and the Kafka-compatible tools, which differ in their output.
 
 pub(crate) mod acls;
-pub(crate) mod available;
+pub(crate) mod best_effort;
 pub(crate) mod configs;
 pub(crate) mod elections;
 pub(crate) mod endpoint;
@@ -9,7 +9,7 @@ pub(crate) mod features;
 pub(crate) mod groups;
 pub(crate) mod nodes;
 pub(crate) mod offsets;
-pub(crate) mod places;
+pub(crate) mod partition_args;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
 pub(crate) mod reassignments;

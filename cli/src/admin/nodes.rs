@@ -12,10 +12,10 @@ use super::endpoint::Endpoint;
 
 /// Describes the cluster, with its brokers sorted by ID.
 pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> {
-    let mut answer = cluster.any().await?.send(&DescribeClusterRequest::default()).await?;
-    ClientError::check("the cluster", answer.error_code, answer.error_message.take())?;
-    answer.brokers.sort_by_key(|broker| broker.broker_id);
-    Ok(answer)
+    let mut response = cluster.any().await?.send(&DescribeClusterRequest::default()).await?;
+    ClientError::check("the cluster", response.error_code, response.error_message.take())?;
+    response.brokers.sort_by_key(|broker| broker.broker_id);
+    Ok(response)
 }
 
 /// Returns the ID of a reachable broker and a connection to it. The broker at the address `preferred` is tried first.
@@ -36,9 +36,9 @@ pub(crate) async fn versions(cluster: &Cluster, broker: i32) -> Result<ApiVersio
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
     };
-    let answer = cluster.broker(broker).await?.send(&request).await?;
-    ClientError::check("ApiVersions", answer.error_code, None)?;
-    Ok(answer)
+    let response = cluster.broker(broker).await?.send(&request).await?;
+    ClientError::check("ApiVersions", response.error_code, None)?;
+    Ok(response)
 }
 
 /// Unregisters a broker that has been removed permanently.
@@ -46,8 +46,8 @@ pub(crate) async fn versions(cluster: &Cluster, broker: i32) -> Result<ApiVersio
 /// # Errors
 /// [`ClientError::Unsupported`] if the cluster does not support UnregisterBroker.
 pub(crate) async fn unregister(endpoint: &Endpoint, broker_id: i32) -> Result<(), ClientError> {
-    let answer = endpoint.send(&UnregisterBrokerRequest { broker_id }).await?;
-    ClientError::check(format!("broker {broker_id}"), answer.error_code, answer.error_message)
+    let response = endpoint.send(&UnregisterBrokerRequest { broker_id }).await?;
+    ClientError::check(format!("broker {broker_id}"), response.error_code, response.error_message)
 }
 
 /// Describes a broker's log directories for the given topics, or for all topics if `None`.
@@ -67,7 +67,7 @@ pub(crate) async fn log_dirs(
             Some(cluster.topics(Some(&names)).await?.iter().flatten().map(|found| topic(found)).collect())
         }
     };
-    let answer = cluster.broker(broker).await?.send(&DescribeLogDirsRequest { topics: wanted }).await?;
-    ClientError::check("the log directories", answer.error_code, None)?;
-    Ok(answer.results)
+    let response = cluster.broker(broker).await?.send(&DescribeLogDirsRequest { topics: wanted }).await?;
+    ClientError::check("the log directories", response.error_code, None)?;
+    Ok(response.results)
 }

@@ -19,32 +19,40 @@ pub(crate) const LATEST_TIERED: i64 = -5;
 pub(crate) const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// The offset or error of each partition. An offset of -1 means that no record matched.
-pub(crate) type Found = BTreeMap<TopicPartition, Result<i64, ClientError>>;
+pub(crate) type OffsetResults = BTreeMap<TopicPartition, Result<i64, ClientError>>;
 
 /// Looks up each partition's offset for `timestamp`, which is in epoch milliseconds or one of the constants above.
 ///
 /// # Errors
 /// Fails if a request to a leader fails.
-pub(crate) async fn at(
+pub(crate) async fn for_timestamp(
     cluster: &Cluster,
-    places: impl IntoIterator<Item = TopicPartition>,
+    topic_partitions: impl IntoIterator<Item = TopicPartition>,
     timestamp: i64,
-) -> Result<Found, ClientError> {
-    let mut found = Found::new();
+) -> Result<OffsetResults, ClientError> {
+    let mut found = OffsetResults::new();
     let mut by_leader: BTreeMap<i32, BTreeMap<String, Vec<ListOffsetsPartition>>> = BTreeMap::new();
     let mut topics: BTreeMap<std::sync::Arc<str>, _> = BTreeMap::new();
-    for place in places {
-        if !topics.contains_key(&place.topic) {
-            topics.insert(place.topic.clone(), cluster.topic(&place.topic).await?);
+    for topic_partition in topic_partitions {
+        if !topics.contains_key(&topic_partition.topic) {
+            topics.insert(topic_partition.topic.clone(), cluster.topic(&topic_partition.topic).await?);
         }
-        match topics[&place.topic].leader(place.partition) {
+        match topics[&topic_partition.topic].leader(topic_partition.partition) {
             Ok(leader) => {
-                let partition =
-                    ListOffsetsPartition { partition_index: place.partition, timestamp, ..Default::default() };
-                by_leader.entry(leader).or_default().entry(place.topic.to_string()).or_default().push(partition);
+                let partition = ListOffsetsPartition {
+                    partition_index: topic_partition.partition,
+                    timestamp,
+                    ..Default::default()
+                };
+                by_leader
+                    .entry(leader)
+                    .or_default()
+                    .entry(topic_partition.topic.to_string())
+                    .or_default()
+                    .push(partition);
             }
             Err(error) => {
-                found.insert(place, Err(error));
+                found.insert(topic_partition, Err(error));
             }
         }
     }
@@ -54,9 +62,9 @@ pub(crate) async fn at(
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
         for topic in cluster.broker(leader).await?.send(&request).await?.topics {
             for partition in topic.partitions {
-                let place = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                let result = ClientError::check(place.to_string(), partition.error_code, None);
-                found.insert(place, result.map(|()| partition.offset));
+                let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
+                found.insert(topic_partition, result.map(|()| partition.offset));
             }
         }
     }

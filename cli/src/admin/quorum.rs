@@ -14,15 +14,15 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// The state of the quorum.
 #[derive(Debug)]
-pub(crate) struct Described {
+pub(crate) struct QuorumInfo {
     pub(crate) state: PartitionData,
     /// The voters' endpoints, if the cluster reports them.
     pub(crate) nodes: Vec<Node>,
 }
 
-impl Described {
+impl QuorumInfo {
     /// Returns the milliseconds since the leader last heard from each other member, where reported.
-    pub(crate) fn silences(&self) -> BTreeMap<i32, i64> {
+    pub(crate) fn ms_since_last_fetch(&self) -> BTreeMap<i32, i64> {
         health::time_since_contact(&self.state)
     }
 
@@ -32,18 +32,18 @@ impl Described {
     }
 }
 
-pub(crate) async fn describe(endpoint: &Endpoint) -> Result<Described, ClientError> {
+pub(crate) async fn describe(endpoint: &Endpoint) -> Result<QuorumInfo, ClientError> {
     describe_at(&endpoint.connection).await
 }
 
 /// Describes the quorum over an existing connection.
-pub(crate) async fn describe_at(connection: &Connection) -> Result<Described, ClientError> {
+pub(crate) async fn describe_at(connection: &Connection) -> Result<QuorumInfo, ClientError> {
     let partitions = vec![RequestedPartitionData { partition_index: 0 }];
     let topic = RequestedTopicData { topic_name: METADATA_TOPIC.into(), partitions };
-    let answer = connection.send(&DescribeQuorumRequest { topics: vec![topic] }).await?;
-    let DescribeQuorumResponse { error_code, error_message, topics, nodes } = answer;
+    let response = connection.send(&DescribeQuorumRequest { topics: vec![topic] }).await?;
+    let DescribeQuorumResponse { error_code, error_message, topics, nodes } = response;
     ClientError::check("the metadata quorum", error_code, error_message)?;
     let mut state = topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
     ClientError::check("the metadata quorum", state.error_code, state.error_message.take())?;
-    Ok(Described { state, nodes })
+    Ok(QuorumInfo { state, nodes })
 }

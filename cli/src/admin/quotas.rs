@@ -9,10 +9,10 @@ use protocol::messages::alter_client_quotas::{
 use protocol::messages::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest};
 
 /// A component of a quota entity: the protocol's entity type, and a name that is empty for the default entity.
-pub(crate) type Part<'a> = (&'static str, &'a str);
+pub(crate) type EntityComponent<'a> = (&'static str, &'a str);
 
 /// Quotas of one entity.
-pub(crate) struct Described {
+pub(crate) struct EntityQuotas {
     /// Entity names by type. `None` is the default entity.
     pub(crate) entity: BTreeMap<String, Option<String>>,
     pub(crate) values: BTreeMap<String, f64>,
@@ -23,7 +23,7 @@ pub(crate) struct Described {
 pub(crate) async fn describe(
     cluster: &Cluster,
     wanted: &[(&'static str, Option<&str>)],
-) -> Result<Vec<Described>, ClientError> {
+) -> Result<Vec<EntityQuotas>, ClientError> {
     let component = |(kind, name): &(&'static str, Option<&str>)| {
         let (match_type, name) = match name {
             Some("") => (1, None),
@@ -34,9 +34,9 @@ pub(crate) async fn describe(
     };
     let components = wanted.iter().map(component).collect();
     let request = DescribeClientQuotasRequest { components, strict: !wanted.is_empty() };
-    let answer = cluster.any().await?.send(&request).await?;
-    ClientError::check("the quotas", answer.error_code, answer.error_message)?;
-    let described = answer.entries.unwrap_or_default().into_iter().map(|entry| Described {
+    let response = cluster.any().await?.send(&request).await?;
+    ClientError::check("the quotas", response.error_code, response.error_message)?;
+    let described = response.entries.unwrap_or_default().into_iter().map(|entry| EntityQuotas {
         entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
         values: entry.values.into_iter().map(|value| (value.key, value.value)).collect(),
     });
@@ -46,10 +46,10 @@ pub(crate) async fn describe(
 /// Alters the quotas of one entity atomically. A value of `None` removes the quota.
 pub(crate) async fn alter(
     cluster: &Cluster,
-    entity: &[Part<'_>],
+    entity: &[EntityComponent<'_>],
     changes: Vec<(String, Option<f64>)>,
 ) -> Result<(), ClientError> {
-    let part = |(kind, name): &Part<'_>| RequestedEntityData {
+    let part = |(kind, name): &EntityComponent<'_>| RequestedEntityData {
         entity_type: (*kind).into(),
         entity_name: (!name.is_empty()).then(|| (*name).to_owned()),
     };
@@ -58,8 +58,8 @@ pub(crate) async fn alter(
     let ops = changes.into_iter().map(op).collect();
     let entries = vec![RequestedEntryData { entity: entity.iter().map(part).collect(), ops }];
     let request = AlterClientQuotasRequest { entries, validate_only: false };
-    let answer = cluster.any().await?.send(&request).await?;
-    answer
+    let response = cluster.any().await?.send(&request).await?;
+    response
         .entries
         .into_iter()
         .try_for_each(|entry| ClientError::check("the quotas", entry.error_code, entry.error_message))

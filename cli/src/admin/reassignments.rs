@@ -21,23 +21,24 @@ pub(crate) async fn alter(
     allow_replication_factor_change: bool,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ClientError>>, ClientError> {
     let mut topics: BTreeMap<String, Vec<ReassignablePartition>> = BTreeMap::new();
-    for (place, replicas) in moves {
-        let partition = ReassignablePartition { partition_index: place.partition, replicas: replicas.clone() };
-        topics.entry(place.topic.to_string()).or_default().push(partition);
+    for (topic_partition, replicas) in moves {
+        let partition =
+            ReassignablePartition { partition_index: topic_partition.partition, replicas: replicas.clone() };
+        topics.entry(topic_partition.topic.to_string()).or_default().push(partition);
     }
     let request = AlterPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
         allow_replication_factor_change,
         topics: topics.into_iter().map(|(name, partitions)| ReassignableTopic { name, partitions }).collect(),
     };
-    let answer: AlterPartitionReassignmentsResponse = endpoint.send(&request).await?;
-    ClientError::check("the reassignment", answer.error_code, answer.error_message)?;
+    let response: AlterPartitionReassignmentsResponse = endpoint.send(&request).await?;
+    ClientError::check("the reassignment", response.error_code, response.error_message)?;
     let mut results = BTreeMap::new();
-    for topic in answer.responses {
+    for topic in response.responses {
         for partition in topic.partitions {
-            let place = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-            let result = ClientError::check(place.to_string(), partition.error_code, partition.error_message);
-            results.insert(place, result);
+            let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+            let result = ClientError::check(topic_partition.to_string(), partition.error_code, partition.error_message);
+            results.insert(topic_partition, result);
         }
     }
     Ok(results)
@@ -46,30 +47,30 @@ pub(crate) async fn alter(
 /// Lists the ongoing reassignments of the given partitions, or of all partitions if `None`.
 pub(crate) async fn list(
     endpoint: &Endpoint,
-    places: Option<&[TopicPartition]>,
+    partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {
-    list_from(&endpoint.connection, places).await
+    list_from(&endpoint.connection, partitions).await
 }
 
 /// Like [`list`], but over an existing connection.
 pub(crate) async fn list_from(
     connection: &Connection,
-    places: Option<&[TopicPartition]>,
+    partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {
-    let topics = places.map(|places| {
+    let topics = partitions.map(|partitions| {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-        for place in places {
-            topics.entry(place.topic.to_string()).or_default().push(place.partition);
+        for topic_partition in partitions {
+            topics.entry(topic_partition.topic.to_string()).or_default().push(topic_partition.partition);
         }
         let topic = |(name, partition_indexes)| ListPartitionReassignmentsTopics { name, partition_indexes };
         topics.into_iter().map(topic).collect()
     });
     let request = ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics };
-    let answer: ListPartitionReassignmentsResponse = connection.send(&request).await?;
-    ClientError::check("the reassignments", answer.error_code, answer.error_message)?;
-    let moves = answer.topics.into_iter().flat_map(|topic| {
-        let place = move |index: i32| TopicPartition::new(topic.name.as_str(), index);
-        topic.partitions.into_iter().map(move |partition| (place(partition.partition_index), partition))
+    let response: ListPartitionReassignmentsResponse = connection.send(&request).await?;
+    ClientError::check("the reassignments", response.error_code, response.error_message)?;
+    let moves = response.topics.into_iter().flat_map(|topic| {
+        let topic_partition = move |index: i32| TopicPartition::new(topic.name.as_str(), index);
+        topic.partitions.into_iter().map(move |partition| (topic_partition(partition.partition_index), partition))
     });
     Ok(moves.collect())
 }

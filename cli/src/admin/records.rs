@@ -21,25 +21,27 @@ pub(crate) async fn delete(
 ) -> Result<BTreeMap<TopicPartition, Result<i64, ClientError>>, ClientError> {
     let mut results = BTreeMap::new();
     let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<DeleteRecordsPartition>>> = BTreeMap::new();
-    for (place, offset) in before {
-        let leader = match cluster.topic(&place.topic).await.and_then(|topic| topic.leader(place.partition)) {
-            Ok(leader) => leader,
-            Err(error) => {
-                results.insert(place.clone(), Err(error));
-                continue;
-            }
-        };
-        let partition = DeleteRecordsPartition { partition_index: place.partition, offset: *offset };
-        by_leader.entry(leader).or_default().entry(&place.topic).or_default().push(partition);
+    for (topic_partition, offset) in before {
+        let leader =
+            match cluster.topic(&topic_partition.topic).await.and_then(|topic| topic.leader(topic_partition.partition))
+            {
+                Ok(leader) => leader,
+                Err(error) => {
+                    results.insert(topic_partition.clone(), Err(error));
+                    continue;
+                }
+            };
+        let partition = DeleteRecordsPartition { partition_index: topic_partition.partition, offset: *offset };
+        by_leader.entry(leader).or_default().entry(&topic_partition.topic).or_default().push(partition);
     }
     for (leader, topics) in by_leader {
         let topic = |(name, partitions): (&str, _)| DeleteRecordsTopic { name: name.into(), partitions };
         let request = DeleteRecordsRequest { topics: topics.into_iter().map(topic).collect(), timeout_ms: TIMEOUT_MS };
         for topic in cluster.broker(leader).await?.send(&request).await?.topics {
             for partition in topic.partitions {
-                let place = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                let result = ClientError::check(place.to_string(), partition.error_code, None);
-                results.insert(place, result.map(|()| partition.low_watermark));
+                let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
+                results.insert(topic_partition, result.map(|()| partition.low_watermark));
             }
         }
     }

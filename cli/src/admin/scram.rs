@@ -27,7 +27,7 @@ pub(crate) struct Password {
 }
 
 /// Returns the protocol code of a SCRAM mechanism, or 0 for any other mechanism.
-fn number(mechanism: Mechanism) -> i8 {
+fn mechanism_code(mechanism: Mechanism) -> i8 {
     match mechanism {
         Mechanism::ScramSha256 => 1,
         Mechanism::ScramSha512 => 2,
@@ -37,7 +37,7 @@ fn number(mechanism: Mechanism) -> i8 {
 
 /// Parses a SCRAM mechanism name such as `SCRAM-SHA-256`.
 pub(crate) fn mechanism(name: &str) -> Option<Mechanism> {
-    name.parse().ok().filter(|mechanism| number(*mechanism) > 0)
+    name.parse().ok().filter(|mechanism| mechanism_code(*mechanism) > 0)
 }
 
 /// Sets the user's credentials in `passwords` and deletes those for the mechanisms in `removed`.
@@ -49,7 +49,7 @@ pub(crate) async fn alter(
 ) -> Result<(), Failure> {
     let mut request = AlterUserScramCredentialsRequest::default();
     for mechanism in removed {
-        request.deletions.push(ScramCredentialDeletion { name: user.into(), mechanism: number(*mechanism) });
+        request.deletions.push(ScramCredentialDeletion { name: user.into(), mechanism: mechanism_code(*mechanism) });
     }
     for Password { mechanism, password, iterations } in passwords {
         let mut salt = [0; SALT_BYTES];
@@ -57,7 +57,7 @@ pub(crate) async fn alter(
             .map_err(|error| Failure::Input(format!("cannot generate a random salt: {error}")))?;
         request.upsertions.push(ScramCredentialUpsertion {
             name: user.into(),
-            mechanism: number(*mechanism),
+            mechanism: mechanism_code(*mechanism),
             iterations: i32::try_from(*iterations).unwrap_or(i32::MAX),
             salt: Bytes::copy_from_slice(&salt),
             salted_password: salted_password(*mechanism, password, &salt, *iterations).into(),
@@ -77,11 +77,12 @@ pub(crate) async fn describe(
 ) -> Result<Vec<(String, Result<Credentials, ClientError>)>, ClientError> {
     let name = |name: &&str| UserName { name: (*name).into() };
     let request = DescribeUserScramCredentialsRequest { users: users.map(|users| users.iter().map(name).collect()) };
-    let answer = connection.send(&request).await?;
-    ClientError::check("the users", answer.error_code, answer.error_message)?;
-    let described = answer.results.into_iter().map(|result| {
+    let response = connection.send(&request).await?;
+    ClientError::check("the users", response.error_code, response.error_message)?;
+    let described = response.results.into_iter().map(|result| {
         let known = result.credential_infos.iter().filter_map(|info| {
-            let mechanism = Mechanism::ALL.into_iter().find(|mechanism| number(*mechanism) == info.mechanism)?;
+            let mechanism =
+                Mechanism::ALL.into_iter().find(|mechanism| mechanism_code(*mechanism) == info.mechanism)?;
             Some((mechanism, info.iterations))
         });
         let checked = ClientError::check(format!("user {}", result.user), result.error_code, result.error_message);
@@ -93,6 +94,6 @@ pub(crate) async fn describe(
 }
 
 /// Returns whether the error only means that the user has no credentials.
-pub(crate) fn is_absence(error: &ClientError) -> bool {
+pub(crate) fn is_not_found(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND)
 }

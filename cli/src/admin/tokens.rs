@@ -22,7 +22,7 @@ pub(crate) struct Token {
 }
 
 /// The subject of error messages.
-const WHAT: &str = "the delegation token";
+const ERROR_SUBJECT: &str = "the delegation token";
 
 /// Creates a token for `owner`, or for the caller if `None`. A lifetime of -1 selects the broker's maximum.
 pub(crate) async fn create(
@@ -41,34 +41,34 @@ pub(crate) async fn create(
         renewers: renewers.iter().map(renewer).collect(),
         max_lifetime_ms,
     };
-    let answer = connection.send(&request).await?;
-    ClientError::check(WHAT, answer.error_code, None)?;
+    let response = connection.send(&request).await?;
+    ClientError::check(ERROR_SUBJECT, response.error_code, None)?;
     Ok(Token {
-        id: answer.token_id,
-        hmac: answer.hmac,
-        owner: text(&answer.principal_type, &answer.principal_name),
-        requester: text(&answer.token_requester_principal_type, &answer.token_requester_principal_name),
-        renewers: renewers.iter().map(|(kind, name)| text(kind, name)).collect(),
-        issued_ms: answer.issue_timestamp_ms,
-        expires_ms: answer.expiry_timestamp_ms,
-        max_ms: answer.max_timestamp_ms,
+        id: response.token_id,
+        hmac: response.hmac,
+        owner: format_principal(&response.principal_type, &response.principal_name),
+        requester: format_principal(&response.token_requester_principal_type, &response.token_requester_principal_name),
+        renewers: renewers.iter().map(|(kind, name)| format_principal(kind, name)).collect(),
+        issued_ms: response.issue_timestamp_ms,
+        expires_ms: response.expiry_timestamp_ms,
+        max_ms: response.max_timestamp_ms,
     })
 }
 
 /// Renews a token and returns its expiry time in epoch milliseconds. A period of -1 selects the broker's default.
 pub(crate) async fn renew(connection: &Connection, hmac: Vec<u8>, period_ms: i64) -> Result<i64, ClientError> {
     let request = RenewDelegationTokenRequest { hmac: hmac.into(), renew_period_ms: period_ms };
-    let answer = connection.send(&request).await?;
-    ClientError::check(WHAT, answer.error_code, None)?;
-    Ok(answer.expiry_timestamp_ms)
+    let response = connection.send(&request).await?;
+    ClientError::check(ERROR_SUBJECT, response.error_code, None)?;
+    Ok(response.expiry_timestamp_ms)
 }
 
 /// Changes a token's expiry time and returns it in epoch milliseconds. A period of -1 expires the token immediately.
 pub(crate) async fn expire(connection: &Connection, hmac: Vec<u8>, period_ms: i64) -> Result<i64, ClientError> {
     let request = ExpireDelegationTokenRequest { hmac: hmac.into(), expiry_time_period_ms: period_ms };
-    let answer = connection.send(&request).await?;
-    ClientError::check(WHAT, answer.error_code, None)?;
-    Ok(answer.expiry_timestamp_ms)
+    let response = connection.send(&request).await?;
+    ClientError::check(ERROR_SUBJECT, response.error_code, None)?;
+    Ok(response.expiry_timestamp_ms)
 }
 
 /// Describes the tokens of the given owners, or all tokens visible to the caller if `None`.
@@ -81,21 +81,25 @@ pub(crate) async fn describe(
         principal_name: (*name).into(),
     };
     let request = DescribeDelegationTokenRequest { owners: owners.map(|owners| owners.iter().map(owner).collect()) };
-    let answer = connection.send(&request).await?;
-    ClientError::check("the delegation tokens", answer.error_code, None)?;
+    let response = connection.send(&request).await?;
+    ClientError::check("the delegation tokens", response.error_code, None)?;
     let token = |token: protocol::messages::describe_delegation_token::DescribedDelegationToken| Token {
         id: token.token_id,
         hmac: token.hmac,
-        owner: text(&token.principal_type, &token.principal_name),
-        requester: text(&token.token_requester_principal_type, &token.token_requester_principal_name),
-        renewers: token.renewers.iter().map(|one| text(&one.principal_type, &one.principal_name)).collect(),
+        owner: format_principal(&token.principal_type, &token.principal_name),
+        requester: format_principal(&token.token_requester_principal_type, &token.token_requester_principal_name),
+        renewers: token
+            .renewers
+            .iter()
+            .map(|renewer| format_principal(&renewer.principal_type, &renewer.principal_name))
+            .collect(),
         issued_ms: token.issue_timestamp,
         expires_ms: token.expiry_timestamp,
         max_ms: token.max_timestamp,
     };
-    Ok(answer.tokens.into_iter().map(token).collect())
+    Ok(response.tokens.into_iter().map(token).collect())
 }
 
-fn text(kind: &str, name: &str) -> String {
+fn format_principal(kind: &str, name: &str) -> String {
     format!("{kind}:{name}")
 }

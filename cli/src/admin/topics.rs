@@ -18,24 +18,24 @@ use protocol::{ErrorCode, Uuid};
 use super::TIMEOUT_MS;
 
 /// Selects the broker's default partition count or replication factor (KIP-464).
-pub(crate) const BROKERS_DEFAULT: i16 = -1;
+pub(crate) const BROKER_DEFAULT: i16 = -1;
 /// The maximum number of partitions per DescribeTopicPartitions response.
 const PAGE_PARTITIONS: i32 = 2000;
 
 /// An entry in the topic list.
 #[derive(Clone, Debug)]
-pub(crate) struct TopicName {
+pub(crate) struct TopicListing {
     pub(crate) name: String,
     pub(crate) id: Uuid,
     pub(crate) is_internal: bool,
 }
 
 /// Lists all topics, sorted by name.
-pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<TopicName>, ClientError> {
+pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<TopicListing>, ClientError> {
     let mut names = Vec::new();
     for topic in cluster.topics(None).await? {
         let topic = topic?;
-        names.push(TopicName { name: topic.name.to_string(), id: topic.id, is_internal: topic.is_internal });
+        names.push(TopicListing { name: topic.name.to_string(), id: topic.id, is_internal: topic.is_internal });
     }
     names.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(names)
@@ -48,9 +48,10 @@ pub(crate) async fn create(
     validate_only: bool,
 ) -> Result<CreatableTopicResult, ClientError> {
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only };
-    let code = |answer: &CreateTopicsResponse| answer.topics.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
-    let answer = cluster.admin(&request, code).await?;
-    let result = answer.topics.into_iter().next().unwrap_or_default();
+    let code =
+        |response: &CreateTopicsResponse| response.topics.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
+    let response = cluster.admin(&request, code).await?;
+    let result = response.topics.into_iter().next().unwrap_or_default();
     ClientError::check(format!("topic {}", result.name), result.error_code, result.error_message.clone())?;
     Ok(result)
 }
@@ -67,19 +68,19 @@ pub(crate) async fn delete(
         timeout_ms: TIMEOUT_MS,
     };
     let code =
-        |answer: &DeleteTopicsResponse| answer.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
-    let answer = cluster.admin(&request, code).await?;
+        |response: &DeleteTopicsResponse| response.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
+    let response = cluster.admin(&request, code).await?;
     let result = |topic: protocol::messages::delete_topics::DeletableTopicResult| {
         let name = topic.name.unwrap_or_default();
         let result = ClientError::check(format!("topic {name}"), topic.error_code, topic.error_message);
         (name, result)
     };
-    Ok(answer.responses.into_iter().map(result).collect())
+    Ok(response.responses.into_iter().map(result).collect())
 }
 
 /// Increases a topic's partition count to `count`. `replicas` assigns the new partitions to brokers. With
 /// `validate_only`, the broker only validates the request.
-pub(crate) async fn grow(
+pub(crate) async fn add_partitions(
     cluster: &Cluster,
     name: &str,
     count: i32,
@@ -93,8 +94,9 @@ pub(crate) async fn grow(
         assignments: replicas.map(|replicas| replicas.into_iter().map(assignment).collect()),
     };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only };
-    let code =
-        |answer: &CreatePartitionsResponse| answer.results.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
+    let code = |response: &CreatePartitionsResponse| {
+        response.results.first().map_or(ErrorCode::NONE, |topic| topic.error_code)
+    };
     for result in cluster.admin(&request, code).await?.results {
         ClientError::check(format!("topic {}", result.name), result.error_code, result.error_message)?;
     }
@@ -114,8 +116,8 @@ pub(crate) async fn describe(
             response_partition_limit: PAGE_PARTITIONS,
             cursor: cursor.take(),
         };
-        let answer = cluster.any().await?.send(&request).await?;
-        for topic in answer.topics {
+        let response = cluster.any().await?.send(&request).await?;
+        for topic in response.topics {
             let what = format!("topic {}", topic.name.as_deref().unwrap_or_default());
             ClientError::check(what, topic.error_code, None)?;
             match topics.last_mut() {
@@ -124,7 +126,7 @@ pub(crate) async fn describe(
                 _ => topics.push(topic),
             }
         }
-        match answer.next_cursor {
+        match response.next_cursor {
             Some(next) => {
                 cursor = Some(RequestedCursor { topic_name: next.topic_name, partition_index: next.partition_index });
             }
@@ -142,18 +144,21 @@ pub(crate) async fn partitions(cluster: &Cluster, name: &str) -> Result<Vec<Topi
 }
 
 /// Returns the end offset of each partition, omitting partitions that do not exist or have no leader.
-pub(crate) async fn ends(
+pub(crate) async fn end_offsets(
     cluster: &Cluster,
-    places: &[TopicPartition],
+    partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let names: BTreeSet<&str> = places.iter().map(|place| &*place.topic).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|topic_partition| &*topic_partition.topic).collect();
     let names: Vec<&str> = names.into_iter().collect();
     let topics = cluster.topics(Some(&names)).await?;
-    let led: BTreeSet<TopicPartition> = topics
+    let with_leader: BTreeSet<TopicPartition> = topics
         .iter()
         .flatten()
-        .flat_map(|topic| topic.all_partitions().filter(|place| topic.leader(place.partition).is_ok()))
+        .flat_map(|topic| {
+            topic.all_partitions().filter(|topic_partition| topic.leader(topic_partition.partition).is_ok())
+        })
         .collect();
-    let places: Vec<TopicPartition> = places.iter().filter(|place| led.contains(place)).cloned().collect();
-    list_offsets(cluster, &places, StartOffset::Latest).await
+    let partitions: Vec<TopicPartition> =
+        partitions.iter().filter(|topic_partition| with_leader.contains(topic_partition)).cloned().collect();
+    list_offsets(cluster, &partitions, StartOffset::Latest).await
 }

@@ -15,8 +15,8 @@ use protocol::records::Codec;
 use super::nodes;
 
 pub(crate) use protocol::messages::describe_producers::ProducerState;
-pub(crate) use protocol::messages::describe_transactions::TransactionState as Described;
-pub(crate) use protocol::messages::list_transactions::TransactionState as Listed;
+pub(crate) use protocol::messages::describe_transactions::TransactionState as TransactionDescription;
+pub(crate) use protocol::messages::list_transactions::TransactionState as TransactionListing;
 
 /// The duration filter that matches all transactions.
 pub(crate) const ANY_DURATION: i64 = -1;
@@ -24,14 +24,14 @@ pub(crate) const ANY_DURATION: i64 = -1;
 const FIRST_DURATION_VERSION: i16 = 1;
 const FIRST_PATTERN_VERSION: i16 = 2;
 /// The transaction timeout used when fencing a producer. Equal to the request timeout of Kafka's tools.
-const TERMINATED_TIMEOUT: Duration = Duration::from_secs(30);
+const FENCING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The producer states or the error of each partition.
 pub(crate) type Producers = BTreeMap<TopicPartition, Result<Vec<ProducerState>, ClientError>>;
 
 /// Identifies an open transaction in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Open {
+pub(crate) struct OpenTransaction {
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) coordinator_epoch: i32,
@@ -44,18 +44,18 @@ pub(crate) struct Open {
 pub(crate) async fn list(
     cluster: &Cluster,
     filter: &ListTransactionsRequest,
-) -> Result<Vec<(i32, Listed)>, ClientError> {
+) -> Result<Vec<(i32, TransactionListing)>, ClientError> {
     let mut found = Vec::new();
     // Each broker lists only the transactions that it coordinates.
     for broker in nodes::describe(cluster).await?.brokers {
-        let mut listed = list_at(cluster, broker.broker_id, filter).await?.transaction_states;
+        let mut listed = list_on_broker(cluster, broker.broker_id, filter).await?.transaction_states;
         listed.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         found.extend(listed.into_iter().map(|transaction| (broker.broker_id, transaction)));
     }
     Ok(found)
 }
 
-async fn list_at(
+async fn list_on_broker(
     cluster: &Cluster,
     broker: i32,
     filter: &ListTransactionsRequest,
@@ -65,12 +65,12 @@ async fn list_at(
         let connection = cluster.broker(broker).await?;
         let version = connection.version_up_to::<ListTransactionsRequest>(i16::MAX)?;
         check_filter(&connection, filter, version)?;
-        let answer = connection.send_version(filter, version).await?;
-        match ClientError::check(format!("the transactions of broker {broker}"), answer.error_code, None) {
-            Err(loading) if answer.error_code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
+        let response = connection.send_version(filter, version).await?;
+        match ClientError::check(format!("the transactions of broker {broker}"), response.error_code, None) {
+            Err(loading) if response.error_code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 retries.after(loading).await?
             }
-            checked => return checked.map(|()| answer),
+            checked => return checked.map(|()| response),
         }
     }
 }
@@ -91,14 +91,14 @@ fn check_filter(connection: &Connection, filter: &ListTransactionsRequest, versi
 ///
 /// # Errors
 /// `TRANSACTIONAL_ID_NOT_FOUND` if the ID does not exist.
-pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Described), ClientError> {
+pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, TransactionDescription), ClientError> {
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
     let mut retries = Retries::default();
     loop {
         let coordinator = cluster.transaction_coordinator_id(id).await?;
-        let answer = cluster.broker(coordinator).await?.send(&request).await?;
-        let silent = || silent(format!("the response for transactional id {id}"));
-        let described = answer.transaction_states.into_iter().next().ok_or_else(silent)?;
+        let response = cluster.broker(coordinator).await?.send(&request).await?;
+        let missing_entry_error = || missing_entry_error(format!("the response for transactional id {id}"));
+        let described = response.transaction_states.into_iter().next().ok_or_else(missing_entry_error)?;
         match ClientError::check(format!("transactional id {id}"), described.error_code, None) {
             Ok(()) => return Ok((coordinator, described)),
             // Retry if the coordinator is loading or has moved.
@@ -113,39 +113,44 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Descri
 /// Fails if a request to a broker fails.
 pub(crate) async fn producers(
     cluster: &Cluster,
-    places: &[TopicPartition],
+    partitions: &[TopicPartition],
     broker: Option<i32>,
 ) -> Result<Producers, ClientError> {
     let mut found = Producers::new();
     let mut by_broker: BTreeMap<i32, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
     let mut topics: BTreeMap<Arc<str>, _> = BTreeMap::new();
-    for place in places {
-        let asked = match broker {
+    for topic_partition in partitions {
+        let broker_id = match broker {
             Some(broker) => broker,
             None => {
-                if !topics.contains_key(&place.topic) {
-                    topics.insert(place.topic.clone(), cluster.topic(&place.topic).await?);
+                if !topics.contains_key(&topic_partition.topic) {
+                    topics.insert(topic_partition.topic.clone(), cluster.topic(&topic_partition.topic).await?);
                 }
-                match topics[&place.topic].leader(place.partition) {
+                match topics[&topic_partition.topic].leader(topic_partition.partition) {
                     Ok(leader) => leader,
                     Err(error) => {
-                        found.insert(place.clone(), Err(error));
+                        found.insert(topic_partition.clone(), Err(error));
                         continue;
                     }
                 }
             }
         };
-        by_broker.entry(asked).or_default().entry(&place.topic).or_default().push(place.partition);
+        by_broker
+            .entry(broker_id)
+            .or_default()
+            .entry(&topic_partition.topic)
+            .or_default()
+            .push(topic_partition.partition);
     }
-    for (asked, topics) in by_broker {
+    for (broker_id, topics) in by_broker {
         let topic = |(name, partition_indexes): (&str, _)| TopicRequest { name: name.to_owned(), partition_indexes };
         let request = DescribeProducersRequest { topics: topics.into_iter().map(topic).collect() };
-        for topic in cluster.broker(asked).await?.send(&request).await?.topics {
+        for topic in cluster.broker(broker_id).await?.send(&request).await?.topics {
             for partition in topic.partitions {
-                let place = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                let what = format!("the producers of {place}");
+                let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                let what = format!("the producers of {topic_partition}");
                 let checked = ClientError::check(what, partition.error_code, partition.error_message);
-                found.insert(place, checked.map(|()| partition.active_producers));
+                found.insert(topic_partition, checked.map(|()| partition.active_producers));
             }
         }
     }
@@ -153,13 +158,15 @@ pub(crate) async fn producers(
 }
 
 /// Like [`producers`], but for one partition, whose error fails the call.
-pub(crate) async fn producers_of(
+pub(crate) async fn partition_producers(
     cluster: &Cluster,
-    place: &TopicPartition,
+    topic_partition: &TopicPartition,
     broker: Option<i32>,
 ) -> Result<Vec<ProducerState>, ClientError> {
-    let mut found = producers(cluster, std::slice::from_ref(place), broker).await?;
-    found.remove(place).unwrap_or_else(|| Err(silent(format!("the response for {place}"))))
+    let mut found = producers(cluster, std::slice::from_ref(topic_partition), broker).await?;
+    found
+        .remove(topic_partition)
+        .unwrap_or_else(|| Err(missing_entry_error(format!("the response for {topic_partition}"))))
 }
 
 /// Aborts a producer's open transaction in one partition by having the leader write the marker, bypassing the
@@ -167,8 +174,15 @@ pub(crate) async fn producers_of(
 ///
 /// # Errors
 /// `INVALID_PRODUCER_EPOCH` or `TRANSACTION_COORDINATOR_FENCED` if the partition has seen a newer epoch.
-pub(crate) async fn abort(cluster: &Cluster, place: &TopicPartition, open: Open) -> Result<(), ClientError> {
-    let topic = WritableTxnMarkerTopic { name: place.topic.to_string(), partition_indexes: vec![place.partition] };
+pub(crate) async fn abort(
+    cluster: &Cluster,
+    topic_partition: &TopicPartition,
+    open: OpenTransaction,
+) -> Result<(), ClientError> {
+    let topic = WritableTxnMarkerTopic {
+        name: topic_partition.topic.to_string(),
+        partition_indexes: vec![topic_partition.partition],
+    };
     let marker = WritableTxnMarker {
         producer_id: open.producer_id,
         producer_epoch: open.producer_epoch,
@@ -177,21 +191,21 @@ pub(crate) async fn abort(cluster: &Cluster, place: &TopicPartition, open: Open)
         coordinator_epoch: open.coordinator_epoch,
         ..Default::default()
     };
-    let leader = cluster.topic(&place.topic).await?.leader(place.partition)?;
-    let answer = cluster.broker(leader).await?.send(&WriteTxnMarkersRequest { markers: vec![marker] }).await?;
-    let topics = answer.markers.into_iter().flat_map(|marker| marker.topics);
+    let leader = cluster.topic(&topic_partition.topic).await?.leader(topic_partition.partition)?;
+    let response = cluster.broker(leader).await?.send(&WriteTxnMarkersRequest { markers: vec![marker] }).await?;
+    let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
     let partition = topics.flat_map(|topic| topic.partitions).next();
-    let partition = partition.ok_or_else(|| silent(format!("the response for {place}")))?;
-    ClientError::check(format!("the marker in {place}"), partition.error_code, None)
+    let partition = partition.ok_or_else(|| missing_entry_error(format!("the response for {topic_partition}")))?;
+    ClientError::check(format!("the marker in {topic_partition}"), partition.error_code, None)
 }
 
 /// Aborts the open transaction of a transactional ID and fences its producer, by initializing a new producer with that
 /// ID.
 pub(crate) async fn terminate(cluster: &Cluster, id: &str) -> Result<(), ClientError> {
-    TransactionalProducer::new(cluster, Codec::None, id, TERMINATED_TIMEOUT).await.map(drop)
+    TransactionalProducer::new(cluster, Codec::None, id, FENCING_TIMEOUT).await.map(drop)
 }
 
 /// Builds the error for a response that omits the requested entry.
-fn silent(what: String) -> ClientError {
+fn missing_entry_error(what: String) -> ClientError {
     ClientError::Corrupt { what, reason: "the requested entry is missing".into() }
 }

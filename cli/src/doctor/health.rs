@@ -10,10 +10,10 @@ use protocol::messages::metadata::MetadataResponse;
 use security::escape::ShellOperand;
 use tokio::time::timeout;
 
-use super::brokers::Visited;
+use super::advertised::ConnectedBroker;
 use super::report::Finding;
-use crate::admin::available;
-use crate::condition::{Members, listed_controllers, min_isrs};
+use crate::admin::best_effort;
+use crate::health::{Membership, listed_controllers, min_isrs};
 use crate::quorum_watch::RESIGN_TIME;
 
 /// The maximum number of groups to check for lag. Each takes several requests.
@@ -23,42 +23,48 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CLUSTER: &str = "cluster";
 
 /// Reports the active controller and any missing nodes, and returns the membership too.
-pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Members>) {
-    let ill = |what: String| vec![Finding::warn(CLUSTER, what, "check the broker log")];
-    match timeout(limit, Members::ask(connection)).await {
+pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Membership>) {
+    let warn = |message: String| vec![Finding::warn(CLUSTER, message, "check the broker log")];
+    match timeout(limit, Membership::query(connection)).await {
         Ok(Ok(members)) => {
-            (health::members(&members.cluster.brokers, members.controller, &members.silences), Some(members))
+            (health::members(&members.cluster.brokers, members.controller, &members.ms_since_contact), Some(members))
         }
         // The broker is too old to support DescribeCluster.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
-        Ok(Err(error)) => (ill(error.to_string()), None),
-        Err(_) => (ill(format!("timed out after {} ms", limit.as_millis())), None),
+        Ok(Err(error)) => (warn(error.to_string()), None),
+        Err(_) => (warn(format!("timed out after {} ms", limit.as_millis())), None),
     }
 }
 
 /// Returns the `unreachable` brokers that are down rather than misconfigured: either the controller has fenced them or
 /// the quorum is lost. Polls for a while, because failure detection takes time.
-pub(super) async fn down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
-    let mut down = Vec::new();
+pub(super) async fn brokers_down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
+    let mut brokers_down = Vec::new();
     if unreachable.is_empty() {
-        return down;
+        return brokers_down;
     }
     let poll = async {
-        while let Ok(members) = Members::ask(connection).await {
-            let is_fenced = |id: i32| members.cluster.brokers.iter().any(|one| one.broker_id == id && one.is_fenced);
-            down = unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
-            if down.len() == unreachable.len() {
+        while let Ok(members) = Membership::query(connection).await {
+            let is_fenced =
+                |id: i32| members.cluster.brokers.iter().any(|broker| broker.broker_id == id && broker.is_fenced);
+            brokers_down =
+                unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
+            if brokers_down.len() == unreachable.len() {
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
     let _ = timeout(limit.min(RESIGN_TIME), poll).await;
-    down
+    brokers_down
 }
 
 /// Reports the state of the quorum and the impact of each node's failure. Returns no findings for a single node.
-pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &MetadataResponse) -> Vec<Finding> {
+pub(super) async fn fault_tolerance(
+    broker: &ConnectedBroker,
+    members: &Membership,
+    metadata: &MetadataResponse,
+) -> Vec<Finding> {
     let (connection, voters) = (&broker.connection, &members.voters[..]);
     let listed = listed_controllers(connection, broker.node_id).await;
     let min_isrs = min_isrs(connection, metadata, |partition| partition.isr_nodes.len() > 1).await;
@@ -76,29 +82,30 @@ pub(super) async fn resilience(broker: &Visited, members: &Members, metadata: &M
     findings
 }
 
-/// Checks consumer lag, and warns about groups with a lag of at least `worrying` records.
-pub(super) async fn groups(cluster: &Cluster, worrying: i64, limit: Duration) -> Vec<Finding> {
+/// Checks consumer lag, and warns about groups with a lag of at least `lag_threshold` records.
+pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, limit: Duration) -> Vec<Finding> {
     const CHECK: &str = "groups";
-    let cure = "the group coordinator may still be loading; check its broker's log";
+    let advice = "the group coordinator may still be loading; check its broker's log";
     match timeout(limit, lags(cluster)).await {
-        Err(_) => vec![Finding::warn(CHECK, format!("timed out after {} ms", limit.as_millis()), cure)],
-        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), cure)],
+        Err(_) => vec![Finding::warn(CHECK, format!("timed out after {} ms", limit.as_millis()), advice)],
+        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), advice)],
         Ok(Ok((groups, gaps))) => {
-            let behind = |(name, group): (&String, &Lag)| (group.records >= worrying).then(|| warning(name, group));
+            let behind =
+                |(name, group): (&String, &Lag)| (group.records >= lag_threshold).then(|| warning(name, group));
             let mut findings: Vec<Finding> = groups.iter().filter_map(behind).collect();
             let remedy = "restore the unavailable brokers, then run `ottla doctor` again";
             findings.extend(gaps.into_iter().map(|gap| Finding::warn(CHECK, gap, remedy)));
             if findings.is_empty() {
-                let most = groups.values().map(|group| group.records).max().unwrap_or(0);
-                let what = match groups.len() {
+                let max_lag = groups.values().map(|group| group.records).max().unwrap_or(0);
+                let message = match groups.len() {
                     0 => "no consumer groups".into(),
-                    count => format!("{count} checked, maximum lag {most} records"),
+                    count => format!("{count} checked, maximum lag {max_lag} records"),
                 };
-                findings.push(Finding::ok(CHECK, what));
+                findings.push(Finding::ok(CHECK, message));
             }
             if groups.len() == GROUPS_MAX {
-                let what = format!("only the first {GROUPS_MAX} groups were checked");
-                findings.push(Finding::warn(CHECK, what, "run `ottla group list` to see all groups"));
+                let message = format!("only the first {GROUPS_MAX} groups were checked");
+                findings.push(Finding::warn(CHECK, message, "run `ottla group list` to see all groups"));
             }
             findings
         }
@@ -111,9 +118,9 @@ struct Lag {
 }
 
 fn warning(name: &str, group: &Lag) -> Finding {
-    let what = format!("group {name} ({}) has a lag of {} records", group.state, group.records);
+    let message = format!("group {name} ({}) has a lag of {} records", group.state, group.records);
     let name = ShellOperand(name);
-    let cure = if group.state == "Empty" {
+    let advice = if group.state == "Empty" {
         format!(
             "the group has no active members; start its consumers, or delete the group if it is unused (`ottla \
              group describe {name}`)"
@@ -124,29 +131,30 @@ fn warning(name: &str, group: &Lag) -> Finding {
              consider adding consumers"
         )
     };
-    Finding::warn("groups", what, cure)
+    Finding::warn("groups", message, advice)
 }
 
 /// The lag of each group, and descriptions of what could not be measured.
 async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, Lag>, Vec<String>), ClientError> {
-    let available::Groups { found, gaps, caveat } = available::groups(cluster).await?;
+    let best_effort::PartialGroups { found, gaps, caveat } = best_effort::groups(cluster).await?;
     let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
     let mut unavailable = BTreeSet::new();
     let listed = found.into_iter().take(GROUPS_MAX);
-    let unread = |group: ListedGroup| (group.group_id, Lag { state: group.group_state, records: 0 });
-    let mut groups: BTreeMap<String, Lag> = listed.map(unread).collect();
+    let zero_lag = |group: ListedGroup| (group.group_id, Lag { state: group.group_state, records: 0 });
+    let mut groups: BTreeMap<String, Lag> = listed.map(zero_lag).collect();
     for (name, lag) in &mut groups {
         let committed = fetch_committed(cluster, name, None).await?;
-        let places: Vec<TopicPartition> =
-            committed.keys().filter(|place| !unavailable.contains(*place)).cloned().collect();
-        let offsets = available::offsets(cluster, &places, StartOffset::Latest).await?;
+        let partitions: Vec<TopicPartition> =
+            committed.keys().filter(|partition| !unavailable.contains(*partition)).cloned().collect();
+        let offsets = best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?;
         unavailable.extend(offsets.unavailable);
         let ends = offsets.found;
-        let behind = committed.iter().filter_map(|(place, done)| ends.get(place).map(|end| (end - done.offset).max(0)));
+        let behind =
+            committed.iter().filter_map(|(partition, done)| ends.get(partition).map(|end| (end - done.offset).max(0)));
         lag.records = behind.sum();
     }
     if !unavailable.is_empty() {
-        gaps.push(format!("consumer lag is partly unknown: {}", available::unavailable(&unavailable)));
+        gaps.push(format!("consumer lag is partly unknown: {}", best_effort::unavailable(&unavailable)));
     }
     Ok((groups, gaps))
 }

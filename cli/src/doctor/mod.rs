@@ -1,19 +1,19 @@
 //! `ottla doctor`: diagnoses why clients cannot use a cluster, and suggests remedies.
 //!
-//! The checks follow the steps that a client takes: reaching the bootstrap address (`reach.rs`, `first_bytes.rs`), TLS
-//! and SASL (`entry.rs`), the advertised addresses (`brokers.rs`), memory and disk (`machine.rs`), cluster health
+//! The checks follow the steps that a client takes: reaching the bootstrap address (`connectivity.rs`, `detect_protocol.rs`), TLS
+//! and SASL (`tls_sasl.rs`), the advertised addresses (`advertised.rs`), memory and disk (`resources.rs`), cluster health
 //! (`health.rs`), and producing and consuming a record (`round_trip.rs`). A check is skipped if an earlier failure
 //! prevents it from working. Every check has a timeout.
 
-mod brokers;
-mod entry;
-mod first_bytes;
+mod advertised;
+mod connectivity;
+mod detect_protocol;
 mod health;
-mod machine;
 mod node_authentication;
-mod reach;
 mod report;
+mod resources;
 mod round_trip;
+mod tls_sasl;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,13 +27,13 @@ use tokio::time::timeout;
 
 use crate::CLIENT_ID;
 use crate::arguments::OutputArgs;
-use crate::condition::dangers;
 use crate::failure::Outcome;
-use reach::{Reached, list};
+use crate::health::partition_risks;
+use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
 
 /// The timeout multiplier for checks that send many requests.
-const LONG: u32 = 3;
+const LONG_TIMEOUT_FACTOR: u32 = 3;
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
@@ -60,42 +60,42 @@ fn timeout_ms(text: &str) -> Result<u64, String> {
 
 pub(crate) async fn run(target: &Target, args: &DoctorArgs) -> Outcome {
     let mut report = Report::new(args.output);
-    examine(target, args, &mut report).await?;
+    run_checks(target, args, &mut report).await?;
     report.finish()
 }
 
-async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Outcome {
+async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> Outcome {
     let limit = Duration::from_millis(args.timeout_ms);
     let security = &target.security;
-    let Some((address, door)) = bootstrap_door(target, limit, report).await? else { return Ok(()) };
-    let (findings, is_in) = entry::enter(&address, security, limit).await;
+    let Some((address, bootstrap)) = check_bootstrap(target, limit, report).await? else { return Ok(()) };
+    let (findings, is_connected) = tls_sasl::check(&address, security, limit).await;
     report.add_all(findings)?;
-    if !is_in {
+    if !is_connected {
         return Ok(());
     }
-    if door.peer.ip().is_loopback() {
-        report.add(machine::memory(Path::new("/")))?;
+    if bootstrap.peer.ip().is_loopback() {
+        report.add(resources::memory(Path::new("/")))?;
     }
-    let metadata = match brokers::metadata(&address, security, limit).await {
+    let metadata = match advertised::metadata(&address, security, limit).await {
         Ok(metadata) => metadata,
         Err(finding) => return report.add(finding),
     };
-    let (visited, findings) = brokers::visit(&metadata, (door.peer.ip(), security), limit).await;
+    let (connected, findings) = advertised::connect_all(&metadata, (bootstrap.peer.ip(), security), limit).await;
     report.add_all(findings)?;
-    for broker in &visited {
-        report.add_all(machine::disk(broker, limit).await)?;
+    for broker in &connected {
+        report.add_all(resources::disk(broker, limit).await)?;
     }
-    examine_cluster(visited.first(), &metadata, limit, report).await?;
-    report.add_all(node_authentication::check(&visited).await)?;
-    if visited.len() < metadata.brokers.len() {
+    check_cluster(connected.first(), &metadata, limit, report).await?;
+    report.add_all(node_authentication::check(&connected).await)?;
+    if connected.len() < metadata.brokers.len() {
         // The remaining checks need every broker, so they would only time out on the same problem.
         return Ok(());
     }
     match timeout(limit, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
         Ok(Ok(cluster)) => {
-            report.add_all(health::groups(&cluster, args.lag, limit * LONG).await)?;
+            report.add_all(health::groups(&cluster, args.lag, limit * LONG_TIMEOUT_FACTOR).await)?;
             if !args.read_only {
-                report.add_all(round_trip::check(&cluster, limit * LONG).await)?;
+                report.add_all(round_trip::check(&cluster, limit * LONG_TIMEOUT_FACTOR).await)?;
             }
             Ok(())
         }
@@ -105,8 +105,8 @@ async fn examine(target: &Target, args: &DoctorArgs, report: &mut Report) -> Out
 }
 
 /// Checks membership, partitions and fault tolerance through `broker`, if one was reachable.
-async fn examine_cluster(
-    broker: Option<&brokers::Visited>,
+async fn check_cluster(
+    broker: Option<&advertised::ConnectedBroker>,
     metadata: &MetadataResponse,
     limit: Duration,
     report: &mut Report,
@@ -116,55 +116,59 @@ async fn examine_cluster(
         None => Default::default(),
     };
     report.add_all(findings)?;
-    let silences = members.as_ref().map(|members| members.silences.clone()).unwrap_or_default();
-    let dangers = dangers(broker.map(|broker| &broker.connection), metadata, &silences).await;
+    let ms_since_contact = members.as_ref().map(|members| members.ms_since_contact.clone()).unwrap_or_default();
+    let risks = partition_risks(broker.map(|broker| &broker.connection), metadata, &ms_since_contact).await;
     let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
     if members.as_ref().is_some_and(|members| members.controller.is_none()) {
         // Leaders and ISRs may be stale. Report known problems, but do not report the partitions as healthy.
-        if !dangers.is_empty() {
-            report.add_all(partitions(dangers, metadata.topics.len(), all))?;
+        if !risks.is_empty() {
+            report.add_all(partitions(risks, metadata.topics.len(), all))?;
         }
-        let what = "partition health is unknown: leaders and ISRs are not updated without an active controller";
-        return report.add(Finding::warn("partitions", what, "restore the controller quorum first"));
+        let message = "partition health is unknown: leaders and ISRs are not updated without an active controller";
+        return report.add(Finding::warn("partitions", message, "restore the controller quorum first"));
     }
-    report.add_all(partitions(dangers, metadata.topics.len(), all))?;
+    report.add_all(partitions(risks, metadata.topics.len(), all))?;
     match broker.zip(members) {
-        Some((broker, members)) => report.add_all(health::resilience(broker, &members, metadata).await),
+        Some((broker, members)) => report.add_all(health::fault_tolerance(broker, &members, metadata).await),
         None => Ok(()),
     }
 }
 
 /// Checks every bootstrap address and returns the first that reaches a broker.
-async fn bootstrap_door(
+async fn check_bootstrap(
     target: &Target,
     limit: Duration,
     report: &mut Report,
-) -> Result<Option<(String, Reached)>, crate::failure::Failure> {
-    let mut door = None;
+) -> Result<Option<(String, ReachedBroker)>, crate::failure::Failure> {
+    let mut bootstrap = None;
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
-        match reach::reach(address, &target.security, limit).await {
+        match connectivity::reach(address, &target.security, limit).await {
             Ok(reached) => {
-                report.add_all(good(&reached))?;
-                door.get_or_insert((address.to_string(), reached));
+                report.add_all(connectivity_findings(&reached))?;
+                bootstrap.get_or_insert((address.to_string(), reached));
             }
-            Err(trouble) => report.add(Finding::fail(trouble.check(), trouble.what(), trouble.cure()))?,
+            Err(error) => report.add(Finding::fail(error.check(), error.message(), error.remedy()))?,
         }
     }
-    Ok(door)
+    Ok(bootstrap)
 }
 
-fn good(reached: &Reached) -> Vec<Finding> {
-    let name = Finding::ok("name", format!("{} resolves to {}", reached.host, list(&reached.addresses)));
-    let tcp = if reached.deaf.is_empty() {
+fn connectivity_findings(reached: &ReachedBroker) -> Vec<Finding> {
+    let name = Finding::ok("name", format!("{} resolves to {}", reached.host, format_addresses(&reached.addresses)));
+    let tcp = if reached.failed_addresses.is_empty() {
         Finding::ok("tcp", format!("{} accepts connections", reached.peer))
     } else {
-        let what = format!("{} accepts connections, but {} does not", reached.peer, list(&reached.deaf));
-        let cure = format!("clients that try only the first address will fail; use {} instead", reached.peer);
-        Finding::warn("tcp", what, cure)
+        let message = format!(
+            "{} accepts connections, but {} does not",
+            reached.peer,
+            format_addresses(&reached.failed_addresses)
+        );
+        let remedy = format!("clients that try only the first address will fail; use {} instead", reached.peer);
+        Finding::warn("tcp", message, remedy)
     };
-    let what = match reached.apis {
+    let message = match reached.apis {
         Some(apis) => format!("{} is a plaintext Kafka listener ({apis} APIs); clients must not use TLS", reached.peer),
         None => format!("{} is a TLS listener; clients must use TLS", reached.peer),
     };
-    vec![name, tcp, Finding::ok("protocol", what)]
+    vec![name, tcp, Finding::ok("protocol", message)]
 }

@@ -2,13 +2,13 @@
 
 use client::health::NODE_AUTHENTICATION_KEY;
 
-use super::brokers::Visited;
+use super::advertised::ConnectedBroker;
 use super::report::Finding;
-use crate::condition::broker_settings;
+use crate::health::broker_settings;
 
 /// Returns a failure if a broker reports that it identifies other nodes only by address. The setting is absent on
 /// other brokers, and hidden from users who are not authorized to describe the cluster's configuration.
-pub(super) async fn check(brokers: &[Visited]) -> Option<Finding> {
+pub(super) async fn check(brokers: &[ConnectedBroker]) -> Option<Finding> {
     let mut exposed = Vec::new();
     for broker in brokers {
         if !broker_settings(&broker.connection, broker.node_id, &[NODE_AUTHENTICATION_KEY]).await.is_empty() {
@@ -18,12 +18,12 @@ pub(super) async fn check(brokers: &[Visited]) -> Option<Finding> {
     if exposed.is_empty() {
         return None;
     }
-    let what = format!(
+    let message = format!(
         "no cluster secret is set on broker {}: a host that takes over a node's address can bypass SASL and ACLs \
          through the controller port",
         exposed.join(", ")
     );
     let remedy =
         "set ottla.cluster.secret (OTTLA_CLUSTER_SECRET) to the same value on every node, then do a rolling restart";
-    Some(Finding::fail("nodes", what, remedy))
+    Some(Finding::fail("nodes", message, remedy))
 }

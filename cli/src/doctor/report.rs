@@ -4,10 +4,10 @@ pub(super) use client::health::{Finding, Level};
 
 use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 
 /// Returns the label at the start of a finding's line.
-fn word(level: Level) -> &'static str {
+fn level_label(level: Level) -> &'static str {
     match level {
         Level::Ok => "ok",
         Level::Warn => "warn",
@@ -15,11 +15,11 @@ fn word(level: Level) -> &'static str {
     }
 }
 
-fn line(finding: &Finding) -> String {
-    let cure = finding.cure.as_ref().map(|cure| format!("; fix: {cure}")).unwrap_or_default();
+fn format_finding(finding: &Finding) -> String {
+    let remedy = finding.cure.as_ref().map(|remedy| format!("; fix: {remedy}")).unwrap_or_default();
     // Text received from the network must not be able to inject lines.
-    let text = format!("{}{cure}", finding.what).replace(['\n', '\r', '\t'], " ");
-    format!("{:<4}  {:<10}  {text}\n", word(finding.level), finding.check)
+    let text = format!("{}{remedy}", finding.what).replace(['\n', '\r', '\t'], " ");
+    format!("{:<4}  {:<10}  {text}\n", level_label(finding.level), finding.check)
 }
 
 /// The findings so far. In table format, each finding is printed as soon as it is added.
@@ -35,7 +35,7 @@ impl Report {
 
     pub(super) fn add(&mut self, finding: Finding) -> Outcome {
         if self.output.output == Format::Table {
-            say(&line(&finding))?;
+            print_text(&format_finding(&finding))?;
         }
         self.findings.push(finding);
         Ok(())

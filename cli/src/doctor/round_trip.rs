@@ -11,7 +11,7 @@ use protocol::records::Codec;
 use tokio::time::timeout;
 
 use super::report::Finding;
-use crate::admin::topics::{self, BROKERS_DEFAULT};
+use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::clock::now_ms;
 
 /// The prefix of temporary topics. The two underscores keep them out of patterns and listings.
@@ -22,8 +22,8 @@ const CLOCK_WARN_MS: u64 = 2_000;
 const CLOCK_FAIL_MS: u64 = 3_600_000;
 
 /// The measurements of one round trip.
-struct Trip {
-    took: Duration,
+struct RoundTrip {
+    elapsed: Duration,
     /// How far the broker's clock is ahead of the local clock; `None` if the broker returned no log append time.
     clock_ahead_ms: Option<i64>,
 }
@@ -36,7 +36,7 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     let round_trip = async {
         let started = Instant::now();
         create(cluster, &topic).await.inspect_err(|error| create_denied = is_denied(error))?;
-        travel(cluster, &topic, started).await
+        produce_and_consume(cluster, &topic, started).await
     };
     let outcome = tokio::select! {
         outcome = timeout(limit, round_trip) => outcome,
@@ -44,14 +44,15 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
     };
     let mut findings = match outcome {
         Ok(Ok(trip)) => {
-            let what = format!("created a topic, then produced and consumed a record in {} ms", trip.took.as_millis());
+            let message =
+                format!("created a topic, then produced and consumed a record in {} ms", trip.elapsed.as_millis());
             let clock = trip.clock_ahead_ms.map(clock);
-            std::iter::once(Finding::ok(CHECK, what)).chain(clock).collect()
+            std::iter::once(Finding::ok(CHECK, message)).chain(clock).collect()
         }
-        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), cure(&error))],
+        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), remedy(&error))],
         Err(_) => {
-            let cure = "the disk may be slow or replicas may be offline; check the broker log";
-            vec![Finding::fail(CHECK, format!("timed out after {} ms", limit.as_millis()), cure)]
+            let remedy = "the disk may be slow or replicas may be offline; check the broker log";
+            vec![Finding::fail(CHECK, format!("timed out after {} ms", limit.as_millis()), remedy)]
         }
     };
     // After any other failure, such as a timeout, the topic may exist.
@@ -59,8 +60,8 @@ pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
         return findings;
     }
     if let Err(reason) = timeout(limit, remove(cluster, &topic)).await.unwrap_or(Err("the request timed out".into())) {
-        let what = format!("cannot delete the temporary topic {topic}: {reason}");
-        findings.push(Finding::warn(CHECK, what, format!("run `ottla topic delete {topic}`")));
+        let message = format!("cannot delete the temporary topic {topic}: {reason}");
+        findings.push(Finding::warn(CHECK, message, format!("run `ottla topic delete {topic}`")));
     }
     findings
 }
@@ -69,7 +70,7 @@ fn is_denied(error: &ClientError) -> bool {
     matches!(error.code(), Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED))
 }
 
-async fn travel(cluster: &Cluster, topic: &str, started: Instant) -> Result<Trip, ClientError> {
+async fn produce_and_consume(cluster: &Cluster, topic: &str, started: Instant) -> Result<RoundTrip, ClientError> {
     let value = Bytes::from(format!("from {topic}"));
     let before_ms = now_ms();
     let record = OutgoingRecord { value: Some(value.clone()), timestamp_ms: before_ms, ..Default::default() };
@@ -87,8 +88,11 @@ async fn travel(cluster: &Cluster, topic: &str, started: Instant) -> Result<Trip
         let reason = "the consumed value differs from the produced value".to_string();
         return Err(ClientError::Corrupt { what: format!("the record of {topic}"), reason });
     }
-    let broker_ms = Some(written.log_append_time_ms).filter(|moment| *moment >= 0);
-    Ok(Trip { took: started.elapsed(), clock_ahead_ms: broker_ms.map(|broker| ahead_ms(broker, before_ms, after_ms)) })
+    let broker_ms = Some(written.log_append_time_ms).filter(|time_ms| *time_ms >= 0);
+    Ok(RoundTrip {
+        elapsed: started.elapsed(),
+        clock_ahead_ms: broker_ms.map(|broker| ahead_ms(broker, before_ms, after_ms)),
+    })
 }
 
 /// Returns the signed distance of `broker_ms` from the local interval, or 0 if it lies within the interval.
@@ -101,7 +105,7 @@ async fn create(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
     let topic = CreatableTopic {
         name: name.into(),
         num_partitions: 1,
-        replication_factor: BROKERS_DEFAULT,
+        replication_factor: BROKER_DEFAULT,
         configs: vec![config("message.timestamp.type", "LogAppendTime"), config("retention.ms", "60000")],
         ..Default::default()
     };
@@ -120,18 +124,18 @@ async fn remove(cluster: &Cluster, name: &str) -> Result<(), String> {
 
 fn clock(ahead_ms: i64) -> Finding {
     const CHECK: &str = "clock";
-    let cure = "synchronize the clocks with chrony or systemd-timesyncd; in WSL2, run `sudo hwclock -s` after sleep";
+    let remedy = "synchronize the clocks with chrony or systemd-timesyncd; in WSL2, run `sudo hwclock -s` after sleep";
     let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    let what = format!("the broker's clock is {} ms {side} the local clock", ahead_ms.unsigned_abs());
+    let message = format!("the broker's clock is {} ms {side} the local clock", ahead_ms.unsigned_abs());
     match ahead_ms.unsigned_abs() {
         0 => Finding::ok(CHECK, "the broker's clock matches the local clock"),
-        1..CLOCK_WARN_MS => Finding::ok(CHECK, what),
-        CLOCK_WARN_MS..CLOCK_FAIL_MS => Finding::warn(CHECK, what, cure),
-        _ => Finding::fail(CHECK, what, cure),
+        1..CLOCK_WARN_MS => Finding::ok(CHECK, message),
+        CLOCK_WARN_MS..CLOCK_FAIL_MS => Finding::warn(CHECK, message, remedy),
+        _ => Finding::fail(CHECK, message, remedy),
     }
 }
 
-fn cure(error: &ClientError) -> &'static str {
+fn remedy(error: &ClientError) -> &'static str {
     match error.code() {
         Some(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) => {
             "the ISR is smaller than min.insync.replicas; start the stopped brokers, or lower the setting"
@@ -157,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_between_ours_is_no_difference_and_others_count_from_the_nearer_end() {
+    fn clock_skew_is_the_distance_from_the_local_interval() {
         assert_eq!([5, 10, 20].map(|broker| ahead_ms(broker, 5, 20)), [0, 0, 0]);
         assert_eq!([2, 25].map(|broker| ahead_ms(broker, 5, 20)), [-3, 5]);
         let levels = [0, -1999, 2000, -3_599_999, 3_600_000].map(|ahead| clock(ahead).level);

@@ -4,10 +4,10 @@ use clap::{Args, Subcommand};
 use client::StartOffset;
 
 use crate::arguments::OutputArgs;
-use crate::clock::read_moment;
+use crate::clock::parse_timestamp_ms;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum GroupVerb {
+pub(crate) enum GroupCommand {
     /// List consumer groups; exits with 1 if an unavailable coordinator leaves the list incomplete
     #[command(visible_alias = "ls")]
     List(OutputArgs),
@@ -72,7 +72,7 @@ pub(crate) struct GroupDeleteOffsetsArgs {
 pub(crate) enum Target {
     Start(StartOffset),
     /// A shift by this many records, forward or backward.
-    By(i64),
+    Shift(i64),
 }
 
 fn target(text: &str) -> Result<Target, String> {
@@ -81,11 +81,11 @@ fn target(text: &str) -> Result<Target, String> {
         "earliest" => Target::Start(StartOffset::Earliest),
         "latest" => Target::Start(StartOffset::Latest),
         _ if text.starts_with(['+', '-']) => {
-            Target::By(number.map_err(|_| "expected a number of records after the sign, such as -100")?)
+            Target::Shift(number.map_err(|_| "expected a number of records after the sign, such as -100")?)
         }
-        _ => match (number, read_moment(text)) {
+        _ => match (number, parse_timestamp_ms(text)) {
             (Ok(offset), _) => Target::Start(StartOffset::At(offset)),
-            (_, Some(moment_ms)) => Target::Start(StartOffset::Time(moment_ms.max(0))),
+            (_, Some(timestamp_ms)) => Target::Start(StartOffset::Time(timestamp_ms.max(0))),
             _ => {
                 return Err("expected earliest, latest, an offset, a shift such as +100 or -100, or a time such as \
                  2026-01-31T12:00"
@@ -100,10 +100,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_a_word_a_number_or_a_time() {
+    fn reset_target_is_a_keyword_offset_shift_or_time() {
         assert_eq!(target("earliest"), Ok(Target::Start(StartOffset::Earliest)));
         assert_eq!(target("7"), Ok(Target::Start(StartOffset::At(7))));
-        assert_eq!([target("+7"), target("-7")], [Ok(Target::By(7)), Ok(Target::By(-7))]);
+        assert_eq!([target("+7"), target("-7")], [Ok(Target::Shift(7)), Ok(Target::Shift(-7))]);
         assert_eq!(target("2000-02-29T12:30:15Z"), Ok(Target::Start(StartOffset::Time(951_827_415_000))));
         for wrong in ["", "now", "+", "-x", "7.5", "2000-02-29"] {
             assert!(target(wrong).is_err(), "{wrong}");

@@ -3,28 +3,28 @@
 use client::Cluster;
 
 use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
-use crate::admin::{groups, places};
-use crate::failure::{Outcome, keep};
-use crate::output::{say, say_line};
+use crate::admin::{groups, partition_args};
+use crate::failure::{Outcome, add_failure};
+use crate::output::{print_line, print_text};
 
 pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome {
     let mut failure = Ok(());
     for group in &args.groups {
         match groups::delete(cluster, group).await {
-            Ok(()) => say_line(&format!("deleted group {group}"))?,
-            Err(error) => keep(&mut failure, error),
+            Ok(()) => print_line(&format!("deleted group {group}"))?,
+            Err(error) => add_failure(&mut failure, error),
         }
     }
     failure
 }
 
 pub(super) async fn offsets(cluster: &Cluster, args: &GroupDeleteOffsetsArgs) -> Outcome {
-    let places = places::find(cluster, args.topics.iter().map(String::as_str)).await?;
+    let partitions = partition_args::resolve(cluster, args.topics.iter().map(String::as_str)).await?;
     let mut failure = Ok(());
-    for (place, result) in groups::forget(cluster, &args.group, &places).await? {
+    for (partition, result) in groups::delete_offsets(cluster, &args.group, &partitions).await? {
         match result {
-            Ok(()) => say(&format!("deleted the committed offset of group {} for {place}\n", args.group))?,
-            Err(error) => keep(&mut failure, error),
+            Ok(()) => print_text(&format!("deleted the committed offset of group {} for {partition}\n", args.group))?,
+            Err(error) => add_failure(&mut failure, error),
         }
     }
     failure

@@ -13,26 +13,26 @@ use client::{
 use security::escape;
 use serde::Serialize;
 
+pub(crate) use self::arguments::GroupCommand;
 use self::arguments::GroupDescribeArgs;
-pub(crate) use self::arguments::GroupVerb;
-use crate::admin::{available, groups};
+use crate::admin::{best_effort, groups};
 use crate::arguments::OutputArgs;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
-use crate::output::{or_nothing, print_as};
+use crate::output::{or_empty, print_as};
 use crate::table::Table;
 
 /// The maximum number of partitions for which the time lag is looked up.
-const DATED_MAX: usize = 1000;
+const TIME_LAG_PARTITIONS_MAX: usize = 1000;
 
-pub(crate) async fn run(cluster: &Cluster, verb: &GroupVerb) -> Outcome {
-    match verb {
-        GroupVerb::List(output) => list(cluster, *output).await,
-        GroupVerb::Describe(args) => describe(cluster, args).await,
-        GroupVerb::History(args) => history::run(cluster, args).await,
-        GroupVerb::Reset(args) => reset::run(cluster, args).await,
-        GroupVerb::Delete(args) => delete::groups(cluster, args).await,
-        GroupVerb::DeleteOffsets(args) => delete::offsets(cluster, args).await,
+pub(crate) async fn run(cluster: &Cluster, subcommand: &GroupCommand) -> Outcome {
+    match subcommand {
+        GroupCommand::List(output) => list(cluster, *output).await,
+        GroupCommand::Describe(args) => describe(cluster, args).await,
+        GroupCommand::History(args) => history::run(cluster, args).await,
+        GroupCommand::Reset(args) => reset::run(cluster, args).await,
+        GroupCommand::Delete(args) => delete::groups(cluster, args).await,
+        GroupCommand::DeleteOffsets(args) => delete::offsets(cluster, args).await,
     }
 }
 
@@ -52,7 +52,7 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
         group_type: group.group_type,
         protocol_type: group.protocol_type,
     };
-    let available::Groups { found, gaps, caveat } = available::groups(cluster).await?;
+    let best_effort::PartialGroups { found, gaps, caveat } = best_effort::groups(cluster).await?;
     let groups: Vec<ListedGroup> = found.into_iter().map(listed).collect();
     print_as(output, &groups, |groups| {
         let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL"]);
@@ -157,7 +157,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
     print_as(args.output, &description, show)?;
     match description.complete {
         true => Ok(()),
-        false => Err(Failure::incomplete(format!("the lag is unknown: {}", available::unavailable(&unavailable)))),
+        false => Err(Failure::incomplete(format!("the lag is unknown: {}", best_effort::unavailable(&unavailable)))),
     }
 }
 
@@ -165,35 +165,40 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
 async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result<Vec<Position>, ClientError> {
     let committed = fetch_committed(cluster, group, None).await?;
     let mut owners: BTreeMap<TopicPartition, Option<&str>> =
-        committed.keys().map(|place| (place.clone(), None)).collect();
+        committed.keys().map(|topic_partition| (topic_partition.clone(), None)).collect();
     for member in members {
         for (topic, partitions) in &member.assigned {
-            let places = partitions.iter().map(|partition| TopicPartition::new(topic.as_str(), *partition));
-            owners.extend(places.map(|place| (place, Some(member.member_id.as_str()))));
+            let topic_partitions = partitions.iter().map(|partition| TopicPartition::new(topic.as_str(), *partition));
+            owners.extend(topic_partitions.map(|topic_partition| (topic_partition, Some(member.member_id.as_str()))));
         }
     }
-    let places: Vec<TopicPartition> = owners.keys().cloned().collect();
-    let available::Offsets { found: ends, unavailable } =
-        available::offsets(cluster, &places, StartOffset::Latest).await?;
-    let lag = |place: &TopicPartition| Some((ends.get(place)? - committed.get(place)?.offset).max(0));
-    let late = owners.keys().filter(|place| lag(place).is_some_and(|lag| lag > 0)).take(DATED_MAX);
-    let written_ms = fetch_timestamps(cluster, &next_records(cluster, late, &committed).await?).await?;
+    let topic_partitions: Vec<TopicPartition> = owners.keys().cloned().collect();
+    let best_effort::PartialOffsets { found: ends, unavailable } =
+        best_effort::offsets(cluster, &topic_partitions, StartOffset::Latest).await?;
+    let lag = |topic_partition: &TopicPartition| {
+        Some((ends.get(topic_partition)? - committed.get(topic_partition)?.offset).max(0))
+    };
+    let lagging = owners
+        .keys()
+        .filter(|topic_partition| lag(topic_partition).is_some_and(|lag| lag > 0))
+        .take(TIME_LAG_PARTITIONS_MAX);
+    let written_ms = fetch_timestamps(cluster, &next_records(cluster, lagging, &committed).await?).await?;
     let now_ms = now_ms();
-    let position = |(place, owner): (&TopicPartition, &Option<&str>)| {
-        let committed = committed.get(place).map(|committed| committed.offset);
-        let end = ends.get(place).copied();
+    let position = |(topic_partition, owner): (&TopicPartition, &Option<&str>)| {
+        let committed = committed.get(topic_partition).map(|committed| committed.offset);
+        let end = ends.get(topic_partition).copied();
         Position {
-            topic: place.topic.to_string(),
-            partition: place.partition,
+            topic: topic_partition.topic.to_string(),
+            partition: topic_partition.partition,
             committed,
             end,
-            lag: lag(place),
-            behind_ms: match lag(place) {
+            lag: lag(topic_partition),
+            behind_ms: match lag(topic_partition) {
                 Some(0) => Some(0),
-                _ => written_ms.get(place).map(|written_ms| (now_ms - written_ms).max(0)),
+                _ => written_ms.get(topic_partition).map(|written_ms| (now_ms - written_ms).max(0)),
             },
             member_id: owner.map(str::to_owned),
-            available: !unavailable.contains(place),
+            available: !unavailable.contains(topic_partition),
         }
     };
     Ok(owners.iter().map(position).collect())
@@ -203,13 +208,13 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
 /// unconsumed records.
 async fn next_records<'a>(
     cluster: &Cluster,
-    places: impl Iterator<Item = &'a TopicPartition>,
+    topic_partitions: impl Iterator<Item = &'a TopicPartition>,
     committed: &BTreeMap<TopicPartition, CommittedOffset>,
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let places: Vec<TopicPartition> = places.cloned().collect();
-    let mut next = list_offsets(cluster, &places, StartOffset::Earliest).await?;
-    for (place, offset) in &mut next {
-        *offset = committed.get(place).map_or(*offset, |committed| committed.offset.max(*offset));
+    let topic_partitions: Vec<TopicPartition> = topic_partitions.cloned().collect();
+    let mut next = list_offsets(cluster, &topic_partitions, StartOffset::Earliest).await?;
+    for (topic_partition, offset) in &mut next {
+        *offset = committed.get(topic_partition).map_or(*offset, |committed| committed.offset.max(*offset));
     }
     Ok(next)
 }
@@ -231,31 +236,31 @@ fn show(group: &Description) -> String {
     text.push_str(&format!("  coordinator {coordinator}  members {members}  type {}\n", group.group_type));
     let mut table =
         Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "TIME-LAG", "MEMBER", "CLIENT", "HOST"]);
-    let who = |id: Option<&str>| {
+    let member_columns = |id: Option<&str>| {
         let found = group.members.iter().find(|member| Some(member.member_id.as_str()) == id);
         found
             .map(|member| [member.member_id.clone(), member.client_id.clone(), member.host.clone()])
             .unwrap_or_default()
     };
     for position in &group.positions {
-        let [member, client, host] = who(position.member_id.as_deref());
-        let known = |value| if position.available { or_nothing(value) } else { "unknown".to_owned() };
+        let [member, client, host] = member_columns(position.member_id.as_deref());
+        let known = |value| if position.available { or_empty(value) } else { "unknown".to_owned() };
         table.row([
             position.topic.clone(),
             position.partition.to_string(),
-            or_nothing(position.committed),
+            or_empty(position.committed),
             known(position.end),
             known(position.lag),
-            or_nothing(position.behind_ms.map(duration)),
+            or_empty(position.behind_ms.map(duration)),
             member,
             client,
             host,
         ]);
     }
     for member in group.members.iter().filter(|member| member.assigned.values().all(Vec::is_empty)) {
-        let [member, client, host] = who(Some(&member.member_id));
-        let nothing = String::new;
-        table.row([nothing(), nothing(), nothing(), nothing(), nothing(), nothing(), member, client, host]);
+        let [member, client, host] = member_columns(Some(&member.member_id));
+        let empty = String::new;
+        table.row([empty(), empty(), empty(), empty(), empty(), empty(), member, client, host]);
     }
     text.push_str(&table.to_string());
     text

@@ -8,20 +8,21 @@ use security::escape;
 use serde::Serialize;
 
 use super::arguments::{GroupResetArgs, Target};
-use crate::admin::{groups, places};
+use crate::admin::{groups, partition_args};
 use crate::failure::{Failure, Outcome};
-use crate::output::{or_nothing, print_as};
+use crate::output::{or_empty, print_as};
 use crate::table::Table;
 
 /// The offset change of one partition.
 #[derive(Serialize)]
-struct Move {
+struct OffsetChange {
     topic: String,
     partition: i32,
     from: Option<i64>,
     to: i64,
     /// The numbers of records that will be replayed and skipped; `None` if there was no committed offset.
-    again: Option<i64>,
+    #[serde(rename = "again")]
+    replayed: Option<i64>,
     skipped: Option<i64>,
     /// Explains why `to` differs from the requested target. Goes to stderr, so it is not part of the JSON output.
     #[serde(skip)]
@@ -41,24 +42,26 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     }
     let committed = fetch_committed(cluster, group, None).await?;
     let committed: BTreeMap<TopicPartition, i64> =
-        committed.into_iter().map(|(place, committed)| (place, committed.offset)).collect();
-    let places = match topics.is_empty() {
+        committed.into_iter().map(|(topic_partition, committed)| (topic_partition, committed.offset)).collect();
+    let partitions = match topics.is_empty() {
         true => committed.keys().cloned().collect(),
-        false => places::find(cluster, topics.iter().map(String::as_str)).await?,
+        false => partition_args::resolve(cluster, topics.iter().map(String::as_str)).await?,
     };
-    let moves = plan(cluster, *to, &places, &committed).await?;
-    if moves.is_empty() {
+    let changes = plan(cluster, *to, &partitions, &committed).await?;
+    if changes.is_empty() {
         return Err(Failure::Input(format!(
             "group {group} has no committed offsets to reset; select topics with --topic, and use an absolute --to"
         )));
     }
     if !dry_run {
-        let offsets =
-            moves.iter().map(|one| (TopicPartition::new(one.topic.as_str(), one.partition), one.to)).collect();
+        let offsets = changes
+            .iter()
+            .map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to))
+            .collect();
         groups::commit(cluster, group, &offsets).await?;
     }
-    print_as(*output, &moves, |moves| show(moves))?;
-    for Move { topic, partition, warning, .. } in &moves {
+    print_as(*output, &changes, |changes| show(changes))?;
+    for OffsetChange { topic, partition, warning, .. } in &changes {
         if let Some(warning) = warning {
             eprintln!("warning: {topic}-{partition}: {warning}");
         }
@@ -67,8 +70,8 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
         let first = if members > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
         eprintln!("dry run: nothing was changed{first}");
     } else {
-        let plural = if moves.len() == 1 { "" } else { "s" };
-        eprintln!("reset the offsets of group {} for {} partition{plural}", escape::line(group), moves.len());
+        let plural = if changes.len() == 1 { "" } else { "s" };
+        eprintln!("reset the offsets of group {} for {} partition{plural}", escape::line(group), changes.len());
     }
     Ok(())
 }
@@ -76,35 +79,36 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
 async fn plan(
     cluster: &Cluster,
     to: Target,
-    places: &[TopicPartition],
+    partitions: &[TopicPartition],
     committed: &BTreeMap<TopicPartition, i64>,
-) -> Result<Vec<Move>, ClientError> {
-    let first = list_offsets(cluster, places, StartOffset::Earliest).await?;
-    let end = list_offsets(cluster, places, StartOffset::Latest).await?;
+) -> Result<Vec<OffsetChange>, ClientError> {
+    let first = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
+    let end = list_offsets(cluster, partitions, StartOffset::Latest).await?;
     let wanted = match to {
-        Target::Start(start) => list_offsets(cluster, places, start).await?,
-        Target::By(count) => {
-            committed.iter().map(|(place, offset)| (place.clone(), offset.saturating_add(count))).collect()
-        }
+        Target::Start(start) => list_offsets(cluster, partitions, start).await?,
+        Target::Shift(count) => committed
+            .iter()
+            .map(|(topic_partition, offset)| (topic_partition.clone(), offset.saturating_add(count)))
+            .collect(),
     };
-    let way = |place: &TopicPartition| {
-        let (first, end) = (*first.get(place)?, *end.get(place)?);
-        let within = |offset: i64| offset.min(end).max(first);
-        let requested = *wanted.get(place)?;
+    let change_for = |topic_partition: &TopicPartition| {
+        let (first, end) = (*first.get(topic_partition)?, *end.get(topic_partition)?);
+        let clamp = |offset: i64| offset.min(end).max(first);
+        let requested = *wanted.get(topic_partition)?;
         let warning = out_of_range_warning(to, requested, first, end);
-        let (from, to) = (committed.get(place).copied(), within(requested));
-        let forward = from.map(|from| to - within(from));
-        Some(Move {
-            topic: place.topic.to_string(),
-            partition: place.partition,
+        let (from, to) = (committed.get(topic_partition).copied(), clamp(requested));
+        let forward = from.map(|from| to - clamp(from));
+        Some(OffsetChange {
+            topic: topic_partition.topic.to_string(),
+            partition: topic_partition.partition,
             from,
             to,
-            again: forward.map(|count| (-count).max(0)),
+            replayed: forward.map(|count| (-count).max(0)),
             skipped: forward.map(|count| count.max(0)),
             warning,
         })
     };
-    Ok(places.iter().filter_map(way).collect())
+    Ok(partitions.iter().filter_map(change_for).collect())
 }
 
 fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) -> Option<String> {
@@ -122,11 +126,11 @@ fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) ->
     }
 }
 
-fn show(moves: &[Move]) -> String {
+fn show(changes: &[OffsetChange]) -> String {
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "REPLAYED", "SKIPPED"]);
-    for Move { topic, partition, from, to, again, skipped, .. } in moves {
-        let (again, skipped) = (or_nothing(*again), or_nothing(*skipped));
-        table.row([topic.clone(), partition.to_string(), or_nothing(*from), to.to_string(), again, skipped]);
+    for OffsetChange { topic, partition, from, to, replayed, skipped, .. } in changes {
+        let (replayed, skipped) = (or_empty(*replayed), or_empty(*skipped));
+        table.row([topic.clone(), partition.to_string(), or_empty(*from), to.to_string(), replayed, skipped]);
     }
     table.to_string()
 }

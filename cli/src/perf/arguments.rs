@@ -17,7 +17,7 @@ const DURATION: Duration = Duration::from_secs(10);
 const WARMUP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum PerfVerb {
+pub(crate) enum PerfCommand {
     /// Measure produce throughput and latency
     ///
     /// With --rate, each record has a scheduled send time and its latency is measured from that time, so a broker
@@ -205,7 +205,7 @@ pub(crate) struct PerfTransactionsArgs {
     pub(crate) common: CommonArgs,
 }
 
-/// Where records go and come from.
+/// Topic options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TopicArgs {
     /// Topic to use; an existing topic is kept, along with any records produced to it [default: a temporary topic]
@@ -225,7 +225,7 @@ pub(crate) struct TopicArgs {
     pub(crate) keep: bool,
 }
 
-/// What is written, and how fast.
+/// Record and rate options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RecordArgs {
     /// Size of each record's value
@@ -248,7 +248,7 @@ pub(crate) struct RecordArgs {
     pub(crate) connections: u32,
 }
 
-/// How clients write.
+/// Producer options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct BatchArgs {
     /// Batch size; 1 sends each record in its own request
@@ -274,7 +274,7 @@ pub(crate) struct BatchArgs {
     pub(crate) pre_encoded: bool,
 }
 
-/// How clients read.
+/// Consumer options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReaderArgs {
     /// Number of consumer groups; each group reads all records
@@ -301,7 +301,7 @@ pub(crate) struct ReaderArgs {
     pub(crate) fetch_wait: Duration,
 }
 
-/// How long it takes.
+/// Test duration options.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LengthArgs {
     /// Duration of the measurement [default: 10s]
@@ -327,22 +327,22 @@ pub(crate) struct CommonArgs {
     pub(crate) output: OutputArgs,
 }
 
-impl PerfVerb {
+impl PerfCommand {
     pub(crate) fn common(&self) -> &CommonArgs {
         match self {
-            PerfVerb::Produce(args) => &args.common,
-            PerfVerb::Consume(args) => &args.common,
-            PerfVerb::EndToEnd(args) => &args.write.common,
-            PerfVerb::Run(args) => &args.common,
-            PerfVerb::Rebalance(args) => &args.common,
-            PerfVerb::Transactions(args) => &args.common,
+            PerfCommand::Produce(args) => &args.common,
+            PerfCommand::Consume(args) => &args.common,
+            PerfCommand::EndToEnd(args) => &args.write.common,
+            PerfCommand::Run(args) => &args.common,
+            PerfCommand::Rebalance(args) => &args.common,
+            PerfCommand::Transactions(args) => &args.common,
         }
     }
 }
 
 impl TopicArgs {
-    /// Describes the topic `name`. If `may_make` is set, the topic is created when it does not exist.
-    pub(crate) fn topics(&self, name: &str, may_make: bool) -> Topics {
+    /// Describes the topic `name`. If `may_create` is set, the topic is created when it does not exist.
+    pub(crate) fn topics(&self, name: &str, may_create: bool) -> Topics {
         let setting = |text: &String| {
             let (key, value) = text.split_once('=').unwrap_or((text, ""));
             (key.to_owned(), value.to_owned())
@@ -352,7 +352,7 @@ impl TopicArgs {
             replication_factor: self.replication_factor.unwrap_or(-1),
             settings: self.config.iter().map(setting).collect(),
         };
-        Topics { names: vec![name.into()], create: may_make.then_some(create), keep: self.keep }
+        Topics { names: vec![name.into()], create: may_create.then_some(create), keep: self.keep }
     }
 }
 

@@ -14,9 +14,9 @@ use std::path::Path;
 use client::Target;
 use load::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Summary, Values, Workload};
 
-pub(crate) use self::arguments::PerfVerb;
+pub(crate) use self::arguments::PerfCommand;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
-use self::progress::Watch;
+use self::progress::ProgressPrinter;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::small_file::read_text;
@@ -35,32 +35,32 @@ impl From<LoadError> for Failure {
 }
 
 /// Returns the number of runtime worker threads.
-pub(crate) fn threads(verb: &PerfVerb) -> usize {
+pub(crate) fn threads(subcommand: &PerfCommand) -> usize {
     let processors = || std::thread::available_parallelism().map_or(1, usize::from);
-    verb.common().threads.map_or_else(processors, usize::from)
+    subcommand.common().threads.map_or_else(processors, usize::from)
 }
 
-pub(crate) async fn run(target: &Target, verb: &PerfVerb) -> Outcome {
-    let is_quiet = verb.common().quiet;
-    let summary = match verb {
-        PerfVerb::Produce(args) => carry_out(target, &writing(args, None)?, "", is_quiet).await?,
-        PerfVerb::EndToEnd(args) => {
+pub(crate) async fn run(target: &Target, subcommand: &PerfCommand) -> Outcome {
+    let is_quiet = subcommand.common().quiet;
+    let summary = match subcommand {
+        PerfCommand::Produce(args) => run_workload(target, &produce_workload(args, None)?, "", is_quiet).await?,
+        PerfCommand::EndToEnd(args) => {
             let read = args.readers.consume(StartPosition::Latest, args.backlog);
-            carry_out(target, &writing(&args.write, Some(read))?, "", is_quiet).await?
+            run_workload(target, &produce_workload(&args.write, Some(read))?, "", is_quiet).await?
         }
-        PerfVerb::Consume(args) => consume(target, args).await?,
-        PerfVerb::Run(args) => run_file(target, args).await?,
-        PerfVerb::Rebalance(args) => return rebalance::run(target, args).await,
-        PerfVerb::Transactions(args) => return transactions::run(target, args).await,
+        PerfCommand::Consume(args) => consume(target, args).await?,
+        PerfCommand::Run(args) => run_file(target, args).await?,
+        PerfCommand::Rebalance(args) => return rebalance::run(target, args).await,
+        PerfCommand::Transactions(args) => return transactions::run(target, args).await,
     };
-    report::print(verb.common().output, &summary)?;
-    report::verdict(&summary)
+    report::print(subcommand.common().output, &summary)?;
+    report::check_errors(&summary)
 }
 
 /// Builds a produce workload, optionally with consumers.
-fn writing(args: &PerfProduceArgs, consume: Option<ConsumerSettings>) -> Result<Workload, Failure> {
+fn produce_workload(args: &PerfProduceArgs, consume: Option<ConsumerSettings>) -> Result<Workload, Failure> {
     Ok(Workload {
-        topics: args.topic.topics(&name(args.topic.topic.as_deref())?, true),
+        topics: args.topic.topics(&topic_name(args.topic.topic.as_deref())?, true),
         produce: Some(args.records.produce(&args.batches)?),
         consume,
         warmup: args.length.warmup(),
@@ -77,15 +77,15 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         }
         (None, None) => RunLength::Everything,
     };
-    let topic = name(args.topic.topic.as_deref())?;
-    let is_ours = args.topic.topic.is_none();
+    let topic = topic_name(args.topic.topic.as_deref())?;
+    let is_temporary = args.topic.topic.is_none();
     let start = if args.tail { StartPosition::Latest } else { StartPosition::Earliest };
-    let mut topics = args.topic.topics(&topic, is_ours);
+    let mut topics = args.topic.topics(&topic, is_temporary);
     // The fill run and the consume run share the topic, so it is deleted only after both.
     topics.keep = true;
     let fill = Workload {
         topics: topics.clone(),
-        produce: Some(filling(args)),
+        produce: Some(fill_settings(args)),
         consume: None,
         warmup: std::time::Duration::ZERO,
         length: RunLength::Records((args.fill / args.record_size.max(1)).max(1) as u64),
@@ -94,18 +94,18 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         Workload { topics, produce: None, consume: Some(args.readers.consume(start, 0)), warmup: args.warmup, length };
     read.check()?;
     let work = async {
-        if is_ours {
-            let filled = carry_out(target, &fill, "filling  ", args.common.quiet).await?;
-            report::verdict(&filled)?;
+        if is_temporary {
+            let filled = run_workload(target, &fill, "filling  ", args.common.quiet).await?;
+            report::check_errors(&filled)?;
             if filled.interrupted {
                 return Ok(filled);
             }
         }
-        carry_out(target, &read, "", args.common.quiet).await
+        run_workload(target, &read, "", args.common.quiet).await
     };
     let result = work.await;
     let reached = !matches!(result, Err(Failure::Client(client::ClientError::NoBroker { .. })));
-    if is_ours && !args.topic.keep && reached {
+    if is_temporary && !args.topic.keep && reached {
         let deleted = load::delete_topics(target, &[topic]).await.map_err(Failure::from);
         return first_failure(result, deleted);
     }
@@ -120,7 +120,7 @@ fn first_failure<T>(result: Result<T, Failure>, deleted: Outcome) -> Result<T, F
 }
 
 /// Returns producer settings for maximum throughput at minimal client CPU cost.
-fn filling(args: &PerfConsumeArgs) -> ProducerSettings {
+fn fill_settings(args: &PerfConsumeArgs) -> ProducerSettings {
     ProducerSettings {
         connections: 2,
         values: Values::random(args.record_size, 1.0),
@@ -145,34 +145,34 @@ async fn run_file(target: &Target, args: &PerfRunArgs) -> Result<Summary, Failur
         other => other.into(),
     };
     let file = load::OpenMessagingWorkload::parse(&text).map_err(in_file)?;
-    let like = args.batches.produce(Values::random(file.message_size, 1.0));
+    let template = args.batches.produce(Values::random(file.message_size, 1.0));
     let directory = args.file.parent().unwrap_or(Path::new("."));
-    let mut workload = file.workload(&like, directory, &random_word()?).map_err(in_file)?;
+    let mut workload = file.workload(&template, directory, &random_suffix()?).map_err(in_file)?;
     workload.topics.keep = args.keep;
     workload.warmup = args.warmup.unwrap_or(workload.warmup);
     if let Some(duration) = args.duration {
         workload.length = RunLength::Time(duration);
     }
-    carry_out(target, &workload, "", args.common.quiet).await
+    run_workload(target, &workload, "", args.common.quiet).await
 }
 
-async fn carry_out(target: &Target, workload: &Workload, label: &str, is_quiet: bool) -> Result<Summary, Failure> {
-    let mut watch = Watch::new(label, is_quiet);
+async fn run_workload(target: &Target, workload: &Workload, label: &str, is_quiet: bool) -> Result<Summary, Failure> {
+    let mut printer = ProgressPrinter::new(label, is_quiet);
     // Install the signal handlers before the topic is created, so that an interrupted run always cleans up.
     let mut interrupts = Interrupts::new()?;
-    let result = load::run(target, workload, &mut |progress| watch.say(progress), interrupts.next()).await;
-    watch.end();
+    let result = load::run(target, workload, &mut |progress| printer.print(progress), interrupts.next()).await;
+    printer.clear();
     Ok(result?)
 }
 
-fn name(given: Option<&str>) -> Result<String, Failure> {
+fn topic_name(given: Option<&str>) -> Result<String, Failure> {
     match given {
-        Some(name) => Ok(name.into()),
-        None => Ok(format!("ottla-perf-{}", random_word()?)),
+        Some(topic_name) => Ok(topic_name.into()),
+        None => Ok(format!("ottla-perf-{}", random_suffix()?)),
     }
 }
 
-fn random_word() -> Result<String, Failure> {
+fn random_suffix() -> Result<String, Failure> {
     let number =
         getrandom::u32().map_err(|error| Failure::Input(format!("failed to generate a random name: {error}")))?;
     Ok(format!("{number:08x}"))
@@ -183,12 +183,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_runs_failure_is_told_and_not_that_of_cleaning_up() {
+    fn run_failure_takes_precedence_over_cleanup_failure() {
         let failure = |text: &str| Failure::Input(text.into());
-        let told = |result: Result<i32, Failure>| result.unwrap_err().to_string();
-        assert_eq!(told(first_failure(Err(failure("run")), Err(failure("deleting")))), "run");
-        assert_eq!(told(first_failure(Err(failure("run")), Ok(()))), "run");
-        assert_eq!(told(first_failure(Ok(1), Err(failure("deleting")))), "deleting");
+        let message = |result: Result<i32, Failure>| result.unwrap_err().to_string();
+        assert_eq!(message(first_failure(Err(failure("run")), Err(failure("deleting")))), "run");
+        assert_eq!(message(first_failure(Err(failure("run")), Ok(()))), "run");
+        assert_eq!(message(first_failure(Ok(1), Err(failure("deleting")))), "deleting");
         assert!(matches!(first_failure(Ok(1), Ok(())), Ok(1)));
     }
 }

@@ -4,12 +4,12 @@ use std::io::{self, IsTerminal, Write};
 
 use load::{IntervalStats, Phase, Progress};
 
-use super::report::grouped;
+use super::report::with_separators;
 
 /// Moves the cursor to the start of the line and clears the line.
-const AGAIN: &str = "\r\x1b[2K";
+const CLEAR_LINE: &str = "\r\x1b[2K";
 
-pub(super) struct Watch {
+pub(super) struct ProgressPrinter {
     /// The prefix of each line.
     label: String,
     is_quiet: bool,
@@ -17,28 +17,28 @@ pub(super) struct Watch {
     has_line: bool,
 }
 
-impl Watch {
-    pub(super) fn new(label: &str, is_quiet: bool) -> Watch {
-        Watch { label: label.into(), is_quiet, is_terminal: io::stderr().is_terminal(), has_line: false }
+impl ProgressPrinter {
+    pub(super) fn new(label: &str, is_quiet: bool) -> ProgressPrinter {
+        ProgressPrinter { label: label.into(), is_quiet, is_terminal: io::stderr().is_terminal(), has_line: false }
     }
 
-    pub(super) fn say(&mut self, progress: &Progress) {
+    pub(super) fn print(&mut self, progress: &Progress) {
         if self.is_quiet {
             return;
         }
         let text = format!("{}{}", self.label, line(progress));
         // Progress output is best effort, because standard error may be closed.
         let _ = match self.is_terminal {
-            true => write!(io::stderr(), "{AGAIN}{text}").and_then(|()| io::stderr().flush()),
+            true => write!(io::stderr(), "{CLEAR_LINE}{text}").and_then(|()| io::stderr().flush()),
             false => writeln!(io::stderr(), "{text}"),
         };
         self.has_line = self.is_terminal;
     }
 
     /// Clears the progress line from the terminal.
-    pub(super) fn end(&mut self) {
+    pub(super) fn clear(&mut self) {
         if self.has_line {
-            let _ = write!(io::stderr(), "{AGAIN}");
+            let _ = write!(io::stderr(), "{CLEAR_LINE}");
         }
     }
 }
@@ -52,8 +52,9 @@ fn line(progress: &Progress) -> String {
     let side = |name: &str, pace: &Option<IntervalStats>| match pace {
         None => String::new(),
         Some(pace) => {
-            let errors = if pace.errors > 0 { format!(", {} errors", grouped(pace.errors)) } else { String::new() };
-            let records = grouped(pace.records as u64);
+            let errors =
+                if pace.errors > 0 { format!(", {} errors", with_separators(pace.errors)) } else { String::new() };
+            let records = with_separators(pace.records as u64);
             format!("   {name} {records} records/s, {:.1} MB/s, p99 {:.2} ms{errors}", pace.megabytes, pace.p99)
         }
     };

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn units_are_read_and_numbers_without_sense_are_not() {
+    fn units_are_parsed_and_invalid_quantities_rejected() {
         let sizes = ["1", "64KiB", "1.5MB", "2 GB", "7B"].map(|text| bytes(text).unwrap());
         assert_eq!(sizes, [1, 65_536, 1_500_000, 2_000_000_000, 7]);
         assert!(["", "KiB", "-1", "nan", "infMB", "1TB", "1e30"].iter().all(|text| bytes(text).is_err()));

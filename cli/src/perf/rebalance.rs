@@ -4,15 +4,15 @@ use client::Target;
 use load::{RebalanceBenchmark, RebalanceResults};
 
 use super::arguments::PerfRebalanceArgs;
-use super::name;
+use super::topic_name;
 use crate::failure::Outcome;
 use crate::interrupts::Interrupts;
 use crate::output::print_as;
 use crate::table::Table;
 
 pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
-    let wanted = RebalanceBenchmark {
-        topics: args.topic.topics(&name(args.topic.topic.as_deref())?, true),
+    let workload = RebalanceBenchmark {
+        topics: args.topic.topics(&topic_name(args.topic.topic.as_deref())?, true),
         members: args.members as usize,
         rounds: args.rounds as usize,
         heartbeat: args.heartbeat,
@@ -23,21 +23,21 @@ pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
         }
     };
     let mut interrupts = Interrupts::new()?;
-    let rebalanced = load::rebalance(target, &wanted, &mut report, interrupts.next()).await?;
+    let rebalanced = load::rebalance(target, &workload, &mut report, interrupts.next()).await?;
     print_as(args.common.output, &rebalanced, text)
 }
 
 fn text(rebalanced: &RebalanceResults) -> String {
     let mut table = Table::new(&["REBALANCE TIME (MS)", "ROUNDS", "MEDIAN", "MIN", "MAX"]);
     let RebalanceResults { members, partitions, all_join, one_joins, one_leaves, interrupted } = rebalanced;
-    for (what, times) in
+    for (label, times) in
         [("all members join", all_join), ("one member joins", one_joins), ("one member leaves", one_leaves)]
     {
         let mut sorted = times.clone();
         sorted.sort_by(f64::total_cmp);
-        let at = |place: usize| sorted.get(place).map(|ms| format!("{ms:.1}")).unwrap_or_default();
+        let at = |index: usize| sorted.get(index).map(|ms| format!("{ms:.1}")).unwrap_or_default();
         let (middle, last) = (sorted.len() / 2, sorted.len().saturating_sub(1));
-        table.row([what.into(), sorted.len().to_string(), at(middle), at(0), at(last)]);
+        table.row([label.into(), sorted.len().to_string(), at(middle), at(0), at(last)]);
     }
     let note = if *interrupted { "interrupted; the results are partial\n" } else { "" };
     format!("{members} members, {partitions} partitions\n{table}{note}")

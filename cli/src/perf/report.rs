@@ -13,7 +13,7 @@ pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
 }
 
 /// Fails if any records were rejected or lost, so that the exit code reflects it.
-pub(super) fn verdict(summary: &Summary) -> Outcome {
+pub(super) fn check_errors(summary: &Summary) -> Outcome {
     let sides = [("produced", &summary.produced), ("consumed", &summary.consumed)];
     for (name, side) in sides {
         let Some(side) = side.as_ref().filter(|side| side.error_count() > 0) else { continue };
@@ -21,7 +21,9 @@ pub(super) fn verdict(summary: &Summary) -> Outcome {
     }
     match summary.missing {
         0 => Ok(()),
-        missing => Err(Failure::Input(format!("{} records were produced but never consumed", grouped(missing)))),
+        missing => {
+            Err(Failure::Input(format!("{} records were produced but never consumed", with_separators(missing))))
+        }
     }
 }
 
@@ -29,7 +31,7 @@ fn text(summary: &Summary) -> String {
     let mut text = String::new();
     let unit = "ms";
     // Writing to a string cannot fail.
-    for (name, what, side) in [
+    for (name, label, side) in [
         ("produced", "from scheduled send to acknowledgement", &summary.produced),
         ("consumed", "per fetch", &summary.consumed),
     ] {
@@ -37,20 +39,20 @@ fn text(summary: &Summary) -> String {
         let _ = writeln!(
             text,
             "{name:<11} {} records in {:.2} s: {} records/s, {:.1} MB/s, {} requests/s",
-            grouped(side.records),
+            with_separators(side.records),
             side.seconds,
-            grouped(side.records_per_second as u64),
+            with_separators(side.records_per_second as u64),
             side.megabytes_per_second,
-            grouped(side.requests_per_second as u64),
+            with_separators(side.requests_per_second as u64),
         );
         if side.latency.count > 0 {
-            let _ = writeln!(text, "{:<11} {}   {what}", "", latency(&side.latency, unit));
+            let _ = writeln!(text, "{:<11} {}   {label}", "", latency(&side.latency, unit));
         }
         if side.error_count() > 0 {
             let _ = writeln!(text, "{:<11} errors: {}", "", errors(side));
         }
         if side.moved > 0 {
-            let _ = writeln!(text, "{:<11} retried after a leader change: {}", "", grouped(side.moved));
+            let _ = writeln!(text, "{:<11} retried after a leader change: {}", "", with_separators(side.moved));
         }
     }
     if let Some(end_to_end) = &summary.end_to_end {
@@ -59,17 +61,17 @@ fn text(summary: &Summary) -> String {
     }
     let _ = writeln!(text, "{:<11} {:.2} s of CPU", "client", summary.client_cpu_seconds);
     if let Some(rate) = summary.sustainable_rate {
-        let _ = writeln!(text, "{:<11} {} records/s", "sustainable", grouped(rate as u64));
+        let _ = writeln!(text, "{:<11} {} records/s", "sustainable", with_separators(rate as u64));
     }
     if summary.unsent > 0 {
         let _ = writeln!(
             text,
             "TARGET RATE NOT REACHED: {} scheduled records were not sent; the latencies above exclude them",
-            grouped(summary.unsent)
+            with_separators(summary.unsent)
         );
     }
     if summary.missing > 0 {
-        let _ = writeln!(text, "MISSING: {} records were never consumed", grouped(summary.missing));
+        let _ = writeln!(text, "MISSING: {} records were never consumed", with_separators(summary.missing));
     }
     if summary.interrupted {
         let _ = writeln!(text, "interrupted; the results are partial");
@@ -83,16 +85,16 @@ pub(super) fn latency(latency: &Latency, unit: &str) -> String {
 }
 
 fn errors(side: &ClientSummary) -> String {
-    let one = |(reason, count): (&String, &u64)| format!("{reason} {}", grouped(*count));
-    side.errors.iter().map(one).collect::<Vec<_>>().join(", ")
+    let format_error = |(reason, count): (&String, &u64)| format!("{reason} {}", with_separators(*count));
+    side.errors.iter().map(format_error).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats a number with thousands separators.
-pub(super) fn grouped(number: u64) -> String {
+pub(super) fn with_separators(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -106,19 +108,19 @@ mod tests {
 
     #[test]
     fn numbers_have_commas() {
-        assert_eq!([0, 999, 1000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
+        assert_eq!([0, 999, 1000, 1_234_567].map(with_separators), ["0", "999", "1,000", "1,234,567"]);
     }
 
     #[test]
     fn an_error_and_a_missing_record_are_a_failure() {
         let good = ClientSummary { records: 5, ..ClientSummary::default() };
         let mut summary = Summary { produced: Some(good.clone()), ..Summary::default() };
-        assert!(verdict(&summary).is_ok() && text(&summary).starts_with("produced    5 records in"));
+        assert!(check_errors(&summary).is_ok() && text(&summary).starts_with("produced    5 records in"));
         summary.missing = 1;
-        assert!(verdict(&summary).is_err() && text(&summary).contains("MISSING: 1 records"));
+        assert!(check_errors(&summary).is_err() && text(&summary).contains("MISSING: 1 records"));
         let bad = ClientSummary { errors: [("MESSAGE_TOO_LARGE".to_string(), 3)].into(), ..good };
         let summary = Summary { produced: Some(bad), ..Summary::default() };
-        let failure = verdict(&summary).unwrap_err().to_string();
+        let failure = check_errors(&summary).unwrap_err().to_string();
         assert!(failure.contains("MESSAGE_TOO_LARGE 3"), "{failure}");
     }
 }

@@ -4,19 +4,19 @@ use client::Target;
 use load::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
 
 use super::arguments::PerfTransactionsArgs;
-use super::name;
-use super::report::{grouped, latency};
+use super::report::{latency, with_separators};
+use super::topic_name;
 use crate::failure::Outcome;
 use crate::interrupts::Interrupts;
 use crate::output::print_as;
 
 pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome {
-    let topic = name(args.topic.topic.as_deref())?;
+    let topic = topic_name(args.topic.topic.as_deref())?;
     let size = match args.transaction_duration {
         Some(age) => TransactionSize::Age(age),
         None => TransactionSize::Records(args.transaction_records as usize),
     };
-    let wanted = TransactionBenchmark {
+    let workload = TransactionBenchmark {
         topics: args.topic.topics(&topic, true),
         producers: args.producers as usize,
         transactional_id: args.transactional_id.clone().unwrap_or(topic),
@@ -29,14 +29,14 @@ pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome
         duration: args.duration,
     };
     let mut interrupts = Interrupts::new()?;
-    let transacted = load::run_transactions(target, &wanted, interrupts.next()).await?;
+    let transacted = load::run_transactions(target, &workload, interrupts.next()).await?;
     print_as(args.common.output, &transacted, text)
 }
 
 fn text(transacted: &TransactionResults) -> String {
     let mut notes = String::new();
     if transacted.unsent > 0 {
-        let unsent = grouped(transacted.unsent);
+        let unsent = with_separators(transacted.unsent);
         notes.push_str(&format!("TARGET RATE NOT REACHED: {unsent} scheduled records were not sent\n"));
     }
     if transacted.interrupted {
@@ -45,11 +45,11 @@ fn text(transacted: &TransactionResults) -> String {
     format!(
         "committed   {} transactions in {:.2} s by {} producers: {:.1} transactions/s, {} records/s\n{:<11} {}   \
          from begin to commit\n{:<11} {}   per commit\n{notes}",
-        grouped(transacted.transactions),
+        with_separators(transacted.transactions),
         transacted.seconds,
         transacted.producers,
         transacted.transactions_per_second,
-        grouped(transacted.records_per_second as u64),
+        with_separators(transacted.records_per_second as u64),
         "",
         latency(&transacted.begin_to_commit, "ms"),
         "",

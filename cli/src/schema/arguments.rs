@@ -9,7 +9,7 @@ use super::versions::Reference;
 use crate::arguments::OutputArgs;
 use crate::failure::Failure;
 
-/// Where the Schema Registry is.
+/// The Schema Registry option.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct RegistryArgs {
     /// Schema Registry URL, or none to disable decoding [default: $OTTLA_REGISTRY_URL, $SCHEMA_REGISTRY_URL, or
@@ -24,11 +24,11 @@ pub(crate) struct SchemaArgs {
     #[arg(long, value_name = "URL", global = true)]
     pub(crate) registry: Option<String>,
     #[command(subcommand)]
-    pub(crate) verb: SchemaVerb,
+    pub(crate) command: SchemaCommand,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SchemaVerb {
+pub(crate) enum SchemaCommand {
     /// List subjects
     #[command(visible_alias = "ls")]
     List(SchemaListArgs),
@@ -146,7 +146,7 @@ pub(crate) struct SchemaSettingArgs {
 pub(crate) struct SchemaTransferArgs {
     /// A directory, or - for standard output (export) or standard input (import)
     #[arg(value_name = "DIR|-")]
-    pub(crate) place: String,
+    pub(crate) path: String,
 }
 
 /// A schema in a file.
@@ -176,7 +176,7 @@ impl SchemaFileArgs {
             Some(SchemaType::Avro) => Ok(SchemaKind::Avro),
             Some(SchemaType::Json) => Ok(SchemaKind::Json),
             Some(SchemaType::Protobuf) => Ok(SchemaKind::Protobuf),
-            None => kind_of(&self.file).ok_or_else(|| {
+            None => kind_from_extension(&self.file).ok_or_else(|| {
                 let file = self.file.display();
                 Failure::Input(format!(
                     "{file}: cannot infer the schema type from the file extension; add --type avro, json or \
@@ -188,7 +188,7 @@ impl SchemaFileArgs {
 }
 
 /// Infers the schema type from a file extension.
-pub(crate) fn kind_of(file: &Path) -> Option<SchemaKind> {
+pub(crate) fn kind_from_extension(file: &Path) -> Option<SchemaKind> {
     match file.extension()?.to_str()?.to_ascii_lowercase().as_str() {
         "avsc" | "avro" => Some(SchemaKind::Avro),
         "json" => Some(SchemaKind::Json),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn references_have_names_subjects_and_versions() {
-        let parts = |text| reference(text).map(|one| (one.name, one.subject, one.version));
+        let parts = |text| reference(text).map(|parsed| (parsed.name, parsed.subject, parsed.version));
         assert_eq!(parts("com.acme.Id=:.team:id-value:3"), Ok(("com.acme.Id".into(), ":.team:id-value".into(), 3)));
         assert_eq!(parts("http://a/?b=c=id:latest"), Ok(("http://a/?b=c".into(), "id".into(), -1)));
         for wrong in ["", "a", "a=b", "a=b:0", "a=b:x", "=b:1", "a=:1"] {
@@ -226,8 +226,8 @@ mod tests {
     }
 
     #[test]
-    fn endings_say_what_a_file_is() {
-        let kinds = ["a.avsc", "a.JSON", "a.proto", "a.txt", "a"].map(|name| kind_of(Path::new(name)));
+    fn schema_type_is_inferred_from_the_file_extension() {
+        let kinds = ["a.avsc", "a.JSON", "a.proto", "a.txt", "a"].map(|name| kind_from_extension(Path::new(name)));
         assert_eq!(kinds, [Some(SchemaKind::Avro), Some(SchemaKind::Json), Some(SchemaKind::Protobuf), None, None]);
     }
 }

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::arguments::SchemaCheckArgs;
-use super::refusal::Refusal;
+use super::error::RegistryError;
 use super::registry::Registry;
-use super::submission;
+use super::request_body;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_as;
 
 /// The result of a compatibility check.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Verdict {
+pub(crate) struct CompatibilityReport {
     subject: String,
     pub(crate) compatible: bool,
     /// Whether this would be the first version.
@@ -33,41 +33,50 @@ pub(crate) struct Verdict {
 struct Problem {
     /// The error type reported by the registry.
     rule: Option<String>,
-    what: String,
+    #[serde(rename = "what")]
+    description: String,
 }
 
 /// The registry's response to a compatibility check.
 #[derive(Deserialize)]
-struct Answer {
+struct CompatibilityResponse {
     is_compatible: bool,
     #[serde(default)]
     messages: Vec<String>,
 }
 
 pub(super) fn run(registry: &Registry, args: &SchemaCheckArgs) -> Outcome {
-    let mut verdict = ask(registry, &args.subject, &submission(&args.file)?)?;
+    let mut report = check_compatibility(registry, &args.subject, &request_body(&args.file)?)?;
     // Report a subject without versions, so that a mistyped name is noticed.
-    verdict.first = verdict.compatible && registry.numbers(&args.subject)?.is_empty();
-    print_as(args.output, &verdict, |verdict| format!("{verdict}\n"))?;
-    if verdict.compatible { Ok(()) } else { Err(Failure::Said) }
+    report.first = report.compatible && registry.version_numbers(&args.subject)?.is_empty();
+    print_as(args.output, &report, |report| format!("{report}\n"))?;
+    if report.compatible { Ok(()) } else { Err(Failure::AlreadyReported) }
 }
 
 /// Runs a verbose compatibility check against the registry.
-pub(super) fn ask(registry: &Registry, subject: &str, submission: &Value) -> Result<Verdict, Refusal> {
+pub(super) fn check_compatibility(
+    registry: &Registry,
+    subject: &str,
+    body: &Value,
+) -> Result<CompatibilityReport, RegistryError> {
     let target = format!("/compatibility/subjects/{}/versions?verbose=true", percent_encoded(subject));
-    let answer = match registry.send("POST", &target, Some(submission)) {
+    let response = match registry.send("POST", &target, Some(body)) {
         // Some registries return a not-found error for a subject without versions.
-        Err(refusal) if refusal.is_unknown() => Answer { is_compatible: true, messages: Vec::new() },
-        answer => answer?,
+        Err(error) if error.is_not_found() => CompatibilityResponse { is_compatible: true, messages: Vec::new() },
+        response => response?,
     };
-    let mut verdict = Verdict { subject: subject.to_owned(), compatible: answer.is_compatible, ..Verdict::default() };
-    answer.messages.iter().for_each(|message| verdict.read(message));
-    Ok(verdict)
+    let mut report = CompatibilityReport {
+        subject: subject.to_owned(),
+        compatible: response.is_compatible,
+        ..CompatibilityReport::default()
+    };
+    response.messages.iter().for_each(|message| report.add_message(message));
+    Ok(report)
 }
 
-impl Verdict {
+impl CompatibilityReport {
     /// Parses one of the registry's messages, such as `{errorType:'NAME', description:'Words', additionalInfo:'…'}`.
-    fn read(&mut self, message: &str) {
+    fn add_message(&mut self, message: &str) {
         let inside = message.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(message);
         let quoted = |text: &str| {
             let text = text.trim();
@@ -83,15 +92,15 @@ impl Verdict {
         } else if let Some((rule, description)) = inside.split_once("description:") {
             let rule = rule.trim_start_matches("errorType:").trim_end_matches([',', ' ']);
             let end = description.rfind(", additionalInfo:").unwrap_or(description.len());
-            self.problems.push(Problem { rule: Some(quoted(rule)), what: quoted(&description[..end]) });
+            self.problems.push(Problem { rule: Some(quoted(rule)), description: quoted(&description[..end]) });
         } else if !inside.starts_with("oldSchema:") {
-            self.problems.push(Problem { rule: None, what: inside.to_owned() });
+            self.problems.push(Problem { rule: None, description: inside.to_owned() });
         }
     }
 }
 
 /// Explains what a compatibility level requires.
-fn meaning(level: &str) -> &'static str {
+fn explain_level(level: &str) -> &'static str {
     match level {
         "BACKWARD" | "BACKWARD_TRANSITIVE" => "the new schema must be able to read data written with earlier schemas",
         "FORWARD" | "FORWARD_TRANSITIVE" => "earlier schemas must be able to read data written with the new schema",
@@ -100,7 +109,7 @@ fn meaning(level: &str) -> &'static str {
     }
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for CompatibilityReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = &self.subject;
         if self.first {
@@ -114,9 +123,9 @@ impl fmt::Display for Verdict {
             write!(f, " version {version}")?;
         }
         if let Some(level) = &self.level {
-            write!(f, ": with {level} compatibility, {}", meaning(level))?;
+            write!(f, ": with {level} compatibility, {}", explain_level(level))?;
         }
-        for Problem { rule, what } in &self.problems {
+        for Problem { rule, description: what } in &self.problems {
             write!(f, "\n  {what}")?;
             if let Some(rule) = rule {
                 write!(f, " ({rule})")?;
@@ -134,8 +143,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_become_sentences() {
-        let mut verdict = Verdict { subject: "s".into(), ..Verdict::default() };
+    fn registry_messages_are_formatted_as_sentences() {
+        let mut report = CompatibilityReport { subject: "s".into(), ..CompatibilityReport::default() };
         for message in [
             "{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'There is no default for 'x'', additionalInfo:'x'}",
             "{errorType:\"PROPERTY_ADDED\", description:\"The schema is closed'}",
@@ -145,11 +154,11 @@ mod tests {
             "{validateFields: 'false', compatibility: 'BACKWARD'}",
             "Incompatible because of different schema type",
         ] {
-            verdict.read(message);
+            report.add_message(message);
         }
         let expected = "the schema is incompatible with s version 4: with BACKWARD compatibility, the new schema must be able to read data written with earlier schemas\n  There is no default for 'x' (READER_FIELD_MISSING_DEFAULT_VALUE)\n  The schema is \
                         closed (PROPERTY_ADDED)\n  Incompatible because of different schema type\n  to fix: give 'x' \
                         a default";
-        assert_eq!(verdict.to_string(), expected);
+        assert_eq!(report.to_string(), expected);
     }
 }

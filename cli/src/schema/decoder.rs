@@ -12,12 +12,12 @@ use serde::Deserialize;
 use super::discovery::discover;
 use super::registry::Registry;
 use super::versions::Version;
-use crate::faces::Properties;
 use crate::failure::Failure;
+use crate::kafka_tools::Properties;
 
 /// After this many consecutive unknown schema IDs, the records are assumed to be other data that starts with a zero
 /// byte.
-const STRANGERS_MAX: usize = 32;
+const UNKNOWN_IDS_MAX: usize = 32;
 
 /// The key or the value of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,23 +34,23 @@ pub(crate) struct Decoder {
     registry: Option<Registry>,
     /// The schema cache. `None` marks an ID that is unknown or could not be loaded.
     schemas: HashMap<SchemaId, Option<Schema>>,
-    strangers: usize,
-    has_complained: bool,
+    unknown_ids: usize,
+    has_warned: bool,
 }
 
 #[derive(Deserialize)]
-struct Place {
+struct SchemaIdEntry {
     id: u32,
 }
 
 impl Decoder {
     pub(crate) fn new(registry: Option<Registry>) -> Decoder {
-        Decoder { discovery: None, registry, schemas: HashMap::new(), strangers: 0, has_complained: false }
+        Decoder { discovery: None, registry, schemas: HashMap::new(), unknown_ids: 0, has_warned: false }
     }
 
     /// Uses the registry of the cluster at `target`, unless one was configured.
     pub(crate) fn discovering(mut self, target: &Target, properties: &Properties) -> Decoder {
-        if self.registry.take_if(|registry| !registry.is_named).is_some() {
+        if self.registry.take_if(|registry| !registry.is_explicit).is_some() {
             self.discovery = Some((target.clone(), properties.clone()));
         }
         self
@@ -65,8 +65,8 @@ impl Decoder {
         for part in [Part::Key, Part::Value] {
             let Some((_, json)) = self.decode(record, part, Some(scope))? else { continue };
             let decoded = decoded.get_or_insert_with(|| record.clone());
-            let place = if part == Part::Key { &mut decoded.key } else { &mut decoded.value };
-            *place = Some(Bytes::from(json));
+            let field = if part == Part::Key { &mut decoded.key } else { &mut decoded.value };
+            *field = Some(Bytes::from(json));
         }
         Ok(decoded)
     }
@@ -86,12 +86,12 @@ impl Decoder {
         part: Part,
         scope: Option<LogicalScope>,
     ) -> io::Result<Option<(SchemaId, String)>> {
-        let Some(payload) = part.of(record) else { return Ok(None) };
+        let Some(payload) = part.bytes(record) else { return Ok(None) };
         let header =
             record.headers.iter().find(|(name, _)| name == part.header()).and_then(|(_, value)| value.as_deref());
         let Some(framed) = parse_framed(payload, header) else { return Ok(None) };
         let id = framed.id;
-        if !self.schemas.contains_key(&id) && !self.learn(id)? {
+        if !self.schemas.contains_key(&id) && !self.load_schema(id)? {
             return Ok(None);
         }
         let Some(Some(schema)) = self.schemas.get(&id) else { return Ok(None) };
@@ -102,54 +102,59 @@ impl Decoder {
         };
         match decoded {
             Ok(json) => Ok(Some((id, json))),
-            Err(why) => {
+            Err(reason) => {
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset);
-                self.complain(&format!("cannot decode {topic}-{partition} offset {offset} with schema {id}: {why}"));
+                self.warn_once(&format!(
+                    "cannot decode {topic}-{partition} offset {offset} with schema {id}: {reason}"
+                ));
                 Ok(None)
             }
         }
     }
 
     /// Fetches a schema into the cache and returns whether it was loaded.
-    fn learn(&mut self, id: SchemaId) -> io::Result<bool> {
+    fn load_schema(&mut self, id: SchemaId) -> io::Result<bool> {
         if let Some((target, properties)) = self.discovery.take() {
             match discover(&properties, &target) {
                 Ok(registry) => self.registry = Some(registry),
                 Err(failure) => {
-                    self.complain(&format!("warning: records are printed without decoding: {}", failure.with_cure()));
+                    self.warn_once(&format!(
+                        "warning: records are printed without decoding: {}",
+                        failure.with_remedy()
+                    ));
                 }
             }
         }
         let Some(registry) = &self.registry else { return Ok(false) };
         match fetch(registry, id) {
             Ok(schema) => {
-                self.strangers = 0;
+                self.unknown_ids = 0;
                 self.schemas.insert(id, Some(schema));
                 Ok(true)
             }
-            Err(Failure::Registry(refusal)) if refusal.is_unknown() => {
-                self.strangers += 1;
+            Err(Failure::Registry(error)) if error.is_not_found() => {
+                self.unknown_ids += 1;
                 self.schemas.insert(id, None);
-                if self.strangers >= STRANGERS_MAX {
+                if self.unknown_ids >= UNKNOWN_IDS_MAX {
                     self.registry = None;
                 }
                 Ok(false)
             }
-            Err(Failure::Registry(refusal)) => {
-                let is_silent = refusal.code == 0;
-                let failure = Failure::from(refusal);
-                if registry.is_named {
-                    return Err(io::Error::other(failure.with_cure()));
+            Err(Failure::Registry(error)) => {
+                let is_unreachable = error.code == 0;
+                let failure = Failure::from(error);
+                if registry.is_explicit {
+                    return Err(io::Error::other(failure.with_remedy()));
                 }
                 // The registry was not configured explicitly, so warn only if one is known to exist.
-                if !is_silent || !self.schemas.is_empty() {
-                    self.complain(&failure.with_cure());
+                if !is_unreachable || !self.schemas.is_empty() {
+                    self.warn_once(&failure.with_remedy());
                 }
                 self.registry = None;
                 Ok(false)
             }
             Err(failure) => {
-                self.complain(&format!("cannot load schema {id}: {failure}"));
+                self.warn_once(&format!("cannot load schema {id}: {failure}"));
                 self.schemas.insert(id, None);
                 Ok(false)
             }
@@ -157,15 +162,15 @@ impl Decoder {
     }
 
     /// Prints only the first warning, because the same problem usually affects many records.
-    fn complain(&mut self, what: &str) {
-        if !std::mem::replace(&mut self.has_complained, true) {
-            eprintln!("ottla: {what}");
+    fn warn_once(&mut self, message: &str) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            eprintln!("ottla: {message}");
         }
     }
 }
 
 impl Part {
-    pub(crate) fn of(self, record: &FetchedRecord) -> Option<&Bytes> {
+    pub(crate) fn bytes(self, record: &FetchedRecord) -> Option<&Bytes> {
         if self == Part::Key { record.key.as_ref() } else { record.value.as_ref() }
     }
 
@@ -179,12 +184,12 @@ fn fetch(registry: &Registry, id: SchemaId) -> Result<Schema, Failure> {
     let number = match id {
         SchemaId::Number(number) => number,
         SchemaId::Guid(_) => {
-            let places: Vec<Place> = registry.get(&format!("/schemas/guids/{id}/ids"))?;
-            places.first().map_or(0, |place| place.id)
+            let entries: Vec<SchemaIdEntry> = registry.get(&format!("/schemas/guids/{id}/ids"))?;
+            entries.first().map_or(0, |entry| entry.id)
         }
     };
     let version: Version = registry.get(&format!("/schemas/ids/{number}"))?;
-    version.understood(registry)
+    version.parse(registry)
 }
 
 #[cfg(test)]
@@ -196,16 +201,16 @@ mod tests {
     use protocol::records::TimestampType;
 
     use super::*;
-    use crate::faces::Properties;
+    use crate::kafka_tools::Properties;
 
-    /// A registry that gives these answers, and counts them.
-    fn registry(answers: &[(u16, &'static str)], is_named: bool) -> (Registry, Receiver<()>) {
+    /// Starts a mock registry that sends these responses and signals each request.
+    fn registry(responses: &[(u16, &'static str)], is_explicit: bool) -> (Registry, Receiver<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (sender, asked) = channel();
-        let answers = answers.to_vec();
+        let (sender, requests) = channel();
+        let responses = responses.to_vec();
         std::thread::spawn(move || {
-            for (status, body) in answers {
+            for (status, body) in responses {
                 let (mut socket, _) = listener.accept().unwrap();
                 let mut lines = BufReader::new(socket.try_clone().unwrap()).lines();
                 while !lines.next().unwrap().unwrap().is_empty() {}
@@ -214,8 +219,8 @@ mod tests {
             }
         });
         let mut registry = Registry::find(Some(&url), &Properties::default(), "").unwrap().unwrap();
-        registry.is_named = is_named;
-        (registry, asked)
+        registry.is_explicit = is_explicit;
+        (registry, requests)
     }
 
     fn record(value: &'static [u8]) -> FetchedRecord {
@@ -231,43 +236,44 @@ mod tests {
         }
     }
 
-    const NAMES_ONE: &[u8] = &[0, 0, 0, 0, 1, 2, b'x'];
+    const WITH_SCHEMA_ID_1: &[u8] = &[0, 0, 0, 0, 1, 2, b'x'];
     const UNKNOWN: &str = r#"{"error_code":40403,"message":"Schema 1 not found"}"#;
 
     #[test]
-    fn each_schema_is_asked_for_once() {
-        let answers = [(200, r#"{"schema":"\"string\""}"#), (404, UNKNOWN)];
-        let (registry, asked) = registry(&answers, true);
+    fn each_schema_is_fetched_once() {
+        let responses = [(200, r#"{"schema":"\"string\""}"#), (404, UNKNOWN)];
+        let (registry, requests) = registry(&responses, true);
         let mut decoder = Decoder::new(Some(registry));
         for _ in 0..3 {
-            let decoded = decoder.decoded(&record(NAMES_ONE), LogicalScope::All).unwrap().unwrap();
+            let decoded = decoder.decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap().unwrap();
             assert_eq!(decoded.value.as_deref(), Some(&b"\"x\""[..]));
             assert_eq!(decoder.decoded(&record(&[0, 0, 0, 0, 9, 1]), LogicalScope::All).unwrap(), None);
         }
-        assert_eq!(asked.iter().count(), 2);
+        assert_eq!(requests.iter().count(), 2);
     }
 
     #[test]
-    fn who_is_no_registry_is_left_alone_unless_somebody_has_named_him() {
-        let (stranger, asked) = registry(&[(404, "<html>")], false);
-        let mut decoder = Decoder::new(Some(stranger));
+    fn non_registry_server_is_ignored_unless_configured_explicitly() {
+        let (other_server, requests) = registry(&[(404, "<html>")], false);
+        let mut decoder = Decoder::new(Some(other_server));
         for _ in 0..3 {
-            assert_eq!(decoder.decoded(&record(NAMES_ONE), LogicalScope::All).unwrap(), None);
+            assert_eq!(decoder.decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap(), None);
         }
-        assert_eq!((asked.iter().count(), decoder.has_complained), (1, false));
+        assert_eq!((requests.iter().count(), decoder.has_warned), (1, false));
         let (named, _) = registry(&[(404, "<html>")], true);
-        let refused = Decoder::new(Some(named)).decoded(&record(NAMES_ONE), LogicalScope::All).unwrap_err().to_string();
-        assert!(refused.contains("cannot reach the Schema Registry") && refused.contains("--registry"), "{refused}");
+        let error =
+            Decoder::new(Some(named)).decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap_err().to_string();
+        assert!(error.contains("cannot reach the Schema Registry") && error.contains("--registry"), "{error}");
     }
 
     #[test]
-    fn records_that_only_begin_with_a_zero_are_not_asked_about_for_ever() {
-        let (registry, asked) = registry(&[(404, UNKNOWN); STRANGERS_MAX], true);
+    fn lookups_stop_after_many_unknown_schema_ids() {
+        let (registry, requests) = registry(&[(404, UNKNOWN); UNKNOWN_IDS_MAX], true);
         let mut decoder = Decoder::new(Some(registry));
         for id in 0..=255 {
             let value: &[u8] = Box::leak(Box::new([0, 0, 0, 0, id, 1]));
             assert_eq!(decoder.decoded(&record(value), LogicalScope::All).unwrap(), None);
         }
-        assert_eq!(asked.iter().count(), STRANGERS_MAX);
+        assert_eq!(requests.iter().count(), UNKNOWN_IDS_MAX);
     }
 }

@@ -7,7 +7,7 @@ use super::arguments::SchemaDeleteArgs;
 use super::ranges;
 use super::registry::Registry;
 use crate::failure::Outcome;
-use crate::output::say;
+use crate::output::print_text;
 
 /// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]
@@ -24,7 +24,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
     if args.permanent {
         // A permanent delete requires a soft delete first.
         match deleted {
-            Err(refusal) if !refusal.is_deleted() => return Err(refusal.into()),
+            Err(error) if !error.is_deleted() => return Err(error.into()),
             _ => deleted = registry.send("DELETE", &format!("{target}?permanent=true"), None),
         }
     }
@@ -34,5 +34,5 @@ pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
     };
     let plural = if numbers.len() == 1 { "" } else { "s" };
     let how = if args.permanent { " permanently" } else { "" };
-    say(&format!("deleted {} version{plural} {}{how}\n", args.subject, ranges(&numbers)))
+    print_text(&format!("deleted {} version{plural} {}{how}\n", args.subject, ranges(&numbers)))
 }

@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::registry::{PORT, Registry};
 use crate::CLIENT_ID;
 use crate::admin::nodes;
-use crate::faces::Properties;
 use crate::failure::Failure;
+use crate::kafka_tools::Properties;
 use crate::target::DEFAULT_BOOTSTRAP;
 
 const LISTENER_KEY: &str = "ottla.registry.listener";
@@ -38,7 +38,7 @@ pub(crate) fn locate(
     target: &Target,
 ) -> Result<Option<Registry>, Failure> {
     match Registry::find(option, properties, &target.bootstrap)? {
-        Some(guess) if !guess.is_named => match discover(properties, target) {
+        Some(guess) if !guess.is_explicit => match discover(properties, target) {
             // No cluster was specified and the default one is unreachable, so the default registry cannot be a
             // mismatch.
             Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(guess)),
@@ -50,13 +50,13 @@ pub(crate) fn locate(
 
 /// The registry that belongs to the cluster at `target`.
 pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Registry, Failure> {
-    let Hint { cluster_id, host, listener } = ask_blocking(target)?;
+    let Hint { cluster_id, host, listener } = fetch_hint_blocking(target)?;
     let Some(url) = url(&host, listener.as_deref()) else {
         return Err(Failure::Input(format!("the broker serves no Schema Registry ({LISTENER_KEY}=none); {REMEDY}")));
     };
     let registry = Registry::at(LISTENER_KEY, &url, properties)?;
     let identity = match registry.get::<Value>("/v1/metadata/id") {
-        Err(refusal) if refusal.code == 404 => Value::Null,
+        Err(error) if error.code == 404 => Value::Null,
         identity => identity?,
     };
     match identity["scope"]["clusters"]["kafka-cluster"].as_str() {
@@ -70,23 +70,23 @@ pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Regis
 
 /// Queries the broker on a separate thread, because the registry client is blocking and may be called from inside a
 /// runtime.
-fn ask_blocking(target: &Target) -> Result<Hint, Failure> {
-    let ask = || -> Result<Hint, Failure> {
+fn fetch_hint_blocking(target: &Target) -> Result<Hint, Failure> {
+    let run = || -> Result<Hint, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let hint = runtime.block_on(ask(target));
+        let hint = runtime.block_on(fetch_hint(target));
         runtime.shutdown_background();
         Ok(hint?)
     };
-    std::thread::scope(|scope| scope.spawn(ask).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-async fn ask(target: &Target) -> Result<Hint, ClientError> {
+async fn fetch_hint(target: &Target) -> Result<Hint, ClientError> {
     let cluster = target.connect(CLIENT_ID).await?;
     let cluster_id = nodes::describe(&cluster).await?.cluster_id;
     let first = target.bootstrap.split(',').next().unwrap_or_default().trim();
     let (address, listener) = match nodes::reachable(&cluster, first).await {
         Some((id, connection)) => {
-            let listener = crate::condition::broker_settings(&connection, id, &[LISTENER_KEY]).await.pop();
+            let listener = crate::health::broker_settings(&connection, id, &[LISTENER_KEY]).await.pop();
             (connection.address().to_owned(), listener)
         }
         None => (first.to_owned(), None),

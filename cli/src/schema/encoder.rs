@@ -8,7 +8,7 @@ use schemas::{Budget, Schema, SchemaKind};
 use security::percent_encoded;
 use serde_json::json;
 
-use super::arguments::kind_of;
+use super::arguments::kind_from_extension;
 use super::registry::{Registered, Registry};
 use super::versions::{Reference, Version};
 use crate::failure::Failure;
@@ -26,27 +26,27 @@ impl Encoder {
     /// as serializers do.
     pub(crate) fn find(registry: &Registry, topic: &str, wanted: &str) -> Result<Encoder, Failure> {
         let path = Path::new(wanted);
-        if kind_of(path).is_some() || path.is_file() {
+        if kind_from_extension(path).is_some() || path.is_file() {
             let text = small_file::read_text(path)?;
             let unknown =
                 || format!("{}: a schema file must have the extension .avsc, .json or .proto", path.display());
-            let kind = kind_of(path).ok_or_else(|| Failure::Input(unknown()))?;
-            return Encoder::of_text(registry, &format!("{topic}-value"), kind, &text, Vec::new());
+            let kind = kind_from_extension(path).ok_or_else(|| Failure::Input(unknown()))?;
+            return Encoder::from_text(registry, &format!("{topic}-value"), kind, &text, Vec::new());
         }
-        let of_number = wanted.rsplit_once(':').filter(|(_, version)| version.parse::<u32>().is_ok());
-        let (subject, version) = of_number.unwrap_or((wanted, "latest"));
+        let with_version = wanted.rsplit_once(':').filter(|(_, version)| version.parse::<u32>().is_ok());
+        let (subject, version) = with_version.unwrap_or((wanted, "latest"));
         let version = registry.version(subject, version)?;
-        Ok(Encoder { id: version.id, schema: version.understood(registry)? })
+        Ok(Encoder { id: version.id, schema: version.parse(registry)? })
     }
 
     /// Creates an encoder for the schema with this ID.
-    pub(crate) fn of_id(registry: &Registry, id: u32) -> Result<Encoder, Failure> {
+    pub(crate) fn from_id(registry: &Registry, id: u32) -> Result<Encoder, Failure> {
         let version: Version = registry.get(&format!("/schemas/ids/{id}"))?;
-        Ok(Encoder { id, schema: version.understood(registry)? })
+        Ok(Encoder { id, schema: version.parse(registry)? })
     }
 
     /// Creates an encoder for a schema, registering it unless the subject already has it.
-    pub(crate) fn of_text(
+    pub(crate) fn from_text(
         registry: &Registry,
         subject: &str,
         kind: SchemaKind,
@@ -59,7 +59,7 @@ impl Encoder {
         let schema_type = Some(kind.name().to_owned());
         let version =
             Version { subject: subject.into(), schema_type, references, schema: text.into(), ..Version::default() };
-        Ok(Encoder { id: registered.id, schema: version.understood(registry)? })
+        Ok(Encoder { id: registered.id, schema: version.parse(registry)? })
     }
 
     /// Encodes JSON as a payload prefixed with the schema ID. The error describes what does not match the schema, and
@@ -68,6 +68,6 @@ impl Encoder {
         let json = std::str::from_utf8(json).map_err(|_| "invalid JSON: the input is not UTF-8".to_owned())?;
         encode_with_budget(self.id, &self.schema, json, &Budget::for_tool(json.len()))
             .map(Bytes::from)
-            .map_err(|why| why.to_string())
+            .map_err(|reason| reason.to_string())
     }
 }

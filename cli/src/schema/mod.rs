@@ -4,12 +4,12 @@ mod arguments;
 mod check;
 mod decoder;
 mod delete;
-mod difference;
+mod diff;
 mod discovery;
 mod encoder;
-mod readable;
+mod error;
+mod pretty;
 mod references;
-mod refusal;
 mod registry;
 mod settings;
 mod transfer;
@@ -27,17 +27,17 @@ pub(crate) use arguments::{RegistryArgs, SchemaArgs};
 pub(crate) use decoder::{Decoder, Part};
 pub(crate) use discovery::locate;
 pub(crate) use encoder::Encoder;
-pub(crate) use refusal::Refusal;
+pub(crate) use error::RegistryError;
 pub(crate) use registry::Registry;
 
-use self::arguments::{SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs, SchemaVerb};
-use self::readable::readable;
+use self::arguments::{SchemaCommand, SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs};
+use self::pretty::pretty_print;
 use self::registry::Registered;
 use self::settings::Setting;
 use self::versions::Version;
-use crate::faces::Properties;
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, say};
+use crate::kafka_tools::Properties;
+use crate::output::{print_as, print_text};
 use crate::small_file;
 use crate::table::Table;
 
@@ -45,19 +45,19 @@ use crate::table::Table;
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
     let registry = locate(args.registry.as_deref(), properties, target)?;
     let registry = registry
-        .map(Registry::needed)
+        .map(Registry::required)
         .ok_or_else(|| Failure::Input("the Schema Registry is set to none; set --registry URL".into()))?;
-    match &args.verb {
-        SchemaVerb::List(args) => list(&registry, args),
-        SchemaVerb::Show(args) => show(&registry, args),
-        SchemaVerb::Register(args) => register(&registry, args),
-        SchemaVerb::Check(args) => check::run(&registry, args),
-        SchemaVerb::Diff(args) => difference::run(&registry, args),
-        SchemaVerb::Delete(args) => delete::run(&registry, args),
-        SchemaVerb::Config(args) => settings::run(&registry, Setting::Level, args),
-        SchemaVerb::Mode(args) => settings::run(&registry, Setting::Mode, args),
-        SchemaVerb::Export(args) => transfer::export(&registry, &args.place),
-        SchemaVerb::Import(args) => transfer::import(&registry, &args.place),
+    match &args.command {
+        SchemaCommand::List(args) => list(&registry, args),
+        SchemaCommand::Show(args) => show(&registry, args),
+        SchemaCommand::Register(args) => register(&registry, args),
+        SchemaCommand::Check(args) => check::run(&registry, args),
+        SchemaCommand::Diff(args) => diff::run(&registry, args),
+        SchemaCommand::Delete(args) => delete::run(&registry, args),
+        SchemaCommand::Config(args) => settings::run(&registry, Setting::Level, args),
+        SchemaCommand::Mode(args) => settings::run(&registry, Setting::Mode, args),
+        SchemaCommand::Export(args) => transfer::export(&registry, &args.path),
+        SchemaCommand::Import(args) => transfer::import(&registry, &args.path),
     }
 }
 
@@ -125,12 +125,12 @@ fn show(registry: &Registry, args: &SchemaShowArgs) -> Outcome {
         }
     };
     if args.raw {
-        return crate::output::say_data(&format!("{}\n", version.schema));
+        return crate::output::print_data(&format!("{}\n", version.schema));
     }
-    print_as(args.output, &version, described)
+    print_as(args.output, &version, format_version)
 }
 
-fn described(version: &Version) -> String {
+fn format_version(version: &Version) -> String {
     let mut text = match version.subject.as_str() {
         "" => format!("id {}", version.id),
         subject => format!("{subject}  version {}  id {}", version.version, version.id),
@@ -146,11 +146,11 @@ fn described(version: &Version) -> String {
             reference.name, reference.subject, reference.version
         ));
     }
-    text + &readable(&version.schema).replace("\r\n", "\n")
+    text + &pretty_print(&version.schema).replace("\r\n", "\n")
 }
 
 /// Builds the request body for a schema file.
-fn submission(file: &SchemaFileArgs) -> Result<Value, Failure> {
+fn request_body(file: &SchemaFileArgs) -> Result<Value, Failure> {
     let text = small_file::read_text(&file.file)?;
     if text.trim().is_empty() {
         // The registry treats an empty schema as the latest version, so a deployment would continue without its new
@@ -162,18 +162,18 @@ fn submission(file: &SchemaFileArgs) -> Result<Value, Failure> {
 }
 
 fn register(registry: &Registry, args: &SchemaRegisterArgs) -> Outcome {
-    let (subject, submission) = (&args.subject, submission(&args.file)?);
+    let (subject, request_body) = (&args.subject, request_body(&args.file)?);
     let target = format!("/subjects/{}/versions?normalize={}", percent_encoded(subject), args.normalize);
-    let registered: Registered = match registry.send("POST", &target, Some(&submission)) {
-        Err(refusal) if refusal.is_incompatible() => {
+    let registered: Registered = match registry.send("POST", &target, Some(&request_body)) {
+        Err(error) if error.is_incompatible() => {
             // Run a verbose check to get a readable explanation.
-            let verdict = check::ask(registry, subject, &submission)?;
-            return Err(if verdict.compatible { refusal.into() } else { Failure::Input(verdict.to_string()) });
+            let report = check::check_compatibility(registry, subject, &request_body)?;
+            return Err(if report.compatible { error.into() } else { Failure::Input(report.to_string()) });
         }
         registered => registered?,
     };
     let version = registered.version.map(|version| format!(" version {version}")).unwrap_or_default();
-    say(&format!("{subject}{version} has id {}\n", registered.id))
+    print_text(&format!("{subject}{version} has id {}\n", registered.id))
 }
 
 #[cfg(test)]
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_in_a_row_are_a_range() {
+    fn consecutive_versions_are_formatted_as_a_range() {
         assert_eq!(ranges(&[1, 2, 3, 5, 7, 8]), "1-3,5,7-8");
         assert_eq!(ranges(&[]), "");
     }

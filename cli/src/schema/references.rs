@@ -27,7 +27,7 @@ pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Referenc
         if !names.insert(reference.name.clone()) {
             continue;
         }
-        let target = as_seen_from(parent, &reference.subject);
+        let target = resolve_in_context(parent, &reference.subject);
         let version = if reference.version == -1 { "latest".to_owned() } else { reference.version.to_string() };
         let Version { schema, references, .. } = registry.version(&target, &version)?;
         bytes += schema.len();
@@ -42,7 +42,7 @@ pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Referenc
 
 /// Resolves `other` relative to the context of `subject`. A name with no context or the default context inherits that
 /// of the referrer: from `:.team:order`, `id` means `:.team:id`.
-pub(super) fn as_seen_from(subject: &str, other: &str) -> String {
+pub(super) fn resolve_in_context(subject: &str, other: &str) -> String {
     let context = subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or("", |end| &subject[..end + 3]);
     let other = other.strip_prefix(":.:").unwrap_or(other);
     if other.starts_with(":.") { other.to_owned() } else { format!("{context}{other}") }
@@ -53,11 +53,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn subjects_are_in_the_context_of_who_names_them() {
-        let seen = |subject, other| as_seen_from(subject, other);
-        assert_eq!(seen("order", "id"), "id");
-        assert_eq!(seen(":.team:order", "id"), ":.team:id");
-        assert_eq!(seen(":.team:order", ":.:id"), ":.team:id");
-        assert_eq!(seen(":.team:order", ":.other:id"), ":.other:id");
+    fn referenced_subject_inherits_the_context_of_the_referrer() {
+        let resolve = |subject, other| resolve_in_context(subject, other);
+        assert_eq!(resolve("order", "id"), "id");
+        assert_eq!(resolve(":.team:order", "id"), ":.team:id");
+        assert_eq!(resolve(":.team:order", ":.:id"), ":.team:id");
+        assert_eq!(resolve(":.team:order", ":.other:id"), ":.other:id");
     }
 }

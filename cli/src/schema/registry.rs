@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::refusal::Refusal;
+use super::error::RegistryError;
 use super::versions::Version;
-use crate::faces::Properties;
 use crate::failure::Failure;
+use crate::kafka_tools::Properties;
 
 const URL: &str = "schema.registry.url";
 /// The environment variables that supply the URL.
@@ -29,17 +29,17 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const GUESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of schemas per page. An Ottla response is at most 64 MB, but other registries may add more overhead.
 const PAGE: usize = 50;
-const ANSWER_MAX_BYTES: u64 = 256 << 20;
+const RESPONSE_MAX_BYTES: u64 = 256 << 20;
 
 /// A Schema Registry client.
 #[derive(Debug)]
 pub(crate) struct Registry {
     /// Equivalent URLs, tried in order.
-    places: Vec<HttpUrl>,
+    base_urls: Vec<HttpUrl>,
     tls: Option<ClientTls>,
     authorization: Option<Secret>,
     /// Whether the registry was configured explicitly, and is therefore expected to exist.
-    pub(crate) is_named: bool,
+    pub(crate) is_explicit: bool,
 }
 
 impl Registry {
@@ -62,37 +62,37 @@ impl Registry {
         if named.as_ref().is_some_and(|(_, url)| url == NONE) {
             return Ok(None);
         }
-        let is_named = named.is_some();
-        let (key, urls) = named.unwrap_or_else(|| ("--bootstrap-server".to_owned(), beside(bootstrap)));
-        Ok(Some(Registry { is_named, ..Registry::at(&key, &urls, properties)? }))
+        let is_explicit = named.is_some();
+        let (key, urls) = named.unwrap_or_else(|| ("--bootstrap-server".to_owned(), default_url(bootstrap)));
+        Ok(Some(Registry { is_explicit, ..Registry::at(&key, &urls, properties)? }))
     }
 
     /// The registry at comma-separated `urls`. `key` names their origin in errors.
     pub(super) fn at(key: &str, urls: &str, properties: &Properties) -> Result<Registry, Failure> {
-        let places = urls.split(',').map(|url| HttpUrl::parse(key, url)).collect::<Result<Vec<_>, _>>();
-        let mut places = places.map_err(Failure::Input)?;
+        let base_urls = urls.split(',').map(|url| HttpUrl::parse(key, url)).collect::<Result<Vec<_>, _>>();
+        let mut base_urls = base_urls.map_err(Failure::Input)?;
         let get = |key: &str| {
             let own = properties.get(&format!("schema.registry.{key}"));
             own.or_else(|| properties.get(key)).map(str::to_owned)
         };
         let proxy = HttpProxy::from_registry_settings(&get).map_err(Failure::Input)?.map(Box::new);
-        places.iter_mut().for_each(|place| place.proxy.clone_from(&proxy));
-        let has_tls = places.iter().any(|place| place.is_tls);
+        base_urls.iter_mut().for_each(|base_url| base_url.proxy.clone_from(&proxy));
+        let has_tls = base_urls.iter().any(|base_url| base_url.is_tls);
         let tls =
             if has_tls { Some(TlsSettings::for_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
         let tls = tls.transpose().map_err(Failure::Input)?;
         let authorization = user_info(&get).map_err(Failure::Input)?.map(|user| basic_authorization(user.reveal()));
-        Ok(Registry { places, tls, authorization, is_named: false })
+        Ok(Registry { base_urls, tls, authorization, is_explicit: false })
     }
 
     /// Sends a GET request.
-    pub(crate) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, Refusal> {
+    pub(crate) fn get<T: DeserializeOwned>(&self, target: &str) -> Result<T, RegistryError> {
         self.send("GET", target, None)
     }
 
     /// Marks the registry as required, so that requests get the full timeout and a missing response is reported.
-    pub(crate) fn needed(self) -> Registry {
-        Registry { is_named: true, ..self }
+    pub(crate) fn required(self) -> Registry {
+        Registry { is_explicit: true, ..self }
     }
 
     /// Sends a request, failing over to the next URL if one does not respond.
@@ -101,36 +101,36 @@ impl Registry {
         method: &str,
         target: &str,
         body: Option<&Value>,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, RegistryError> {
         let body = body.map(Value::to_string);
-        let timeout = if self.is_named { TIMEOUT } else { GUESS_TIMEOUT };
-        let limits = HttpLimits { timeout, response_max_bytes: ANSWER_MAX_BYTES };
-        let mut silence = String::new();
-        for place in &self.places {
-            let target = place.join_path(target);
+        let timeout = if self.is_explicit { TIMEOUT } else { GUESS_TIMEOUT };
+        let limits = HttpLimits { timeout, response_max_bytes: RESPONSE_MAX_BYTES };
+        let mut last_error = String::new();
+        for base_url in &self.base_urls {
+            let target = base_url.join_path(target);
             let request = HttpRequest {
                 method,
                 target: &target,
                 authorization: self.authorization.as_ref(),
                 body: body.as_deref().map(|body| (MEDIA_TYPE, body)),
             };
-            match http_request(place, self.tls.as_ref().map(ClientTls::config), request, limits) {
-                Ok(answer) => return Refusal::check(&place.text, answer.status, &answer.body),
-                Err(why) => silence = why,
+            match http_request(base_url, self.tls.as_ref().map(ClientTls::config), request, limits) {
+                Ok(response) => return RegistryError::check(&base_url.text, response.status, &response.body),
+                Err(reason) => last_error = reason,
             }
         }
-        Err(Refusal::silent(silence))
+        Err(RegistryError::unreachable(last_error))
     }
 
     /// Fetches a version of a subject, even if it is soft-deleted. `latest` selects the newest version that is not
     /// deleted.
-    pub(crate) fn version(&self, subject: &str, version: &str) -> Result<Version, Refusal> {
+    pub(crate) fn version(&self, subject: &str, version: &str) -> Result<Version, RegistryError> {
         let deleted = if version == "latest" { "" } else { "?deleted=true" };
         self.get(&format!("/subjects/{}/versions/{version}{deleted}", percent_encoded(subject)))
     }
 
     /// Fetches all versions of all subjects, optionally including soft-deleted ones.
-    pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<Version>, Refusal> {
+    pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<Version>, RegistryError> {
         let mut versions: Vec<Version> = Vec::new();
         loop {
             let target = "/schemas?subjectPrefix=%3A%2A%3A";
@@ -149,10 +149,10 @@ impl Registry {
     }
 
     /// Returns a subject's version numbers, excluding deleted ones. The list is empty if the subject does not exist.
-    pub(crate) fn numbers(&self, subject: &str) -> Result<Vec<u32>, Refusal> {
+    pub(crate) fn version_numbers(&self, subject: &str) -> Result<Vec<u32>, RegistryError> {
         match self.get(&format!("/subjects/{}/versions", percent_encoded(subject))) {
-            Err(refusal) if refusal.is_unknown() => Ok(Vec::new()),
-            numbers => numbers,
+            Err(error) if error.is_not_found() => Ok(Vec::new()),
+            version_numbers => version_numbers,
         }
     }
 }
@@ -174,8 +174,8 @@ fn user_info(get: SettingLookup<'_>) -> Result<Option<Secret>, String> {
     let module = get("sasl.jaas.config").map(|text| parse_jaas(&text)).transpose();
     let module = module.map_err(|problem| format!("sasl.jaas.config: {problem}"))?;
     let option = |name: &str| {
-        let of_module = module.as_ref().and_then(|module| module.option(name)).cloned();
-        of_module.or_else(|| get(&format!("sasl.{name}")).map(Secret::new))
+        let from_module = module.as_ref().and_then(|module| module.option(name)).cloned();
+        from_module.or_else(|| get(&format!("sasl.{name}")).map(Secret::new))
     };
     match (option("username"), option("password")) {
         (Some(name), Some(password)) => Ok(Some(Secret::new(format!("{}:{}", name.reveal(), password.reveal())))),
@@ -185,7 +185,7 @@ fn user_info(get: SettingLookup<'_>) -> Result<Option<Secret>, String> {
 }
 
 /// Returns the default registry URL on the first bootstrap host.
-fn beside(bootstrap: &str) -> String {
+fn default_url(bootstrap: &str) -> String {
     let first = bootstrap.split(',').next().unwrap_or_default().trim();
     let host = match first.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => host,
@@ -199,21 +199,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_registry_is_beside_the_broker_unless_somebody_says_otherwise() {
+    fn registry_defaults_to_the_bootstrap_host_unless_configured() {
         for (bootstrap, url) in [
             ("kafka:9092,other:1", "http://kafka:8081"),
             ("[::1]:9092", "http://[::1]:8081"),
             ("[::1]", "http://[::1]:8081"),
             ("kafka", "http://kafka:8081"),
         ] {
-            assert_eq!(beside(bootstrap), url);
+            assert_eq!(default_url(bootstrap), url);
         }
         let find = |option, settings: &[&str]| {
             let properties = Properties::default().add(settings.iter().copied()).unwrap();
             Registry::find(option, &properties, "k:1").unwrap()
         };
         let named = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
-        assert_eq!((named.places[0].text.as_str(), named.places.len(), named.is_named), ("https://a/x", 2, true));
+        assert_eq!(
+            (named.base_urls[0].text.as_str(), named.base_urls.len(), named.is_explicit),
+            ("https://a/x", 2, true)
+        );
         assert_eq!(named.authorization.unwrap().reveal(), "Basic bWU6cHc=");
         let module = "sasl.jaas.config=a.PlainLoginModule required username=\"me\" password=\"pw\";";
         let inherited = find(Some("http://a"), &[module, "basic.auth.credentials.source=SASL_INHERIT"]).unwrap();

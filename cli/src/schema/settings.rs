@@ -5,10 +5,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::arguments::SchemaSettingArgs;
-use super::refusal::Refusal;
+use super::error::RegistryError;
 use super::registry::Registry;
 use crate::failure::Outcome;
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 
 /// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) enum Setting {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct SettingValue {
     /// `None` for the global setting.
     subject: Option<String>,
     value: String,
@@ -34,9 +34,9 @@ impl Setting {
     }
 
     /// Fetches the settings made directly on a scope, or `None` if there are none.
-    pub(super) fn of_scope(self, registry: &Registry, scope: &str) -> Result<Option<Value>, Refusal> {
+    pub(super) fn fetch(self, registry: &Registry, scope: &str) -> Result<Option<Value>, RegistryError> {
         match registry.get(&self.target(scope)) {
-            Err(refusal) if refusal.is_unknown() => Ok(None),
+            Err(error) if error.is_not_found() => Ok(None),
             found => found.map(Some),
         }
     }
@@ -47,7 +47,7 @@ impl Setting {
         names.iter().find_map(|name| found.get(name)?.as_str()).unwrap_or_default()
     }
 
-    pub(super) fn set(self, registry: &Registry, scope: &str, value: &str) -> Result<(), Refusal> {
+    pub(super) fn set(self, registry: &Registry, scope: &str, value: &str) -> Result<(), RegistryError> {
         let (target, body) = match self {
             Setting::Level => (self.target(scope), json!({"compatibility": value})),
             // Without `force`, soft-deleted schemas would have to be removed before an import.
@@ -56,9 +56,9 @@ impl Setting {
         registry.send::<Value>("PUT", &target, Some(&body)).map(drop)
     }
 
-    /// Writes a configuration returned by [`Setting::of_scope`]. Only the compatibility level has a different field
+    /// Writes a configuration returned by [`Setting::fetch`]. Only the compatibility level has a different field
     /// name in the request.
-    pub(super) fn put_config(registry: &Registry, scope: &str, config: &Value) -> Result<(), Refusal> {
+    pub(super) fn put_config(registry: &Registry, scope: &str, config: &Value) -> Result<(), RegistryError> {
         let mut config = config.clone();
         if let Some(level) = config.as_object_mut().and_then(|config| config.remove("compatibilityLevel")) {
             config["compatibility"] = level;
@@ -66,36 +66,37 @@ impl Setting {
         registry.send::<Value>("PUT", &Setting::Level.target(scope), Some(&config)).map(drop)
     }
 
-    pub(super) fn unset(self, registry: &Registry, scope: &str) -> Result<(), Refusal> {
+    pub(super) fn unset(self, registry: &Registry, scope: &str) -> Result<(), RegistryError> {
         registry.send::<Value>("DELETE", &self.target(scope), None).map(drop)
     }
 }
 
 pub(super) fn run(registry: &Registry, setting: Setting, args: &SchemaSettingArgs) -> Outcome {
     let scope = args.subject.as_deref().unwrap_or_default();
-    let whose = if scope.is_empty() { "all subjects" } else { scope };
-    let what = if setting == Setting::Level { "compatibility level" } else { "mode" };
+    let scope_name = if scope.is_empty() { "all subjects" } else { scope };
+    let setting_name = if setting == Setting::Level { "compatibility level" } else { "mode" };
     if args.unset {
         match setting.unset(registry, scope) {
             // Removing a value that is not set is not an error.
-            Err(refusal) if !refusal.is_unknown() => return Err(refusal.into()),
+            Err(error) if !error.is_not_found() => return Err(error.into()),
             _ => {}
         }
-        return say(&format!("{whose}: {what} reset to the default\n"));
+        return print_text(&format!("{scope_name}: {setting_name} reset to the default\n"));
     }
     if let Some(value) = &args.set {
         let value = value.to_ascii_uppercase().replace('-', "_");
         setting.set(registry, scope, &value)?;
-        return say(&format!("{whose}: {what} set to {value}\n"));
+        return print_text(&format!("{scope_name}: {setting_name} set to {value}\n"));
     }
-    let own = setting.of_scope(registry, scope)?;
+    let own = setting.fetch(registry, scope)?;
     let found = match &own {
         Some(own) => own.clone(),
         None => registry.get(&format!("{}?defaultToGlobal=true", setting.target(scope)))?,
     };
-    let shown = Shown { subject: args.subject.clone(), value: setting.value(&found).to_owned(), own: own.is_some() };
+    let shown =
+        SettingValue { subject: args.subject.clone(), value: setting.value(&found).to_owned(), own: own.is_some() };
     print_as(args.output, &shown, |shown| {
         let note = if shown.own { "" } else { " (global default)" };
-        format!("{whose}: {}{note}\n", shown.value)
+        format!("{scope_name}: {}{note}\n", shown.value)
     })
 }

@@ -10,18 +10,18 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::references::as_seen_from;
+use super::references::resolve_in_context;
 use super::registry::{Registered, Registry};
 use super::settings::Setting;
 use super::versions::Version;
 use crate::failure::{Failure, Outcome};
-use crate::output::say;
+use crate::output::print_text;
 
 /// The path that selects standard input or output.
 const PIPE: &str = "-";
 /// The file stem for the global settings. It cannot clash with a subject, because `@` is percent-encoded in their file
 /// names.
-const OF_ALL: &str = "@all";
+const GLOBAL_FILE_STEM: &str = "@all";
 const IMPORT: &str = "IMPORT";
 
 /// A subject, a context such as `:.team:`, or the global scope, whose name is empty.
@@ -41,9 +41,9 @@ type Key = (String, u32);
 
 pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
     let mut scopes: BTreeMap<String, Scope> = BTreeMap::new();
-    let contexts: Vec<String> = registry.get("/contexts").or_else(|refusal| {
+    let contexts: Vec<String> = registry.get("/contexts").or_else(|error| {
         // Older registries do not support contexts.
-        if refusal.code == 404 { Ok(Vec::new()) } else { Err(refusal) }
+        if error.code == 404 { Ok(Vec::new()) } else { Err(error) }
     })?;
     let named = contexts.into_iter().filter(|context| context != ".").map(|context| format!(":{context}:"));
     for scope in named.chain([String::new()]) {
@@ -55,15 +55,15 @@ pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
         scope.versions.push(version);
     }
     for scope in scopes.values_mut() {
-        scope.config = Setting::Level.of_scope(registry, &scope.subject)?;
+        scope.config = Setting::Level.fetch(registry, &scope.subject)?;
     }
     let scopes: Vec<Scope> = scopes.into_values().collect();
     if to == PIPE {
-        return say(&text(&scopes)?);
+        return print_text(&text(&scopes)?);
     }
     write_files(Path::new(to), &scopes)?;
     let versions: usize = scopes.iter().map(|scope| scope.versions.len()).sum();
-    say(&format!("exported {versions} versions to {to}\n"))
+    print_text(&format!("exported {versions} versions to {to}\n"))
 }
 
 /// Fetches all versions, with `deleted` always set.
@@ -84,13 +84,13 @@ fn text(value: &impl Serialize) -> Result<String, Failure> {
 }
 
 fn write_files(directory: &Path, scopes: &[Scope]) -> Outcome {
-    let told = |path: &Path, error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
-    fs::create_dir_all(directory).map_err(|error| told(directory, error))?;
+    let with_path = |path: &Path, error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
+    fs::create_dir_all(directory).map_err(|error| with_path(directory, error))?;
     let mut written = BTreeSet::new();
     for scope in scopes {
-        let name = if scope.subject.is_empty() { OF_ALL.to_owned() } else { percent_encoded(&scope.subject) };
+        let name = if scope.subject.is_empty() { GLOBAL_FILE_STEM.to_owned() } else { percent_encoded(&scope.subject) };
         let path = directory.join(format!("{name}.json"));
-        fs::write(&path, text(scope)?).map_err(|error| told(&path, error))?;
+        fs::write(&path, text(scope)?).map_err(|error| with_path(&path, error))?;
         written.insert(path);
     }
     for path in files(directory)?.iter().filter(|path| !written.contains(*path)) {
@@ -104,10 +104,10 @@ fn write_files(directory: &Path, scopes: &[Scope]) -> Outcome {
 }
 
 fn files(directory: &Path) -> Result<Vec<std::path::PathBuf>, Failure> {
-    let told = |error: io::Error| Failure::Input(format!("{}: {error}", directory.display()));
-    let entries = fs::read_dir(directory).map_err(told)?;
-    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>().map_err(told)?;
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
+    let with_path = |error: io::Error| Failure::Input(format!("{}: {error}", directory.display()));
+    let entries = fs::read_dir(directory).map_err(with_path)?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>().map_err(with_path)?;
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files.sort();
     Ok(files)
 }
@@ -141,7 +141,7 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
     let mut modes = Vec::new();
     let mut outcome = Ok(());
     for subject in subjects {
-        let before = Setting::Mode.of_scope(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
+        let before = Setting::Mode.fetch(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
         // An interrupted import may have left the subject in IMPORT mode.
         if written.contains(subject.as_str()) || before.as_deref() == Some(IMPORT) {
             outcome = outcome.and_then(|()| Setting::Mode.set(registry, &subject, IMPORT).map_err(Failure::from));
@@ -149,38 +149,38 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
         }
     }
     let outcome = outcome.and_then(|()| write(registry, &missing));
-    let restored = modes.into_iter().map(|(subject, before)| match before {
+    let restore_results = modes.into_iter().map(|(subject, before)| match before {
         Some(mode) => Setting::Mode.set(registry, &subject, &mode),
         None => Setting::Mode.unset(registry, &subject),
     });
     // Restore every mode, even if one request fails.
-    let restored: Vec<_> = restored.collect();
-    let left = restored.iter().filter_map(|one| one.as_ref().err()).find(|refusal| !refusal.is_unknown());
-    if let (Err(_), Some(refusal)) = (&outcome, left) {
+    let restore_results: Vec<_> = restore_results.collect();
+    let left = restore_results.iter().filter_map(|result| result.as_ref().err()).find(|error| !error.is_not_found());
+    if let (Err(_), Some(error)) = (&outcome, left) {
         eprintln!(
-            "ottla: some subjects may still be in IMPORT mode; run the import again to restore their mode: {refusal}"
+            "ottla: some subjects may still be in IMPORT mode; run the import again to restore their mode: {error}"
         );
     }
     outcome?;
-    restored.into_iter().collect::<Result<(), _>>()?;
+    restore_results.into_iter().collect::<Result<(), _>>()?;
     for Scope { subject, config, .. } in &scopes {
         let Some(config) = config else { continue };
-        if Setting::Level.of_scope(registry, subject)?.as_ref() != Some(config) {
+        if Setting::Level.fetch(registry, subject)?.as_ref() != Some(config) {
             Setting::put_config(registry, subject, config)?;
         }
     }
     let known = all - missing.len();
-    say(&format!("imported {} versions; {known} already existed\n", missing.len()))
+    print_text(&format!("imported {} versions; {known} already existed\n", missing.len()))
 }
 
 /// Returns the versions that the registry lacks, in dependency order.
 fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, Failure> {
-    let there = with_deletions(registry)?.into_iter();
-    let there: HashMap<Key, Version> =
-        there.map(|version| ((version.subject.clone(), version.version), version)).collect();
+    let existing = with_deletions(registry)?.into_iter();
+    let existing: HashMap<Key, Version> =
+        existing.map(|version| ((version.subject.clone(), version.version), version)).collect();
     let mut missing = Vec::new();
-    for version in in_order(versions) {
-        match there.get(&(version.subject.clone(), version.version)) {
+    for version in sort_by_dependency(versions) {
+        match existing.get(&(version.subject.clone(), version.version)) {
             Some(other) if !is_same(&version, other) => {
                 let Version { subject, version, .. } = version;
                 return Err(Failure::Input(format!(
@@ -217,15 +217,15 @@ fn is_same(one: &Version, other: &Version) -> bool {
 }
 
 /// Sorts topologically, so that referenced schemas and a subject's older versions come first.
-fn in_order(mut versions: Vec<Version>) -> Vec<Version> {
+fn sort_by_dependency(mut versions: Vec<Version>) -> Vec<Version> {
     versions.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
-    let places: HashMap<Key, usize> =
+    let indexes: HashMap<Key, usize> =
         versions.iter().enumerate().map(|(at, version)| ((version.subject.clone(), version.version), at)).collect();
     let needs = |at: usize| {
         let version = &versions[at];
         let referred = version.references.iter().filter_map(|reference| {
-            let subject = as_seen_from(&version.subject, &reference.subject);
-            places.get(&(subject, u32::try_from(reference.version).ok()?)).copied()
+            let subject = resolve_in_context(&version.subject, &reference.subject);
+            indexes.get(&(subject, u32::try_from(reference.version).ok()?)).copied()
         });
         let older = at.checked_sub(1).filter(|older| versions[*older].subject == version.subject);
         referred.chain(older).collect::<Vec<_>>()
@@ -255,7 +255,7 @@ mod tests {
     use crate::schema::versions::Reference;
 
     #[test]
-    fn who_is_referred_to_comes_first() {
+    fn referenced_schemas_are_sorted_first() {
         let version = |subject: &str, version, refers: &[(&str, i64)]| Version {
             subject: subject.into(),
             version,
@@ -271,10 +271,12 @@ mod tests {
             version("b", 1, &[("c", 1)]),
             version("c", 1, &[]),
         ];
-        let order: Vec<String> =
-            in_order(versions).iter().map(|version| format!("{}{}", version.subject, version.version)).collect();
+        let order: Vec<String> = sort_by_dependency(versions)
+            .iter()
+            .map(|version| format!("{}{}", version.subject, version.version))
+            .collect();
         assert_eq!(order, ["c1", "b1", "a1", "a2"]);
-        let circle = vec![version("a", 1, &[("b", 1)]), version("b", 1, &[("a", 1)])];
-        assert_eq!(in_order(circle).len(), 2);
+        let cycle = vec![version("a", 1, &[("b", 1)]), version("b", 1, &[("a", 1)])];
+        assert_eq!(sort_by_dependency(cycle).len(), 2);
     }
 }

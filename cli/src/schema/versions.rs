@@ -54,10 +54,11 @@ impl Version {
     }
 
     /// Parses the schema, fetching its references from the registry.
-    pub(crate) fn understood(&self, registry: &Registry) -> Result<Schema, Failure> {
+    pub(crate) fn parse(&self, registry: &Registry) -> Result<Schema, Failure> {
         let kind = SchemaKind::from_name(self.kind_name())
             .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", self.kind_name())))?;
         let imports = imports(registry, &self.subject, &self.references)?;
-        Schema::parse(kind, &self.schema, &imports, Strictness::Stored).map_err(|why| Failure::Input(why.to_string()))
+        Schema::parse(kind, &self.schema, &imports, Strictness::Stored)
+            .map_err(|reason| Failure::Input(reason.to_string()))
     }
 }

@@ -1,9 +1,9 @@
 //! `ottla topic apply`: idempotently creates and updates topics to match their declarations.
 //!
-//! The `declared` crate reads the files and computes the changes, and `carry_out.rs` sends the requests. A failure for
+//! The `declared` crate reads the files and computes the changes, and `requests.rs` sends the requests. A failure for
 //! one topic does not stop the others.
 
-mod carry_out;
+mod requests;
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, say};
+use crate::output::{print_as, print_text};
 
 /// The maximum size of a file, or of all the files in a directory. Ten thousand topics need about a quarter of it.
 const BYTES_MAX: u64 = 8 << 20;
@@ -33,11 +33,11 @@ pub(crate) struct TopicApplyArgs {
 
 /// The result for one topic.
 #[derive(Serialize)]
-struct Applied {
+struct ApplyResult {
     topic: String,
     /// The location of the declaration, as `FILE:LINE`.
     source: String,
-    result: Verdict,
+    result: ApplyStatus,
     /// For a new topic, all its declared settings.
     changes: Vec<Change>,
     error: Option<String>,
@@ -45,7 +45,7 @@ struct Applied {
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-enum Verdict {
+enum ApplyStatus {
     Created,
     Changed,
     Unchanged,
@@ -56,16 +56,16 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
     let (topics, mut applied) = declarations(args)?;
     let is_text = args.output.output == Format::Table;
     for topic in topics {
-        let done = apply(cluster, &topic, args.dry_run).await;
+        let entry = apply(cluster, &topic, args.dry_run).await;
         if is_text {
-            report(&done, args.dry_run)?;
+            report(&entry, args.dry_run)?;
         }
-        applied.push(done);
+        applied.push(entry);
     }
     if !is_text {
         print_as(args.output, &applied, |_| String::new())?;
     }
-    let failed = applied.iter().filter(|done| done.result == Verdict::Failed).count();
+    let failed = applied.iter().filter(|entry| entry.result == ApplyStatus::Failed).count();
     match (failed, applied.len()) {
         (0, 0) => Err(Failure::Input("the input declares no topics".into())),
         (0, _) => Ok(()),
@@ -75,7 +75,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
 
 /// Returns the valid topic declarations and the results for the invalid ones. Prints a notice for each skipped
 /// resource.
-fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<Applied>), Failure> {
+fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyResult>), Failure> {
     let mut topics = Vec::new();
     let mut failed = Vec::new();
     let mut sources = Vec::new();
@@ -85,14 +85,14 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<Applie
     for found in declared::read(&sources) {
         match found {
             ParsedTopic::Topic(topic) => topics.push(topic),
-            ParsedTopic::Skipped { description: what, location: place } => eprintln!("ottla: skipped {what} ({place})"),
-            ParsedTopic::Invalid { description: what, location: place, reason } => {
-                let (result, source) = (Verdict::Failed, place.to_string());
-                let done = Applied { topic: what, source, result, changes: Vec::new(), error: Some(reason) };
+            ParsedTopic::Skipped { description: name, location } => eprintln!("ottla: skipped {name} ({location})"),
+            ParsedTopic::Invalid { description: name, location, reason } => {
+                let (result, source) = (ApplyStatus::Failed, location.to_string());
+                let entry = ApplyResult { topic: name, source, result, changes: Vec::new(), error: Some(reason) };
                 if args.output.output == Format::Table {
-                    complain(&done);
+                    print_failure(&entry);
                 }
-                failed.push(done);
+                failed.push(entry);
             }
         }
     }
@@ -109,63 +109,67 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Source>, Failure> {
     sources.map_err(|error| Failure::Input(error.to_string()))
 }
 
-async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Applied {
-    let (result, changes, error) = match carry_out::existing(cluster, &topic.name).await {
-        Err(error) => (Verdict::Failed, Vec::new(), Some(Failure::from(error))),
+async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {
+    let (result, changes, error) = match requests::existing(cluster, &topic.name).await {
+        Err(error) => (ApplyStatus::Failed, Vec::new(), Some(Failure::from(error))),
         Ok(existing) => match declared::plan(topic, existing.as_ref()) {
-            Plan::Unchanged => (Verdict::Unchanged, Vec::new(), None),
-            Plan::Reject(reason) => (Verdict::Failed, Vec::new(), Some(Failure::Input(reason))),
+            Plan::Unchanged => (ApplyStatus::Unchanged, Vec::new(), None),
+            Plan::Reject(reason) => (ApplyStatus::Failed, Vec::new(), Some(Failure::Input(reason))),
             Plan::Create => {
-                let error = carry_out::create(cluster, topic, dry_run).await.err().map(Failure::from);
-                (Verdict::Created, contents(topic), error)
+                let error = requests::create(cluster, topic, dry_run).await.err().map(Failure::from);
+                (ApplyStatus::Created, initial_settings(topic), error)
             }
             Plan::Change(changes) => {
-                let error = carry_out::change(cluster, &topic.name, &changes, dry_run).await.err().map(Failure::from);
-                (Verdict::Changed, changes, error)
+                let error = requests::change(cluster, &topic.name, &changes, dry_run).await.err().map(Failure::from);
+                (ApplyStatus::Changed, changes, error)
             }
         },
     };
-    let result = if error.is_some() { Verdict::Failed } else { result };
+    let result = if error.is_some() { ApplyStatus::Failed } else { result };
     let changes = if error.is_some() { Vec::new() } else { changes };
-    let error = error.map(|failure| failure.with_cure());
-    Applied { topic: topic.name.clone(), source: topic.location.to_string(), result, changes, error }
+    let error = error.map(|failure| failure.with_remedy());
+    ApplyResult { topic: topic.name.clone(), source: topic.location.to_string(), result, changes, error }
 }
 
 /// Lists a new topic's declared settings as changes.
-fn contents(topic: &DeclaredTopic) -> Vec<Change> {
+fn initial_settings(topic: &DeclaredTopic) -> Vec<Change> {
     let numbers = [
         (declared::PARTITIONS, topic.partitions.map(|count| count.to_string())),
         ("replicas", topic.replicas.map(|count| count.to_string())),
     ];
-    let numbers = numbers.into_iter().filter_map(|(what, to)| to.map(|to| (what.to_string(), to)));
+    let numbers = numbers.into_iter().filter_map(|(name, to)| to.map(|to| (name.to_string(), to)));
     let settings = topic.config.iter().map(|(name, value)| (name.clone(), value.clone()));
-    numbers.chain(settings).map(|(what, to)| Change { name: what, from: None, to: Some(to) }).collect()
+    numbers.chain(settings).map(|(name, to)| Change { name, from: None, to: Some(to) }).collect()
 }
 
 /// Prints a topic's result on one line, followed by a diff in a dry run.
-fn report(done: &Applied, dry_run: bool) -> Outcome {
-    let name = &done.topic;
-    let changes = done.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    match (done.result, dry_run) {
-        (Verdict::Failed, _) => {
-            complain(done);
+fn report(entry: &ApplyResult, dry_run: bool) -> Outcome {
+    let name = &entry.topic;
+    let changes = entry.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    match (entry.result, dry_run) {
+        (ApplyStatus::Failed, _) => {
+            print_failure(entry);
             Ok(())
         }
-        (Verdict::Unchanged, _) => say(&format!("{name}: unchanged\n")),
-        (Verdict::Created, false) => say(&format!("{name}: created\n")),
-        (Verdict::Changed, false) => say(&format!("{name}: changed: {changes}\n")),
-        (Verdict::Created, true) => say(&format!("{name}: would be created\n{}", difference(&done.changes))),
-        (Verdict::Changed, true) => say(&format!("{name}: would be changed\n{}", difference(&done.changes))),
+        (ApplyStatus::Unchanged, _) => print_text(&format!("{name}: unchanged\n")),
+        (ApplyStatus::Created, false) => print_text(&format!("{name}: created\n")),
+        (ApplyStatus::Changed, false) => print_text(&format!("{name}: changed: {changes}\n")),
+        (ApplyStatus::Created, true) => {
+            print_text(&format!("{name}: would be created\n{}", format_diff(&entry.changes)))
+        }
+        (ApplyStatus::Changed, true) => {
+            print_text(&format!("{name}: would be changed\n{}", format_diff(&entry.changes)))
+        }
     }
 }
 
-fn complain(done: &Applied) {
-    eprintln!("ottla: {} ({}): {}", done.topic, done.source, done.error.as_deref().unwrap_or_default());
+fn print_failure(entry: &ApplyResult) {
+    eprintln!("ottla: {} ({}): {}", entry.topic, entry.source, entry.error.as_deref().unwrap_or_default());
 }
 
-fn difference(changes: &[Change]) -> String {
-    let line = |sign: char, what: &str, value: &Option<String>| {
-        value.as_ref().map_or_else(String::new, |value| format!("  {sign} {what}: {value}\n"))
+fn format_diff(changes: &[Change]) -> String {
+    let line = |sign: char, name: &str, value: &Option<String>| {
+        value.as_ref().map_or_else(String::new, |value| format!("  {sign} {name}: {value}\n"))
     };
     changes.iter().map(|c| line('-', &c.name, &c.from) + &line('+', &c.name, &c.to)).collect()
 }

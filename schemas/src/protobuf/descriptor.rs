@@ -15,13 +15,13 @@ use crate::SchemaError;
 use crate::document::Value as Json;
 use std::sync::LazyLock;
 
-/// The field number of Confluent's `Meta` option extensions.
+/// The field number of Confluent's `MetaProperties` option extensions.
 const META_NUMBER: i32 = 1088;
-/// The options messages that have a `Meta` extension.
+/// The options messages that have a `MetaProperties` extension.
 const OPTIONS_WITH_META: [&str; 5] =
     ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
-/// The layouts of `descriptor.proto`, with Confluent's `Meta` extensions added as fields named `meta`.
+/// The layouts of `descriptor.proto`, with Confluent's `MetaProperties` extensions added as fields named `meta`.
 pub(super) static LAYOUTS: LazyLock<Result<Layouts, SchemaError>> = LazyLock::new(|| {
     let mut file = well_known_files::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
     for kind in &mut file.types {
@@ -404,7 +404,7 @@ fn field_options(settings: &[ProtoOption]) -> Option<Json> {
     (!members_out.is_empty()).then_some(Json::Object(members_out))
 }
 
-/// Converts the built-in options in `names` and Confluent's `Meta` option. Others are dropped, as Confluent does.
+/// Converts the built-in options in `names` and Confluent's `MetaProperties` option. Others are dropped, as Confluent does.
 fn options(settings: &[ProtoOption], names: &[&str], meta: &str) -> Option<Json> {
     if settings.is_empty() {
         return None;

@@ -1,4 +1,4 @@
-//! Lists and edits the tags on messages and fields, which are stored in Confluent's `Meta` options.
+//! Lists and edits the tags on messages and fields, which are stored in Confluent's `MetaProperties` options.
 
 use std::collections::HashMap;
 

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     /// The source of the binary's tool catalog. It is read as text so that xtask need not build the `cli` crate.
-    const CATALOG: &str = include_str!("../../../cli/src/faces/catalog.rs");
+    const CATALOG: &str = include_str!("../../../cli/src/kafka_tools/catalog.rs");
 
     #[test]
     fn every_tool_that_the_program_has_is_a_link() {

@@ -1,0 +1,103 @@
+//! Client-side ACL evaluation. Follows the logic of Kafka's StandardAuthorizer and reports the deciding ACL.
+
+use std::net::IpAddr;
+
+use crate::admin::acls::{AccessControlEntry, AclBinding, Operation, Permission, WILDCARD};
+
+/// The access to check against the ACLs of one resource.
+pub(super) struct AccessRequest<'a> {
+    /// For example, `User:alice`.
+    pub(super) principal: &'a str,
+    /// The client's address. If `None`, only ACLs for all hosts match.
+    pub(super) host: Option<&'a str>,
+    pub(super) operation: Operation,
+}
+
+/// The authorization result, with the deciding ACL.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Decision<'a> {
+    Allowed(&'a AclBinding),
+    Denied(&'a AclBinding),
+    /// No ACL matches. `has_no_acls` is true if the resource has no ACLs at all.
+    NoMatch {
+        has_no_acls: bool,
+    },
+}
+
+/// Evaluates `access` against `rules`, which must be all the ACLs that apply to the resource.
+pub(super) fn evaluate<'a>(rules: &'a [AclBinding], access: &AccessRequest<'_>) -> Decision<'a> {
+    let applies_to = |(_, entry): &&AclBinding| applies_to(entry, access);
+    if let Some(rule) = rules.iter().filter(applies_to).find(|(_, entry)| denies(entry, access.operation)) {
+        return Decision::Denied(rule);
+    }
+    match rules.iter().filter(applies_to).find(|(_, entry)| allows(entry, access.operation)) {
+        Some(rule) => Decision::Allowed(rule),
+        None => Decision::NoMatch { has_no_acls: rules.is_empty() },
+    }
+}
+
+fn applies_to(entry: &AccessControlEntry, access: &AccessRequest<'_>) -> bool {
+    let is_wildcard = entry.principal == "User:*" && access.principal.starts_with("User:");
+    (is_wildcard || entry.principal == access.principal) && host_matches(&entry.host, access.host)
+}
+
+/// Compares parsed addresses too, because an IP address has several textual forms.
+fn host_matches(rule: &str, host: Option<&str>) -> bool {
+    let address = |text: &str| text.parse::<IpAddr>().ok().map(|address| address.to_canonical());
+    rule == WILDCARD
+        || host.is_some_and(|host| host == rule || (address(host).is_some() && address(host) == address(rule)))
+}
+
+fn denies(entry: &AccessControlEntry, operation: Operation) -> bool {
+    entry.permission == Permission::DENY && (entry.operation == operation || entry.operation == Operation::ALL)
+}
+
+/// Read, Write, Delete and Alter imply Describe. AlterConfigs implies DescribeConfigs.
+fn allows(entry: &AccessControlEntry, operation: Operation) -> bool {
+    use Operation as O;
+    let implied = match operation {
+        O::DESCRIBE => [O::READ, O::WRITE, O::DELETE, O::ALTER].contains(&entry.operation),
+        O::DESCRIBE_CONFIGS => entry.operation == O::ALTER_CONFIGS,
+        _ => false,
+    };
+    entry.permission == Permission::ALLOW && (entry.operation == operation || entry.operation == O::ALL || implied)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::acls::{Pattern, Resource, ResourcePattern};
+
+    fn rule(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
+        let pattern = ResourcePattern { resource: Resource::TOPIC, name: "t".into(), pattern: Pattern::LITERAL };
+        (pattern, AccessControlEntry { principal: principal.into(), host: host.into(), operation, permission })
+    }
+
+    #[test]
+    fn deny_overrides_allow_and_some_operations_imply_describe() {
+        use Operation as O;
+        use Permission as P;
+        let rules = [
+            rule("User:a", "*", O::WRITE, P::ALLOW),
+            rule("User:*", "*", O::READ, P::ALLOW),
+            rule("User:b", "*", O::READ, P::DENY),
+            rule("User:c", "*", O::DESCRIBE, P::DENY),
+            rule("User:d", "::ffff:10.0.0.1", O::ALL, P::ALLOW),
+        ];
+        let check = |principal, host, operation| evaluate(&rules, &AccessRequest { principal, host, operation });
+        assert_eq!(check("User:a", None, O::WRITE), Decision::Allowed(&rules[0]));
+        assert_eq!(check("User:a", None, O::DESCRIBE), Decision::Allowed(&rules[0]));
+        assert_eq!(check("User:a", None, O::DELETE), Decision::NoMatch { has_no_acls: false });
+        assert_eq!(check("User:b", None, O::READ), Decision::Denied(&rules[2]));
+        assert_eq!(check("User:b", None, O::DESCRIBE), Decision::Allowed(&rules[1]), "a denial implies nothing");
+        assert_eq!(check("User:c", None, O::DESCRIBE), Decision::Denied(&rules[3]));
+        assert_eq!(check("User:c", None, O::READ), Decision::Allowed(&rules[1]));
+        assert_eq!(check("Group:x", None, O::READ), Decision::NoMatch { has_no_acls: false });
+        assert_eq!(check("User:d", Some("10.0.0.1"), O::DELETE), Decision::Allowed(&rules[4]));
+        assert_eq!(check("User:d", None, O::DELETE), Decision::NoMatch { has_no_acls: false });
+        assert_eq!(
+            evaluate(&[], &AccessRequest { principal: "User:a", host: None, operation: O::READ }),
+            Decision::NoMatch { has_no_acls: true }
+        );
+    }
+}

@@ -1,0 +1,171 @@
+//! Parses and formats users, operations and resources in command-line syntax: `alice`, `produce`, `topic:orders-*`.
+
+use std::collections::BTreeSet;
+
+use crate::admin::acls::{CLUSTER_NAME, Operation, Pattern, Resource, ResourcePattern, WILDCARD};
+
+/// The resource types, in the order in which error messages list them.
+const RESOURCE_TYPES: [(&str, Resource); 5] = [
+    ("topic", Resource::TOPIC),
+    ("group", Resource::GROUP),
+    ("transactional-id", Resource::TRANSACTIONAL_ID),
+    ("token", Resource::DELEGATION_TOKEN),
+    ("user", Resource::USER),
+];
+
+const USER_PREFIX: &str = "User:";
+
+/// A single operation, or a role that covers all the operations of a producer or a consumer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OperationOrRole {
+    Operation(Operation),
+    Produce,
+    Consume,
+}
+
+impl OperationOrRole {
+    pub(super) fn is_role(&self) -> bool {
+        !matches!(self, OperationOrRole::Operation(_))
+    }
+
+    /// Returns the operations that this value stands for on the resource type, or an error if it does not apply to
+    /// that type.
+    pub(super) fn operations(&self, resource: Resource) -> Result<BTreeSet<Operation>, String> {
+        use Operation as O;
+        let known = resource.operations();
+        let all: &[Operation] = match (self, resource) {
+            (OperationOrRole::Operation(operation), _) if *operation == O::ALL || known.contains(operation) => {
+                return Ok(BTreeSet::from([*operation]));
+            }
+            (OperationOrRole::Produce, Resource::TOPIC) => &[O::WRITE, O::DESCRIBE, O::CREATE],
+            (OperationOrRole::Produce, Resource::TRANSACTIONAL_ID) => &[O::WRITE, O::DESCRIBE],
+            (OperationOrRole::Consume, Resource::TOPIC) => &[O::READ, O::DESCRIBE],
+            (OperationOrRole::Consume, Resource::GROUP) => &[O::READ],
+            _ => {
+                let known: Vec<String> = known.iter().map(|operation| format_operation(*operation)).collect();
+                let type_name = resource_type_name(resource);
+                return Err(format!(
+                    "the operation is not valid for a {type_name}; valid operations are {} and all",
+                    known.join(", ")
+                ));
+            }
+        };
+        Ok(all.iter().copied().collect())
+    }
+}
+
+/// A comma-separated list of operations and roles.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OperationList(pub(super) Vec<OperationOrRole>);
+
+/// The clap value parser for a list of operations and roles.
+pub(super) fn parse_operation_list(text: &str) -> Result<OperationList, String> {
+    text.split(',').map(parse_operation_or_role).collect::<Result<_, _>>().map(OperationList)
+}
+
+/// The clap value parser for an operation or a role.
+pub(crate) fn parse_operation_or_role(text: &str) -> Result<OperationOrRole, String> {
+    match text {
+        "produce" => Ok(OperationOrRole::Produce),
+        "consume" => Ok(OperationOrRole::Consume),
+        _ => {
+            let found = Operation::parse(&text.replace('-', "_")).filter(|operation| *operation != Operation::ANY);
+            found.map(OperationOrRole::Operation).ok_or_else(|| {
+                "expected produce, consume, all, read, write, create, delete, alter, describe, describe-configs, \
+                 alter-configs, cluster-action, idempotent-write, create-tokens or describe-tokens"
+                    .into()
+            })
+        }
+    }
+}
+
+/// The clap value parser for a resource pattern: `type:name`, `type:prefix*`, `type:*` or `cluster`.
+pub(crate) fn parse_resource_pattern(text: &str) -> Result<ResourcePattern, String> {
+    if text == "cluster" {
+        return Ok(ResourcePattern {
+            resource: Resource::CLUSTER,
+            name: CLUSTER_NAME.into(),
+            pattern: Pattern::LITERAL,
+        });
+    }
+    let wrong = || "expected a resource such as cluster, topic:orders, topic:orders-* or group:billing".to_string();
+    let (kind, name) = text.split_once(':').filter(|(_, name)| !name.is_empty()).ok_or_else(wrong)?;
+    let (_, resource) = RESOURCE_TYPES.into_iter().find(|(known, _)| *known == kind).ok_or_else(|| {
+        let known = RESOURCE_TYPES.map(|(known, _)| known).join(", ");
+        format!("unknown resource type {kind}; valid types are cluster, {known}")
+    })?;
+    let name = if resource == Resource::USER { principal(name) } else { name.into() };
+    Ok(match name.strip_suffix(WILDCARD) {
+        Some(prefix) if !prefix.is_empty() && prefix != USER_PREFIX => {
+            ResourcePattern { resource, name: prefix.into(), pattern: Pattern::PREFIXED }
+        }
+        _ => ResourcePattern { resource, name, pattern: Pattern::LITERAL },
+    })
+}
+
+/// Adds the `User:` prefix unless it is already present.
+pub(crate) fn principal(text: &str) -> String {
+    if text.starts_with(USER_PREFIX) { text.into() } else { format!("{USER_PREFIX}{text}") }
+}
+
+pub(super) fn format_principal(principal: &str) -> &str {
+    match principal.strip_prefix(USER_PREFIX) {
+        Some(WILDCARD) => "all users",
+        Some(name) => name,
+        None => principal,
+    }
+}
+
+pub(super) fn format_operation(operation: Operation) -> String {
+    operation.to_string().to_ascii_lowercase().replace('_', "-")
+}
+
+fn resource_type_name(resource: Resource) -> &'static str {
+    RESOURCE_TYPES.into_iter().find(|(_, known)| *known == resource).map_or("cluster", |(kind, _)| kind)
+}
+
+pub(super) fn format_resource_pattern(pattern: &ResourcePattern) -> String {
+    let end = if pattern.pattern == Pattern::PREFIXED { WILDCARD } else { "" };
+    match pattern.resource {
+        Resource::CLUSTER => "cluster".into(),
+        resource => format!("{}:{}{end}", resource_type_name(resource), pattern.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resource_patterns_round_trip() {
+        for text in
+            ["cluster", "topic:orders", "topic:orders-*", "topic:*", "group:a:b", "transactional-id:x*", "token:t"]
+        {
+            assert_eq!(format_resource_pattern(&parse_resource_pattern(text).unwrap()), text);
+        }
+        assert_eq!(parse_resource_pattern("topic:o*").unwrap().pattern, Pattern::PREFIXED);
+        assert_eq!(parse_resource_pattern("topic:*").unwrap().pattern, Pattern::LITERAL);
+        assert_eq!(parse_resource_pattern("user:alice").unwrap().name, "User:alice");
+        for wrong in ["orders", "topic:", "topics:a", "cluster:a"] {
+            assert!(parse_resource_pattern(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn roles_expand_to_the_same_operations_as_in_kafka() {
+        let expand = |text: &str, resource| {
+            let operations = parse_operation_or_role(text).unwrap().operations(resource).unwrap();
+            operations.into_iter().map(format_operation).collect::<Vec<_>>().join(",")
+        };
+        assert_eq!(expand("produce", Resource::TOPIC), "write,create,describe");
+        assert_eq!(expand("consume", Resource::GROUP), "read");
+        assert_eq!(expand("alter-configs", Resource::CLUSTER), "alter-configs");
+        assert!(parse_operation_or_role("consume").unwrap().operations(Resource::CLUSTER).is_err());
+        let error = parse_operation_or_role("write").unwrap().operations(Resource::GROUP).unwrap_err();
+        assert!(
+            error.starts_with("the operation is not valid for a group; valid operations are read, delete"),
+            "{error}"
+        );
+        assert!(parse_operation_or_role("any").is_err() && parse_operation_or_role("reed").is_err());
+    }
+}

@@ -1,0 +1,140 @@
+//! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
+//! `ottla doctor` and the console share the diagnostics in [`client::health`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::health::{self, ProblemGroup, Voter};
+use client::{ClientError, Connection};
+use protocol::ErrorCode;
+use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use tokio::time::timeout;
+
+use crate::admin::quorum;
+
+/// Topics per DescribeConfigs request.
+const TOPICS_MAX: usize = 200;
+/// The timeout for optional requests, without which a report is still possible.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const MIN_ISR: &str = "min.insync.replicas";
+/// The resource type codes of DescribeConfigs.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+/// The settings that list the controllers.
+const CONTROLLER_LISTS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
+
+/// The cluster's membership.
+pub(crate) struct Membership {
+    /// Includes fenced brokers.
+    pub(crate) cluster: DescribeClusterResponse,
+    /// `None` while there is no active controller.
+    pub(crate) controller: Option<i32>,
+    /// Milliseconds since the controller last heard from each node, where known.
+    pub(crate) ms_since_contact: BTreeMap<i32, i64>,
+    /// Empty if the quorum could not be described.
+    pub(crate) voters: Vec<Voter>,
+    /// The quorum listeners of the voters.
+    pub(crate) endpoints: Vec<quorum::Node>,
+}
+
+impl Membership {
+    /// Queries the membership as seen by the connected broker.
+    pub(crate) async fn query(connection: &Connection) -> Result<Membership, ClientError> {
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let mut cluster = connection.send(&request).await?;
+        ClientError::check("the cluster", cluster.error_code, cluster.error_message.take())?;
+        cluster.brokers.sort_by_key(|broker| broker.broker_id);
+        let (controller, quorum) = match quorum::describe_at(connection).await {
+            Ok(quorum) => (Some(quorum.state.leader_id), Some(quorum)),
+            Err(error) if is_unsupported_or_unauthorized(&error) => (Some(cluster.controller_id), None),
+            Err(ClientError::Kafka { .. }) => (None, None),
+            Err(error) => return Err(error),
+        };
+        Ok(Membership {
+            controller: controller.filter(|id| *id >= 0),
+            ms_since_contact: quorum.as_ref().map(quorum::QuorumInfo::ms_since_last_fetch).unwrap_or_default(),
+            voters: quorum.as_ref().map(|quorum| health::voters(&quorum.state, &cluster.brokers)).unwrap_or_default(),
+            endpoints: quorum.map(|quorum| quorum.nodes).unwrap_or_default(),
+            cluster,
+        })
+    }
+}
+
+/// Returns whether the error means that DescribeQuorum is unsupported or not authorized.
+fn is_unsupported_or_unauthorized(error: &ClientError) -> bool {
+    let code = error.code();
+    matches!(error, ClientError::Unsupported { .. })
+        || code.is_some_and(|code| {
+            [ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ErrorCode::UNSUPPORTED_VERSION].contains(&code)
+        })
+}
+
+/// Returns the partitions at risk. Without a connection, `min.insync.replicas` is unknown.
+pub(crate) async fn partition_risks(
+    connection: Option<&Connection>,
+    metadata: &MetadataResponse,
+    ms_since_contact: &BTreeMap<i32, i64>,
+) -> Vec<ProblemGroup> {
+    let is_under_replicated =
+        |partition: &MetadataResponsePartition| partition.isr_nodes.len() < partition.replica_nodes.len();
+    let min_isrs = match connection {
+        Some(connection) => min_isrs(connection, metadata, is_under_replicated).await,
+        None => BTreeMap::new(),
+    };
+    health::problem_groups(metadata, &min_isrs, ms_since_contact)
+}
+
+/// `min.insync.replicas` of the topics that have a matching partition. Topics whose value cannot be read are left out.
+pub(crate) async fn min_isrs(
+    connection: &Connection,
+    metadata: &MetadataResponse,
+    matches: impl Fn(&MetadataResponsePartition) -> bool,
+) -> BTreeMap<String, usize> {
+    let topics = metadata.topics.iter().filter(|topic| topic.partitions.iter().any(&matches));
+    let names: Vec<String> = topics.filter_map(|topic| topic.name.clone()).collect();
+    let mut found = BTreeMap::new();
+    for names in names.chunks(TOPICS_MAX) {
+        let Some(values) = settings(connection, TOPIC, names, &[MIN_ISR]).await else { break };
+        found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
+    }
+    found
+}
+
+/// Returns the controllers listed in a broker's configuration, or an empty list if they cannot be read.
+pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
+    let lists = broker_settings(connection, broker_id, &CONTROLLER_LISTS).await;
+    let entries = |list: &str| -> Vec<String> {
+        list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
+    };
+    lists.iter().map(|list| entries(list)).max_by_key(Vec::len).unwrap_or_default()
+}
+
+/// Returns a broker's values for `keys`, or an empty list if they cannot be read.
+pub(crate) async fn broker_settings(connection: &Connection, broker_id: i32, keys: &[&str]) -> Vec<String> {
+    let values = settings(connection, BROKER, &[broker_id.to_string()], keys).await.unwrap_or_default();
+    values.into_iter().map(|(_, value)| value).collect()
+}
+
+/// The values of `keys`, each with the name of its resource. `None` if the broker does not respond.
+async fn settings(
+    connection: &Connection,
+    resource_type: i8,
+    names: &[String],
+    keys: &[&str],
+) -> Option<Vec<(String, String)>> {
+    let resource = |name: &String| DescribeConfigsResource {
+        resource_type,
+        resource_name: name.clone(),
+        configuration_keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
+    };
+    let request = DescribeConfigsRequest { resources: names.iter().map(resource).collect(), ..Default::default() };
+    let response = timeout(TIMEOUT, connection.send(&request)).await.ok()?.ok()?;
+    let mut values = Vec::new();
+    for result in response.results {
+        let wanted = result.configs.into_iter().filter(|config| keys.contains(&&*config.name));
+        values.extend(wanted.filter_map(|config| Some((result.resource_name.clone(), config.value?))));
+    }
+    Some(values)
+}

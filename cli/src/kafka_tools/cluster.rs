@@ -1,0 +1,68 @@
+//! `kafka-cluster`: shows the cluster ID and endpoints, and unregisters brokers.
+
+use client::ClientError;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
+use crate::admin::endpoint::Endpoint;
+use crate::admin::nodes;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to").with_aliases(&["b"]),
+    BOOTSTRAP_CONTROLLER.with_aliases(&["C"]),
+    value("command-config", "file", "Client properties file").with_aliases(&["config", "c"]),
+    value("id", "n", "unregister: ID of the permanently removed broker").with_aliases(&["i"]),
+    switch("include-fenced-brokers", "list-endpoints: include fenced brokers"),
+];
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    let command = subcommand(parsed, &["cluster-id", "unregister", "list-endpoints"])?;
+    match command {
+        "cluster-id" => {
+            let endpoint = cluster_endpoint(parsed).await?;
+            print_text(&format!("Cluster ID: {}\n", endpoint.cluster.cluster_id))
+        }
+        "unregister" => unregister(parsed).await,
+        _ => list_endpoints(parsed).await,
+    }
+}
+
+async fn unregister(parsed: &ParsedArgs) -> Outcome {
+    let missing = || Failure::Usage("error: argument --id/-i is required".into());
+    let id: i32 = parsed.number("id")?.ok_or_else(missing)?;
+    match nodes::unregister(&cluster_endpoint(parsed).await?, id).await {
+        Ok(()) => print_text(&format!("Broker {id} is no longer registered.\n")),
+        Err(ClientError::Unsupported { .. }) => {
+            print_text("The target cluster does not support the broker unregistration API.\n")
+        }
+        Err(error) => Err(to_java_failure(error)),
+    }
+}
+
+async fn list_endpoints(parsed: &ParsedArgs) -> Outcome {
+    if parsed.has("include-fenced-brokers") && parsed.has("bootstrap-controller") {
+        let text = "The option --include-fenced-brokers is only supported with --bootstrap-server option";
+        return Err(Failure::Input(text.into()));
+    }
+    print_text(&endpoints(&cluster_endpoint(parsed).await?))
+}
+
+/// Formats one line per node. Controllers have no STATE column, because only brokers can be fenced.
+fn endpoints(endpoint: &Endpoint) -> String {
+    let nodes = &endpoint.cluster.brokers;
+    let width = nodes.iter().map(|node| node.host.len()).max().unwrap_or(0);
+    let line = |id: &str, host: &str, port: &str, rack: &str, state: &str, kind: &str| {
+        let state = if endpoint.is_controller() { String::new() } else { format!("{state:<10} ") };
+        format!("{id:<10} {host:<width$} {port:<10} {rack:<10} {state}{kind:<15}\n")
+    };
+    let kind = if endpoint.is_controller() { "controller" } else { "broker" };
+    let mut text = line("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE");
+    for node in nodes {
+        let state = if node.is_fenced { "fenced" } else { "unfenced" };
+        let rack = node.rack.as_deref().unwrap_or("null");
+        text.push_str(&line(&node.broker_id.to_string(), &node.host, &node.port.to_string(), rack, state, kind));
+    }
+    text
+}

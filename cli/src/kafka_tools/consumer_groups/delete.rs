@@ -1,0 +1,103 @@
+//! `kafka-consumer-groups --delete` and `--delete-offsets`.
+
+use client::Cluster;
+use protocol::ErrorCode;
+
+use super::super::errors::exception;
+use super::super::flags::ParsedArgs;
+use super::{print_group_error, selected_groups};
+use crate::admin::{groups, partition_args, topics};
+use crate::failure::{Failure, Outcome};
+use crate::output::{print_line, print_text};
+
+/// Shown in the partition column for an error that applies to the whole topic.
+const NO_PARTITION: &str = "-";
+
+pub(super) async fn groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
+    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    for id in selected_groups(cluster, parsed).await? {
+        match groups::delete(cluster, &id).await {
+            Ok(()) => deleted.push(id),
+            Err(error) if error.code().is_some() => failed.push((id, error)),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let names: Vec<String> = deleted.iter().map(|id| format!("'{id}'")).collect();
+    let names = names.join(", ");
+    if failed.is_empty() {
+        return print_line(&format!("Deletion of requested consumer groups ({names}) was successful."));
+    }
+    print_group_error("Deletion of some consumer groups failed:")?;
+    for (id, error) in failed {
+        print_line(&format!("* Group '{id}' could not be deleted due to: {}", exception(&error)))?;
+    }
+    if deleted.is_empty() {
+        return Ok(());
+    }
+    print_text(&format!("\nThese consumer groups were deleted successfully: {names}\n"))
+}
+
+pub(super) async fn offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
+    let id = parsed.required("group")?;
+    // The topic, partition and error of each row.
+    let mut lines: Vec<(String, String, Option<String>)> = Vec::new();
+    let mut wanted = Vec::new();
+    for text in parsed.values("topic") {
+        match partition_args::parse(text)? {
+            (_, Some(_)) => wanted.extend(partition_args::resolve(cluster, std::iter::once(text)).await?),
+            (topic, None) => match topics::partitions(cluster, topic).await {
+                Ok(found) => wanted.extend(found),
+                Err(error) => lines.push((topic.into(), NO_PARTITION.into(), Some(exception(&error)))),
+            },
+        }
+    }
+    let mut failure = None;
+    if !wanted.is_empty() {
+        match groups::delete_offsets(cluster, id, &wanted).await {
+            Ok(results) => {
+                for (topic_partition, result) in results {
+                    let error = result.err();
+                    failure = failure.or(error.as_ref().and_then(client::ClientError::code));
+                    let message = error.as_ref().map(exception);
+                    lines.push((topic_partition.topic.to_string(), topic_partition.partition.to_string(), message));
+                }
+            }
+            Err(error) => {
+                failure = error.code();
+                if failure.is_none() {
+                    return Err(Failure::Client(error));
+                }
+                let message = exception(&error);
+                let line = |topic_partition: client::TopicPartition| {
+                    (topic_partition.topic.to_string(), topic_partition.partition.to_string(), Some(message.clone()))
+                };
+                lines.extend(wanted.into_iter().map(line));
+            }
+        }
+    }
+    match failure {
+        None => print_text(&format!("Request succeeded for deleting offsets from group {id}.\n"))?,
+        Some(
+            code @ (ErrorCode::INVALID_GROUP_ID
+            | ErrorCode::GROUP_ID_NOT_FOUND
+            | ErrorCode::GROUP_AUTHORIZATION_FAILED
+            | ErrorCode::NON_EMPTY_GROUP),
+        ) => print_group_error(code.default_message())?,
+        Some(
+            ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC
+            | ErrorCode::TOPIC_AUTHORIZATION_FAILED
+            | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ) => print_group_error("Encountered some partition-level error, see the follow-up details.")?,
+        Some(code) => print_group_error(&format!("Encountered some unknown error: {code}"))?,
+    }
+    // Like Kafka's tool, sort by the topic name concatenated with the partition number.
+    lines.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
+    let topic = lines.iter().map(|line| line.0.len()).max().unwrap_or(0).max(15);
+    let mut text = format!("\n{:<topic$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS");
+    for (name, partition, message) in lines {
+        let status = message.map_or_else(|| "Successful".into(), |message| format!("Error: {message}"));
+        text.push_str(&format!("\n{name:<topic$} {partition:<10} {status:<15}"));
+    }
+    text.push('\n');
+    print_text(&text)
+}

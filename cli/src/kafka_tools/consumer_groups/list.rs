@@ -1,0 +1,61 @@
+//! `kafka-consumer-groups --list`.
+
+use client::Cluster;
+use protocol::messages::list_groups::ListedGroup;
+use security::escape;
+
+use super::super::flags::{ParsedArgs, split};
+use crate::admin::groups;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+const STATES: [&str; 7] =
+    ["Dead", "CompletingRebalance", "Stable", "Assigning", "PreparingRebalance", "Reconciling", "Empty"];
+const TYPES: [&str; 2] = ["Classic", "Consumer"];
+
+pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
+    let states = filter_values(parsed, "state", "state", &STATES)?;
+    let types = filter_values(parsed, "type", "types", &TYPES)?;
+    let mut found = groups::list(cluster).await?;
+    found.retain(|group| {
+        groups::is_consumer_group(group)
+            && (states.is_empty() || states.contains(&group.group_state.to_lowercase()))
+            && (types.is_empty() || types.contains(&group.group_type.to_lowercase()))
+    });
+    let (with_type, with_state) = (parsed.has("type"), parsed.has("state"));
+    if !with_type && !with_state {
+        return print_text(
+            &found.iter().map(|group| format!("{}\n", escape::line(&group.group_id))).collect::<String>(),
+        );
+    }
+    let width = found.iter().map(|group| group.group_id.chars().count()).max().unwrap_or(0).max(15) + 10;
+    let line = |name: &str, kind: &str, state: &str| {
+        let mut line = format!("{:<width$}", escape::line(name));
+        if with_type {
+            line.push_str(&format!(" {kind:<20}"));
+        }
+        if with_state {
+            line.push_str(&format!(" {state:<20}"));
+        }
+        line.push('\n');
+        line
+    };
+    let row = |group: &ListedGroup| line(&group.group_id, &capitalised(&group.group_type), &group.group_state);
+    print_text(&std::iter::once(line("GROUP", "TYPE", "STATE")).chain(found.iter().map(row)).collect::<String>())
+}
+
+/// Capitalizes a group type, because its case differs between broker releases.
+fn capitalised(kind: &str) -> String {
+    let (first, rest) = kind.split_at(kind.len().min(1));
+    format!("{}{rest}", first.to_uppercase())
+}
+
+/// Returns a filter's values in lower case. An empty list matches everything.
+fn filter_values(parsed: &ParsedArgs, flag: &str, label: &str, known: &[&str]) -> Result<Vec<String>, Failure> {
+    let Some(list) = parsed.value(flag)? else { return Ok(Vec::new()) };
+    let filter_values: Vec<String> = split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();
+    match filter_values.iter().all(|word| known.iter().any(|known| known.to_lowercase() == *word)) {
+        true => Ok(filter_values),
+        false => Err(Failure::Usage(format!("Invalid {label} list '{list}'. Valid {flag}s are: {}", known.join(", ")))),
+    }
+}

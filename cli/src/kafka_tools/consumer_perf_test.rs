@@ -1,0 +1,231 @@
+//! `kafka-consumer-perf-test`: measures consumer throughput.
+
+use std::time::{Duration, Instant};
+
+use client::{Consumer, GroupConfig, GroupConsumer, StartOffset};
+
+use super::connect_with;
+use super::console_consumer::group_protocol;
+use super::date_format::DateFormat;
+use super::flags::{Flag, ParsedArgs, java_only, switch, value};
+use super::properties::Properties;
+use super::{BOOTSTRAP_SERVER, pattern::Pattern};
+use crate::admin::topics;
+use crate::clock::now_ms;
+use crate::consume::leave;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    BOOTSTRAP_SERVER,
+    value("topic", "name", "Topic to consume from"),
+    value("include", "regex", "Regular expression of the topics to consume from"),
+    value("num-records", "n", "Number of records to consume").with_aliases(&["messages"]),
+    value("group", "name", "Consumer group to join (default: no group)"),
+    switch("from-latest", "Start from the latest offset"),
+    value("timeout", "ms", "Exit if no record arrives within this time (default: 10000)"),
+    switch("hide-header", "Do not print the header line"),
+    value("command-property", "key=value", "Consumer property; can be repeated"),
+    value("command-config", "file", "Consumer properties file").with_aliases(&["consumer.config"]),
+    value("date-format", "pattern", "Date format for timestamps (default: yyyy-MM-dd HH:mm:ss:SSS)"),
+    switch("show-detailed-stats", "Print statistics at each reporting interval instead of a final summary"),
+    value("reporting-interval", "ms", "With --show-detailed-stats, the reporting interval (default: 5000)"),
+    switch("print-metrics", "Not supported: these metrics exist only in the Java client"),
+    java_only("fetch-size"),
+    java_only("socket-buffer-size"),
+];
+
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+const DETAILED_HEADINGS: &str = "time, threadId, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
+                                 rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
+const HEADINGS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
+                        rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
+
+/// Returns the number of records to consume.
+fn count(parsed: &ParsedArgs) -> Result<u64, Failure> {
+    let usage_error = || {
+        let text = "Exactly one of the following arguments is required: [messages], [num-records]";
+        Failure::Usage(text.into())
+    };
+    // Kafka treats the older name `--messages` as a separate, mutually exclusive option.
+    if parsed.values("num-records").nth(1).is_some() {
+        return Err(usage_error());
+    }
+    parsed.number("num-records")?.ok_or_else(usage_error)
+}
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    if parsed.has("print-metrics") {
+        let text = "--print-metrics is not supported: these metrics exist only in the Java client; use the broker's \
+             /metrics instead";
+        return Err(Failure::Input(text.into()));
+    }
+    let format = DateFormat::new(parsed.value("date-format")?.unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"))?;
+    let interval = parsed.number("reporting-interval")?.map_or(DEFAULT_INTERVAL, Duration::from_millis);
+    if interval.is_zero() {
+        return Err(Failure::Usage("Reporting interval must be greater than 0.".into()));
+    }
+    let details = parsed.has("show-detailed-stats").then_some((&format, interval));
+    if parsed.has("topic") == parsed.has("include") {
+        return Err(Failure::Usage("Exactly one of the following arguments is required: [topic], [include]".into()));
+    }
+    let mut settings =
+        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
+    let count = count(parsed)?;
+    let wait = Duration::from_millis(parsed.number("timeout")?.unwrap_or(DEFAULT_TIMEOUT_MS));
+    let protocol = group_protocol(settings.take("group.protocol").as_deref())?;
+    let cluster = connect_with(parsed.required("bootstrap-server")?, &mut settings).await?;
+    settings.warn_unused("kafka-consumer-perf-test");
+    let names: Vec<String> = match parsed.value("include")? {
+        None => parsed.values("topic").map(str::to_owned).collect(),
+        Some(text) => {
+            let pattern = Pattern::new(text)?;
+            let all = topics::list(&cluster).await?.into_iter().map(|topic| topic.name);
+            all.filter(|name| pattern.matches(name)).collect()
+        }
+    };
+    if !parsed.has("hide-header") {
+        print_text(if details.is_some() { DETAILED_HEADINGS } else { HEADINGS })?;
+    }
+    let start = if parsed.has("from-latest") { StartOffset::Latest } else { StartOffset::Earliest };
+    let measured = match parsed.value("group")? {
+        Some(group) => {
+            let names: Vec<&str> = names.iter().map(String::as_str).collect();
+            let config = GroupConfig { start, protocol, ..GroupConfig::new(group, &names) };
+            let mut source = Source::Group(Box::new(GroupConsumer::new(&cluster, config)));
+            let measured = measure(&mut source, count, wait, details).await?;
+            if let Source::Group(consumer) = source {
+                leave(*consumer).await?;
+            }
+            measured
+        }
+        None => {
+            let mut partitions = Vec::new();
+            for name in &names {
+                partitions.extend(topics::partitions(&cluster, name).await?);
+            }
+            let mut consumer = Consumer::new(&cluster);
+            consumer.assign(&partitions, start).await?;
+            measure(&mut Source::Standalone(Box::new(consumer)), count, wait, details).await?
+        }
+    };
+    if measured.records < count {
+        print_text(&format!(
+            "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use \
+             the --timeout option to increase the timeout.\n",
+            wait.as_millis()
+        ))?;
+    }
+    match details {
+        Some(_) => Ok(()),
+        None => print_text(&measured.line(&format)),
+    }
+}
+
+enum Source {
+    Standalone(Box<Consumer>),
+    Group(Box<GroupConsumer>),
+}
+
+/// The totals of a run.
+struct Measurement {
+    start_ms: i64,
+    end_ms: i64,
+    /// The time until a group consumer's first record; zero without a group.
+    join_time: Duration,
+    elapsed: Duration,
+    bytes: u64,
+    records: u64,
+}
+
+async fn measure(
+    source: &mut Source,
+    count: u64,
+    wait: Duration,
+    details: Details<'_>,
+) -> Result<Measurement, Failure> {
+    let (started, start_ms) = (Instant::now(), now_ms());
+    let (mut bytes, mut records, mut first, mut last) = (0, 0, None, started);
+    let mut reported = LastReport { at: started, bytes: 0, records: 0 };
+    while records < count {
+        let record = match source {
+            Source::Standalone(consumer) => consumer.next(wait).await?,
+            Source::Group(consumer) => consumer.next(wait).await?,
+        };
+        let Some(record) = record else { break };
+        last = Instant::now();
+        let join_time = match source {
+            Source::Group(_) if first.is_none() => last - started,
+            _ => Duration::ZERO,
+        };
+        first.get_or_insert(last);
+        records += 1;
+        bytes += [&record.key, &record.value].into_iter().flatten().map(|part| part.len() as u64).sum::<u64>();
+        if let Some((format, interval)) = details
+            && last - reported.at >= interval
+        {
+            let line = reported.line(bytes, records, last - reported.at, join_time);
+            print_text(&format!("{}, 0, {line}\n", format.write(now_ms())))?;
+            reported = LastReport { at: last, bytes, records };
+        }
+    }
+    let elapsed = last - started;
+    let join_time = match source {
+        Source::Standalone(_) => Duration::ZERO,
+        Source::Group(_) => first.map_or(elapsed, |first| first - started),
+    };
+    Ok(Measurement { start_ms, end_ms: start_ms + elapsed.as_millis() as i64, join_time, elapsed, bytes, records })
+}
+
+/// The date format and reporting interval for `--show-detailed-stats`.
+type Details<'a> = Option<(&'a DateFormat, Duration)>;
+
+/// The totals at the time of the last report.
+struct LastReport {
+    at: Instant,
+    bytes: u64,
+    records: u64,
+}
+
+impl LastReport {
+    /// Formats the statistics of an interval of length `elapsed`, of which `join_time` passed before the first record.
+    fn line(&self, bytes: u64, records: u64, elapsed: Duration, join_time: Duration) -> String {
+        let megabytes = bytes as f64 / f64::from(1 << 20);
+        let new_megabytes = (bytes - self.bytes) as f64 / f64::from(1 << 20);
+        let new_records = (records - self.records) as f64;
+        let fetching = elapsed.saturating_sub(join_time);
+        let [seconds, fetch_seconds] = [elapsed, fetching].map(|time| time.as_secs_f64().max(0.001));
+        format!(
+            "{megabytes:.4}, {:.4}, {records}, {:.4}, {}, {}, {:.4}, {:.4}",
+            new_megabytes / seconds,
+            new_records / seconds,
+            join_time.as_millis(),
+            fetching.as_millis(),
+            new_megabytes / fetch_seconds,
+            new_records / fetch_seconds
+        )
+    }
+}
+
+impl Measurement {
+    fn line(&self, format: &DateFormat) -> String {
+        let megabytes = self.bytes as f64 / f64::from(1 << 20);
+        let seconds = self.elapsed.as_secs_f64().max(0.001);
+        let fetching = self.elapsed.saturating_sub(self.join_time);
+        let fetch_seconds = fetching.as_secs_f64().max(0.001);
+        let records = self.records as f64;
+        format!(
+            "{}, {}, {megabytes:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}\n",
+            format.write(self.start_ms),
+            format.write(self.end_ms),
+            megabytes / seconds,
+            self.records,
+            records / seconds,
+            self.join_time.as_millis(),
+            fetching.as_millis(),
+            megabytes / fetch_seconds,
+            records / fetch_seconds
+        )
+    }
+}

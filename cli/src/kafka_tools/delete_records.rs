@@ -1,0 +1,96 @@
+//! `kafka-delete-records`: deletes the records before the offsets in a JSON file.
+
+use std::collections::BTreeMap;
+
+use client::TopicPartition;
+use serde::Deserialize;
+
+use super::errors::exception;
+use super::flags::{Flag, ParsedArgs, value};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
+use crate::admin::records;
+use crate::failure::{Failure, Outcome};
+use crate::json_file;
+use crate::output::print_text;
+use crate::small_file::read_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    BOOTSTRAP_SERVER,
+    COMMAND_CONFIG,
+    value(
+        "offset-json-file",
+        "file",
+        r#"JSON file such as {"partitions":[{"topic":"t","partition":0,"offset":5}],"version":1}; -1 is the log end"#,
+    ),
+];
+
+#[derive(Deserialize)]
+struct Offsets {
+    #[serde(default = "first_version")]
+    version: i32,
+    partitions: Vec<Offset>,
+}
+
+#[derive(Deserialize)]
+struct Offset {
+    topic: String,
+    partition: i32,
+    offset: i64,
+}
+
+fn first_version() -> i32 {
+    1
+}
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    parsed.required("bootstrap-server")?;
+    let before = read(&read_text(parsed.required("offset-json-file")?)?)?;
+    let cluster = connect(parsed).await?;
+    print_text("Executing records delete operation\n")?;
+    let results = records::delete(&cluster, &before).await?;
+    print_text("Records delete operation completed:\n")?;
+    for (topic_partition, result) in results {
+        print_text(&match result {
+            Ok(first) => format!("partition: {topic_partition}\tlow_watermark: {first}\n"),
+            Err(error) => format!("partition: {topic_partition}\terror: {}\n", exception(&error)),
+        })?;
+    }
+    Ok(())
+}
+
+fn read(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    json_file::check_keys(text, "partitions", &["topic", "partition", "offset"])?;
+    let offsets: Offsets = serde_json::from_str(text)
+        .map_err(|error| Failure::Input(format!("The input string is not a valid JSON: {error}")))?;
+    if offsets.version != 1 {
+        return Err(Failure::Input(format!("Not supported version field value {}", offsets.version)));
+    }
+    let (mut before, mut duplicates) = (BTreeMap::new(), Vec::new());
+    for Offset { topic, partition, offset } in offsets.partitions {
+        let topic_partition = TopicPartition::new(topic, partition);
+        if before.insert(topic_partition.clone(), offset).is_some() {
+            duplicates.push(topic_partition.to_string());
+        }
+    }
+    match duplicates.is_empty() {
+        true => Ok(before),
+        false => {
+            let text = format!("Offset json file contains duplicate topic partitions: {}", duplicates.join(","));
+            Err(Failure::Input(text))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duplicate_partitions_and_invalid_files_are_rejected() {
+        let one = r#"{"topic":"t","partition":0,"offset":5}"#;
+        assert_eq!(read(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap()[&TopicPartition::new("t", 0)], 5);
+        assert!(read(&format!(r#"{{"partitions":[{one},{one}]}}"#)).is_err());
+        assert!(read(&format!(r#"{{"partitions":[{one}],"version":2}}"#)).is_err());
+        assert!(read("{").is_err());
+    }
+}

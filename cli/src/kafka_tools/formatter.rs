@@ -1,0 +1,131 @@
+//! The console consumer's message formatters, selected by the names of Kafka's formatter classes.
+
+use std::io::{self, Write};
+
+use client::FetchedRecord;
+use protocol::records::TimestampType;
+use readable::{Coordinator, DecodedRecord};
+
+use super::flags::ParsedArgs;
+use super::properties::Properties;
+use super::record_format::RecordFormat;
+use super::schema_format::SchemaFormat;
+use crate::failure::Failure;
+
+/// The current and former Java packages of the formatter classes.
+const PACKAGES: [&str; 8] = [
+    "org.apache.kafka.tools.consumer.",
+    "kafka.tools.",
+    "io.confluent.kafka.formatter.",
+    "io.confluent.kafka.formatter.json.",
+    "io.confluent.kafka.formatter.protobuf.",
+    "kafka.coordinator.group.GroupMetadataManager$",
+    "kafka.coordinator.transaction.TransactionLog$",
+    "",
+];
+
+pub(crate) enum Formatter {
+    Default(RecordFormat),
+    /// Like `Default`, but also logs each record to standard error.
+    Logging(RecordFormat),
+    /// Confluent's schema-aware formatters.
+    Schemas(Box<SchemaFormat>),
+    NoOp,
+    /// Committed offsets in `__consumer_offsets`.
+    Offsets,
+    /// Group metadata in `__consumer_offsets`.
+    Groups,
+    /// Transactions in `__transaction_state`.
+    Transactions,
+}
+
+impl Formatter {
+    /// Creates the formatter named by `--formatter`, or `default_class` by default. Fails if the class is not built in.
+    pub(crate) fn new(parsed: &ParsedArgs, default_class: &str) -> Result<Formatter, Failure> {
+        let given = parsed.values("formatter-property");
+        let mut settings = Properties::load(parsed.value("formatter-config")?)?.add(given)?;
+        for (flag, key) in [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")] {
+            if let Some(class) = parsed.value(flag)? {
+                settings = settings.add(std::iter::once(format!("{key}={class}").as_str()))?;
+            }
+        }
+        let class = parsed.value("formatter")?.unwrap_or(default_class);
+        let (package, name) = class.split_at(class.rfind(['.', '$']).map_or(0, |at| at + 1));
+        let formatter = match Some(name).filter(|_| PACKAGES.contains(&package)) {
+            Some("DefaultMessageFormatter") => Formatter::Default(RecordFormat::new(&mut settings)?),
+            Some("LoggingMessageFormatter") => Formatter::Logging(RecordFormat::new(&mut settings)?),
+            Some("AvroMessageFormatter" | "JsonSchemaMessageFormatter" | "ProtobufMessageFormatter") => {
+                Formatter::Schemas(Box::new(SchemaFormat::new(parsed, &mut settings)?))
+            }
+            Some("NoOpMessageFormatter") => Formatter::NoOp,
+            Some("OffsetsMessageFormatter") => Formatter::Offsets,
+            Some("GroupMetadataMessageFormatter") => Formatter::Groups,
+            Some("TransactionLogMessageFormatter") => Formatter::Transactions,
+            _ => {
+                return Err(Failure::Input(format!(
+                    "{class} is a Java class, which cannot be loaded; use DefaultMessageFormatter, \
+                     LoggingMessageFormatter, NoOpMessageFormatter, AvroMessageFormatter, \
+                     JsonSchemaMessageFormatter, ProtobufMessageFormatter, OffsetsMessageFormatter, \
+                     GroupMetadataMessageFormatter or TransactionLogMessageFormatter, or `ottla consume --json` \
+                     for JSON output"
+                )));
+            }
+        };
+        settings.warn_unused("kafka-console-consumer");
+        Ok(formatter)
+    }
+
+    /// Writes one record.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::InvalidData`] if the formatter cannot decode the record, or any error from `out`.
+    pub(crate) fn write(&self, out: &mut dyn Write, record: &FetchedRecord) -> io::Result<()> {
+        match self {
+            Formatter::NoOp => Ok(()),
+            Formatter::Default(format) => format.write(out, record),
+            Formatter::Schemas(format) => format.write(out, record),
+            Formatter::Logging(format) => {
+                format.write(out, record)?;
+                log(record);
+                Ok(())
+            }
+            Formatter::Offsets => write_coordinator_record(out, record, Coordinator::Group, false),
+            Formatter::Groups => write_coordinator_record(out, record, Coordinator::Group, true),
+            Formatter::Transactions => write_coordinator_record(out, record, Coordinator::Transaction, false),
+        }
+    }
+}
+
+fn write_coordinator_record(
+    out: &mut dyn Write,
+    record: &FetchedRecord,
+    kind: Coordinator,
+    wants_groups: bool,
+) -> io::Result<()> {
+    let Some(key) = &record.key else { return Ok(()) };
+    let read = kind.read(key, record.value.as_ref(), false).map_err(|reason| {
+        let text = format!("Could not read record at offset {} due to: {reason}", record.offset);
+        io::Error::new(io::ErrorKind::InvalidData, text)
+    })?;
+    let is_wanted = |printed: &DecodedRecord| match (kind, wants_groups) {
+        (Coordinator::Transaction, _) => true,
+        (Coordinator::Group, true) => printed.is_group(),
+        (Coordinator::Group, false) => printed.is_offset(),
+    };
+    match read.filter(is_wanted) {
+        Some(printed) => out.write_all(printed.formatted().as_bytes()),
+        None => Ok(()),
+    }
+}
+
+fn log(record: &FetchedRecord) {
+    let kind = match record.timestamp_type {
+        TimestampType::CreateTime => "CreateTime",
+        TimestampType::LogAppendTime => "LogAppendTime",
+    };
+    let text = |bytes: &Option<bytes::Bytes>| match bytes {
+        None => "null".to_string(),
+        Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+    };
+    eprintln!("{kind}:{}, key:{}, value:{}", record.timestamp_ms, text(&record.key), text(&record.value));
+}

@@ -1,0 +1,61 @@
+//! `kafka-groups`: lists groups of every type.
+
+use protocol::messages::list_groups::ListedGroup;
+use security::escape;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
+use crate::admin::groups;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    BOOTSTRAP_SERVER,
+    COMMAND_CONFIG,
+    switch("list", "List groups of every type"),
+    value("group-type", "type", "Filter by group type: classic or consumer"),
+    value("protocol", "name", "Filter by protocol type"),
+    switch("consumer", "List only consumer groups"),
+    switch("share", "List only share groups (Ottla has none)"),
+    switch("streams", "List only streams groups (Ottla has none)"),
+];
+
+/// The group types, including those that only other brokers support.
+const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
+/// The minimum column width.
+const WIDTH: usize = 20;
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    if !parsed.has("list") {
+        return Err(Failure::Usage("Command must include exactly one action: --list.".into()));
+    }
+    let wanted = parsed.value("group-type")?.map(str::to_lowercase);
+    if wanted.as_deref().is_some_and(|wanted| !TYPES.contains(&wanted)) {
+        return Err(Failure::Usage("--group-type must be a valid group type.".into()));
+    }
+    for only in ["consumer", "share", "streams"] {
+        let others = ["consumer", "group-type", "protocol", "share", "streams"];
+        parsed.excludes(only, &others.into_iter().filter(|other| *other != only).collect::<Vec<_>>())?;
+    }
+    let protocol = parsed.value("protocol")?;
+    let mut found = groups::list(&connect(parsed).await?).await?;
+    found.retain(|group| {
+        wanted.as_ref().is_none_or(|wanted| group.group_type.to_lowercase() == *wanted)
+            && protocol.is_none_or(|protocol| group.protocol_type == protocol)
+            && (!parsed.has("consumer") || groups::is_consumer_group(group))
+            && (!parsed.has("share") || group.group_type.eq_ignore_ascii_case("share"))
+            && (!parsed.has("streams") || group.group_type.eq_ignore_ascii_case("streams"))
+    });
+    let cells = found.iter().flat_map(|group| [&group.group_id, &group.group_type, &group.protocol_type]);
+    let width = cells.map(String::len).max().unwrap_or(0).max(WIDTH);
+    let line = |name: &str, kind: &str, protocol: &str| {
+        let [name, kind, protocol] = [name, kind, protocol].map(escape::line);
+        format!("{name:<width$} {kind:<width$} {protocol:<width$}\n")
+    };
+    let row = |group: &ListedGroup| {
+        let kind = &group.group_type;
+        let (first, rest) = kind.split_at(kind.len().min(1));
+        line(&group.group_id, &format!("{}{rest}", first.to_uppercase()), &group.protocol_type)
+    };
+    print_text(&std::iter::once(line("GROUP", "TYPE", "PROTOCOL")).chain(found.iter().map(row)).collect::<String>())
+}

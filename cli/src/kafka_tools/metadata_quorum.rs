@@ -1,0 +1,171 @@
+//! `kafka-metadata-quorum`: describes the metadata quorum.
+
+use protocol::Uuid;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::table::table;
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
+use crate::admin::quorum::{self, QuorumInfo, ReplicaState};
+use crate::clock::now_ms;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
+    BOOTSTRAP_CONTROLLER,
+    value("command-config", "file", "Client properties file"),
+    switch("status", "describe: show a summary of the quorum"),
+    switch("replication", "describe: show the replication progress of each node"),
+    switch("human-readable", "describe --replication: show timestamps as elapsed time"),
+    value("controller-id", "n", "remove-controller: not supported; quorum membership is set in the node configuration")
+        .with_aliases(&["i"]),
+    value(
+        "controller-directory-id",
+        "id",
+        "remove-controller: not supported; quorum membership is set in the node configuration",
+    )
+    .with_aliases(&["d"]),
+    switch(
+        "dry-run",
+        "add-controller, remove-controller: not supported; quorum membership is set in the node configuration",
+    ),
+];
+
+const COLUMNS: [&str; 7] =
+    ["NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status"];
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    let command = subcommand(parsed, &["describe", "add-controller", "remove-controller"])?;
+    match (command, parsed.has("status"), parsed.has("replication")) {
+        ("describe", true, true) => {
+            let text = "Only one of --status or --replication should be specified with describe sub-command";
+            Err(Failure::Input(text.into()))
+        }
+        ("describe", true, false) if parsed.has("human-readable") => {
+            Err(Failure::Input("The option --human-readable is only supported along with --replication".into()))
+        }
+        ("describe", true, false) => print_text(&status(parsed).await?),
+        ("describe", false, true) => print_text(&replication(parsed).await?),
+        ("describe", false, false) => {
+            let text = "One of --status or --replication must be specified with describe sub-command";
+            Err(Failure::Input(text.into()))
+        }
+        (change, ..) => Err(unsupported_change_error(parsed, change)),
+    }
+}
+
+/// Returns the error for `add-controller` and `remove-controller`, which are unsupported because quorum membership
+/// comes from the node configuration.
+fn unsupported_change_error(parsed: &ParsedArgs, change: &str) -> Failure {
+    if change == "remove-controller" {
+        for flag in ["controller-id", "controller-directory-id"] {
+            if !parsed.has(flag) {
+                return Failure::Usage(format!("error: argument --{flag} is required"));
+            }
+        }
+    } else if !parsed.has("command-config") {
+        let text = "You must supply the configuration file of the controller you are adding when using add-controller.";
+        return Failure::Input(text.into());
+    }
+    let api = if change == "remove-controller" { "REMOVE_RAFT_VOTER" } else { "ADD_RAFT_VOTER" };
+    Failure::Input(format!(
+        "org.apache.kafka.common.errors.UnsupportedVersionException: The node does not support {api}"
+    ))
+}
+
+async fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let endpoint = cluster_endpoint(parsed).await?;
+    let quorum = quorum::describe(&endpoint).await.map_err(to_java_failure)?;
+    let leader = leader(&quorum)?;
+    let state = &quorum.state;
+    let last = state.current_voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
+    let (leader_caught_up_ms, follower_caught_up_ms) = (leader.last_caught_up_timestamp, last.last_caught_up_timestamp);
+    let lag_ms = if leader == last {
+        0
+    } else if leader_caught_up_ms < 0 || follower_caught_up_ms < 0 {
+        -1
+    } else {
+        leader_caught_up_ms - follower_caught_up_ms
+    };
+    Ok(format!(
+        "ClusterId:              {}\nLeaderId:               {}\nLeaderEpoch:            {}\nHighWatermark:          {}\n\
+         MaxFollowerLag:         {}\nMaxFollowerLagTimeMs:   {lag_ms}\nCurrentVoters:          {}\n\
+         CurrentObservers:       {}\n",
+        endpoint.cluster.cluster_id,
+        state.leader_id,
+        state.leader_epoch,
+        state.high_watermark,
+        leader.log_end_offset - last.log_end_offset,
+        members(&quorum, &state.current_voters),
+        members(&quorum, &state.observers),
+    ))
+}
+
+fn leader(quorum: &QuorumInfo) -> Result<&ReplicaState, Failure> {
+    quorum.leader().ok_or_else(|| Failure::Input("the quorum leader is not among the voters; try again".into()))
+}
+
+fn members(quorum: &QuorumInfo, replicas: &[ReplicaState]) -> String {
+    let member = |replica: &ReplicaState| {
+        let mut text = format!("{{\"id\": {}", replica.replica_id);
+        if replica.replica_directory_id != Uuid::ZERO {
+            text.push_str(&format!(", \"directoryId\": \"{}\"", replica.replica_directory_id));
+        }
+        let node = quorum.nodes.iter().find(|node| node.node_id == replica.replica_id);
+        let listeners = node.into_iter().flat_map(|node| &node.listeners);
+        let endpoints: Vec<String> =
+            listeners.map(|listener| format!("\"{}://{}:{}\"", listener.name, listener.host, listener.port)).collect();
+        if !endpoints.is_empty() {
+            text.push_str(&format!(", \"endpoints\": [{}]", endpoints.join(", ")));
+        }
+        text + "}"
+    };
+    format!("[{}]", replicas.iter().map(member).collect::<Vec<_>>().join(", "))
+}
+
+async fn replication(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let quorum = quorum::describe(&cluster_endpoint(parsed).await?).await.map_err(to_java_failure)?;
+    let leader = leader(&quorum)?;
+    let now_ms = parsed.has("human-readable").then(now_ms);
+    let row = |replica: &ReplicaState, status: &str| {
+        let time = |timestamp_ms: i64| match now_ms {
+            Some(now_ms) if timestamp_ms >= 0 => format!("{} ms ago", (now_ms - timestamp_ms).max(0)),
+            _ => timestamp_ms.to_string(),
+        };
+        [
+            replica.replica_id.to_string(),
+            replica.replica_directory_id.to_string(),
+            replica.log_end_offset.to_string(),
+            (leader.log_end_offset - replica.log_end_offset).to_string(),
+            time(replica.last_fetch_timestamp),
+            time(replica.last_caught_up_timestamp),
+            status.to_string(),
+        ]
+    };
+    let followers = quorum.state.current_voters.iter().filter(|voter| *voter != leader);
+    let mut rows = vec![COLUMNS.map(str::to_owned), row(leader, "Leader")];
+    rows.extend(followers.map(|voter| row(voter, "Follower")));
+    rows.extend(quorum.state.observers.iter().map(|observer| row(observer, "Observer")));
+    Ok(table(&rows))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::quorum::{Node, PartitionData};
+    use protocol::messages::describe_quorum::Listener;
+
+    #[test]
+    fn members_include_directory_id_and_endpoints_when_known() {
+        let replica =
+            |replica_id, replica_directory_id| ReplicaState { replica_id, replica_directory_id, ..Default::default() };
+        let listener = Listener { name: "CONTROLLER".into(), host: "c".into(), port: 9093 };
+        let quorum =
+            QuorumInfo { state: PartitionData::default(), nodes: vec![Node { node_id: 2, listeners: vec![listener] }] };
+        let shown = members(&quorum, &[replica(1, Uuid([1; 16])), replica(2, Uuid::ZERO)]);
+        let expected =
+            r#"[{"id": 1, "directoryId": "AQEBAQEBAQEBAQEBAQEBAQ"}, {"id": 2, "endpoints": ["CONTROLLER://c:9093"]}]"#;
+        assert_eq!(shown, expected);
+        assert_eq!(members(&quorum, &[]), "[]");
+    }
+}

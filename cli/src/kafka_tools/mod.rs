@@ -1,0 +1,358 @@
+//! The Kafka-compatible tools, which have the same names, flags, output and exit codes as Kafka's.
+//!
+//! The tool is selected by the program name or by the first argument. Each tool parses flags and formats output. The
+//! operations are in `admin/`, `consume.rs` and `produce.rs`, which the native subcommands also use.
+
+mod acls;
+mod broker_api_versions;
+mod catalog;
+mod client_metrics;
+mod cluster;
+mod configs;
+mod connect_retry;
+mod console_consumer;
+mod console_producer;
+mod consumer_groups;
+mod consumer_perf_test;
+mod cub;
+mod date_format;
+mod delegation_tokens;
+mod delete_records;
+mod dump_log;
+mod e2e_latency;
+mod errors;
+mod features;
+mod flags;
+mod formatter;
+mod get_offsets;
+mod groups;
+mod iso8601;
+mod leader_election;
+mod log_dirs;
+mod metadata_quorum;
+mod pattern;
+mod perf_latency;
+mod perf_payload;
+mod perf_writer;
+mod producer_perf_test;
+mod properties;
+mod quotas;
+mod reassign_partitions;
+mod record_format;
+mod release_features;
+mod schema_format;
+mod schema_reader;
+mod scram_configs;
+mod server_start;
+mod storage;
+mod table;
+mod topics;
+mod transactions;
+mod verifiable_consumer;
+mod verifiable_events;
+mod verifiable_producer;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use client::{ClientError, Cluster, Target};
+use protocol::ErrorCode;
+use security::ClientSecurity;
+
+pub(crate) use self::catalog::KAFKA_TOOLS;
+use self::connect_retry::ConnectRetry;
+pub(crate) use self::dump_log::{BATCH_MAX_BYTES, BatchReader};
+pub(crate) use self::flags::{Arity, Flag};
+use self::flags::{ParsedArgs, switch, value};
+pub(crate) use self::pattern::Pattern;
+pub(crate) use self::properties::Properties;
+use crate::admin::endpoint::Endpoint;
+use crate::arguments::CONFIG_VARIABLE;
+use crate::failure::{Failure, Outcome};
+
+/// The Apache Kafka release that these tools are compatible with.
+const KAFKA_VERSION: &str = "4.3.1";
+
+/// The declaration of a Kafka-compatible tool.
+pub(crate) struct KafkaTool {
+    /// The program name, without `.sh`.
+    pub(crate) name: &'static str,
+    /// A one-line description.
+    pub(crate) purpose: &'static str,
+    pub(crate) flags: &'static [Flag],
+    pub(crate) runner: Runner,
+}
+
+type ToolFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
+
+/// Resolves a broker's effective settings from an optional config file and the other config sources, in order of
+/// precedence. The binary supplies this function, because this crate does not know the broker's config sources.
+pub type BrokerSettings = fn(Option<PathBuf>) -> Result<BTreeMap<String, String>, String>;
+
+/// How a tool runs.
+pub(crate) enum Runner {
+    /// Connects to a cluster.
+    Online(for<'a> fn(&'a ParsedArgs) -> ToolFuture<'a>),
+    /// Works on the local machine only.
+    Offline(fn(&ParsedArgs) -> Outcome),
+    /// Prepares the local machine for a broker, using the broker's settings.
+    Setup(fn(&ParsedArgs, BrokerSettings) -> Outcome),
+    /// Runs a broker.
+    Broker,
+    /// Prints why there is nothing to do, and succeeds.
+    NoOp(&'static str),
+    /// Not implemented. The text names the alternative.
+    Unimplemented(&'static str),
+}
+
+const HELP: Flag = switch("help", "Print this help");
+const VERSION: Flag = switch("version", "Print the Apache Kafka version that this tool is compatible with");
+const BOOTSTRAP_SERVER: Flag = value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to")
+    .with_aliases(&["broker-list"]);
+const BOOTSTRAP_CONTROLLER: Flag =
+    value("bootstrap-controller", "host:port", "Controllers to connect to; for Ottla, use --bootstrap-server");
+const COMMAND_CONFIG: Flag = value("command-config", "file", "Client properties file");
+
+/// The tools that, as in Kafka, print their help and succeed when run without arguments.
+const HELP_WITHOUT_ARGUMENTS: [&str; 3] =
+    ["kafka-producer-perf-test", "kafka-verifiable-consumer", "kafka-verifiable-producer"];
+
+/// An invocation of a Kafka-compatible tool.
+#[derive(Debug)]
+pub struct KafkaToolCall {
+    tool: &'static KafkaTool,
+    arguments: Vec<String>,
+}
+
+impl std::fmt::Debug for KafkaTool {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+/// Returns the sorted names of all tools. The container image has a link for each, with and without `.sh`.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    KAFKA_TOOLS.iter().map(|tool| tool.name)
+}
+
+/// Returns the tool selected by the program name or the first argument, if any.
+pub(crate) fn select(args: &[String]) -> Option<KafkaToolCall> {
+    let called_as = |arg: &String| {
+        let name = Path::new(arg).file_name()?.to_str()?;
+        let name = name.strip_suffix(".sh").unwrap_or(name);
+        KAFKA_TOOLS.iter().find(|tool| tool.name == name)
+    };
+    let first = |index: usize| args.get(index).and_then(called_as).map(|tool| (index, tool));
+    let (index, tool) = first(0).or_else(|| first(1))?;
+    Some(KafkaToolCall { tool, arguments: args[index + 1..].to_vec() })
+}
+
+/// Runs a Kafka-compatible tool. Returns exit code 0 on success and 1 on failure.
+pub fn run(call: &KafkaToolCall, settings: BrokerSettings) -> ExitCode {
+    match run_tool(call, settings) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
+        Err(failure) => {
+            eprint!("{}", errors::explain(&failure, call.tool.name));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Returns the properties file and `key=value` overrides if the tool starts a broker. Returns `None` for other tools,
+/// and for `--help` and `--version`.
+///
+/// # Errors
+/// Returns the code to exit with: 1 after an error has been printed, or 0 after the broker has been started in the
+/// background.
+pub(crate) fn broker(call: &KafkaToolCall) -> Result<Option<(PathBuf, Vec<String>)>, i32> {
+    let is_help_or_version = call.arguments.iter().any(|argument| argument == "--help" || argument == "--version");
+    if is_help_or_version || !matches!(call.tool.runner, Runner::Broker) {
+        return Ok(None);
+    }
+    let flags: Vec<&Flag> = call.tool.flags.iter().collect();
+    let start = |parsed: &ParsedArgs| {
+        let broker = server_start::broker(parsed)?;
+        match parsed.has("daemon") {
+            true => server_start::start_in_background(parsed).map(|()| None),
+            false => Ok(Some(broker)),
+        }
+    };
+    match ParsedArgs::parse(&flags, &call.arguments).and_then(|parsed| start(&parsed)) {
+        Ok(Some(broker)) => Ok(Some(broker)),
+        Ok(None) => Err(0),
+        Err(failure) => {
+            eprint!("{}", errors::explain(&failure, call.tool.name));
+            Err(1)
+        }
+    }
+}
+
+fn run_tool(call: &KafkaToolCall, settings: BrokerSettings) -> Outcome {
+    match call.tool.runner {
+        Runner::NoOp(text) => return crate::output::print_text(&format!("{}: {text}\n", call.tool.name)),
+        Runner::Unimplemented(text) => {
+            return Err(Failure::Input(format!("{} is not included in Ottla: {text}", call.tool.name)));
+        }
+        Runner::Online(_) | Runner::Offline(_) | Runner::Setup(_) | Runner::Broker => {}
+    }
+    let flags: Vec<&Flag> = call.tool.flags.iter().chain([&HELP, &VERSION]).collect();
+    let parsed = ParsedArgs::parse(&flags, &call.arguments)?;
+    if parsed.has("help") || call.arguments.is_empty() && HELP_WITHOUT_ARGUMENTS.contains(&call.tool.name) {
+        let (name, purpose) = (call.tool.name, call.tool.purpose);
+        return crate::output::print_text(&format!("{name}: {purpose}\n\n{}", flags::describe(&flags)));
+    }
+    if parsed.has("version") {
+        return crate::output::print_text(&format!("{KAFKA_VERSION} (Ottla {})\n", env!("CARGO_PKG_VERSION")));
+    }
+    match &call.tool.runner {
+        Runner::Online(run) => {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(run(&parsed))
+        }
+        Runner::Offline(run) => run(&parsed),
+        Runner::Setup(run) => run(&parsed, settings),
+        Runner::Broker | Runner::NoOp(_) | Runner::Unimplemented(_) => Ok(()),
+    }
+}
+
+/// Like [`connect`], but without retries.
+async fn connect_without_retries(parsed: &ParsedArgs) -> Result<Cluster, Failure> {
+    let mut properties = Properties::load_client(parsed.value("command-config")?)?;
+    properties.set("default.api.timeout.ms", "0");
+    connect_with(parsed.required("bootstrap-server")?, &mut properties).await
+}
+
+/// Connects using `--bootstrap-server` and `--command-config`.
+async fn connect(parsed: &ParsedArgs) -> Result<Cluster, Failure> {
+    let mut properties = Properties::load_client(parsed.value("command-config")?)?;
+    connect_with(parsed.required("bootstrap-server")?, &mut properties).await
+}
+
+/// Connects to a broker for `--bootstrap-server`, or to the active controller for `--bootstrap-controller`.
+async fn cluster_endpoint(parsed: &ParsedArgs) -> Result<Endpoint, Failure> {
+    let mut properties = Properties::load_client(parsed.value("command-config")?)?;
+    let client_id = properties.take("client.id");
+    let client_id = client_id.as_deref().unwrap_or(crate::CLIENT_ID);
+    let retry = ConnectRetry::from_properties(&mut properties);
+    let security = security_settings(&mut properties)?;
+    let target = |bootstrap: &str| Target { bootstrap: bootstrap.into(), security: Arc::clone(&security) };
+    let found = match (parsed.value("bootstrap-server")?, parsed.value("bootstrap-controller")?) {
+        (Some(brokers), None) => {
+            let (target, include_fenced) = (target(brokers), parsed.has("include-fenced-brokers"));
+            retry.run(brokers, async || Endpoint::broker(&target, client_id, include_fenced).await).await
+        }
+        (None, Some(controllers)) => {
+            let target = target(controllers);
+            retry.run(controllers, async || Endpoint::controller(&target, client_id).await).await
+        }
+        (Some(_), Some(_)) => {
+            let text = "error: argument --bootstrap-controller: not allowed with argument --bootstrap-server";
+            return Err(Failure::Usage(text.into()));
+        }
+        (None, None) => {
+            let text = "error: one of the arguments --bootstrap-server --bootstrap-controller is required";
+            return Err(Failure::Usage(text.into()));
+        }
+    };
+    found.map_err(to_java_failure)
+}
+
+/// Converts a node's error response so that it is printed as a Java exception, as Kafka's cluster tools do.
+fn to_java_failure(error: ClientError) -> Failure {
+    match error.code() {
+        None => Failure::Client(error),
+        Some(ErrorCode::MISMATCHED_ENDPOINT_TYPE) => Failure::Input(format!(
+            "{}\n  every Ottla node is both broker and controller; use --bootstrap-server",
+            errors::exception(&error)
+        )),
+        Some(_) => Failure::Exception(error),
+    }
+}
+
+/// Connects using the given client properties, retrying until the timeout.
+async fn connect_with(bootstrap: &str, properties: &mut Properties) -> Result<Cluster, Failure> {
+    let client_id = properties.take("client.id");
+    let retry = ConnectRetry::from_properties(properties);
+    let security = security_settings(properties)?;
+    let client_id = client_id.as_deref().unwrap_or(crate::CLIENT_ID);
+    let connect = async || Cluster::connect_as(bootstrap, client_id, Arc::clone(&security)).await;
+    Ok(retry.run(bootstrap, connect).await?)
+}
+
+/// Returns the security settings in `properties`. If there are none, falls back to the file named by
+/// `OTTLA_CLIENT_CONFIG`.
+fn security_settings(properties: &mut Properties) -> Result<Arc<ClientSecurity>, Failure> {
+    match std::env::var(CONFIG_VARIABLE) {
+        Ok(path) if !path.is_empty() && !properties.has_security() => {
+            Properties::load_client(Some(&path))?.take_security()
+        }
+        _ => properties.take_security(),
+    }
+}
+
+/// Splits `Type:name` at the first colon. Fails with Kafka's error message if there is no colon.
+fn principal(text: &str) -> Result<(&str, &str), Failure> {
+    let text = text.trim();
+    let invalid = || format!("expected a string in format principalType:principalName but got {text}");
+    text.split_once(':').ok_or_else(|| Failure::Input(invalid()))
+}
+
+/// Formats the items and joins them with a separator.
+fn joined<T: ToString>(items: impl Iterator<Item = T>, separator: &str) -> String {
+    items.map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+/// Returns the selected action. Fails unless exactly one of `actions` was given.
+fn one_action(parsed: &ParsedArgs, actions: &[&'static str], listed: &str) -> Result<&'static str, Failure> {
+    let mut given = actions.iter().filter(|action| parsed.has(action));
+    match (given.next(), given.next()) {
+        (Some(action), None) => Ok(action),
+        _ => Err(Failure::Usage(format!("Command must include exactly one action: {listed}"))),
+    }
+}
+
+/// Returns the first positional argument, which must be one of `commands`.
+fn subcommand(parsed: &ParsedArgs, commands: &[&'static str]) -> Result<&'static str, Failure> {
+    let choices = commands.join(", ");
+    let Some(arg) = parsed.positional.first() else {
+        return Err(Failure::Usage(format!("error: too few arguments (choose from {choices})")));
+    };
+    let found = commands.iter().find(|command| *command == arg).copied();
+    found.ok_or_else(|| Failure::Usage(format!("error: invalid choice: '{arg}' (choose from {choices})")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tool_is_selected_by_program_name_or_first_argument() {
+        let tool = |args: &str| {
+            let args: Vec<String> = args.split(' ').map(str::to_owned).collect();
+            select(&args).map(|call| (call.tool.name, call.arguments.join(" ")))
+        };
+        assert_eq!(tool("kafka-topics --list"), Some(("kafka-topics", "--list".into())));
+        assert_eq!(tool("/opt/kafka/bin/kafka-topics.sh --list"), Some(("kafka-topics", "--list".into())));
+        assert_eq!(tool("/usr/bin/ottla kafka-topics.sh --list"), Some(("kafka-topics", "--list".into())));
+        assert_eq!(tool("ottla topic list"), None);
+        assert_eq!(tool("ottla --set kafka-topics"), None);
+    }
+
+    #[test]
+    fn catalog_is_sorted_and_has_no_duplicate_flags() {
+        let all: Vec<&str> = names().collect();
+        assert!(all.is_sorted_by(|a, b| a < b), "sorted, each once: {all:?}");
+        for tool in KAFKA_TOOLS {
+            let mut flags: Vec<&str> =
+                tool.flags.iter().flat_map(|flag| std::iter::once(&flag.name).chain(flag.aliases)).copied().collect();
+            flags.sort_unstable();
+            let count = flags.len();
+            flags.dedup();
+            assert_eq!(flags.len(), count, "{}: a flag is there twice", tool.name);
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! `kafka-producer-perf-test`: measures producer throughput and latency.
+
+use std::time::Duration;
+
+use client::OutgoingRecord;
+use tokio::time::{Instant, sleep_until};
+
+use super::connect_with;
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::perf_latency::Latencies;
+use super::perf_payload::{Payload, print_warmup_notice, warmup};
+use super::perf_writer::Writer;
+use super::properties::Properties;
+use crate::clock::now_ms;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    value("topic", "name", "Topic to produce to"),
+    value("num-records", "n", "Number of records to produce"),
+    value("record-size", "bytes", "Size of each record"),
+    value("payload-file", "file", "File of payloads, from which each record's value is chosen at random"),
+    value("payload-delimiter", "text", "Delimiter between the payloads in the file (default: newline)"),
+    switch("payload-monotonic", "Use increasing integers as payloads instead of random bytes"),
+    value("throughput", "n", "Maximum records per second; -1 for unlimited"),
+    value("bootstrap-server", "host:port", "Brokers to connect to"),
+    value("command-property", "key=value", "A producer property").with_aliases(&["producer-props"]).several(),
+    value("command-config", "file", "Producer properties file").with_aliases(&["producer.config"]),
+    value("reporting-interval", "ms", "Interval between progress reports"),
+    value("warmup-records", "n", "Number of warm-up records to exclude from the steady-state results"),
+    switch("print-metrics", "Not supported: use the broker's /metrics"),
+    value("transactional-id", "id", "Produce in transactions with this transactional ID"),
+    value("transaction-duration-ms", "ms", "Commit each transaction after this duration (default: 3000)"),
+];
+
+/// The default `batch.size` of Kafka's producer.
+const BATCH_BYTES: usize = 16 << 10;
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+/// One year.
+const SECONDS_MAX: f64 = 31_536_000.0;
+
+/// The workload to produce.
+struct Load {
+    records: u64,
+    payload: Payload,
+    /// The number of initial records to exclude from the steady state.
+    warmup: u64,
+    /// Records per second; `None` for unlimited.
+    throughput: Option<f64>,
+    interval: Duration,
+}
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    if parsed.has("print-metrics") {
+        return Err(Failure::Input("--print-metrics is not supported; see COMPAT.md for the supported options".into()));
+    }
+    let topic_name = parsed.required("topic")?;
+    let load = load(parsed)?;
+    let mut settings =
+        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
+    let from_settings = settings.take("bootstrap.servers");
+    let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(from_settings);
+    let missing = || Failure::Usage("error: --bootstrap-server or the bootstrap.servers property is required".into());
+    let cluster = connect_with(&bootstrap.ok_or_else(missing)?, &mut settings).await?;
+    let mut writer = Writer::new(&cluster, parsed, &mut settings).await?;
+    let batch_bytes = batch_bytes(&mut settings)?;
+    settings.warn_unused("kafka-producer-perf-test");
+    let topic = cluster.topic_or_create(topic_name).await?;
+    let per_batch = (batch_bytes / load.payload.typical_bytes().max(1)).clamp(1, 10_000) as u64;
+    print_warmup_notice(load.warmup)?;
+    let mut report = Report::new(&load);
+    let (mut written, mut partition) = (0, 0);
+    while written < load.records {
+        // No batch mixes warm-up and steady-state records.
+        let until = if written < load.warmup { load.warmup } else { load.records };
+        let count = per_batch.min(until - written);
+        if let Some(throughput) = load.throughput {
+            sleep_until(due(report.started, written as f64 / throughput)).await;
+        }
+        let records = records(&load, written, count);
+        let sent = Instant::now();
+        writer.send(topic_name, partition, &records).await?;
+        written += count;
+        partition = (partition + 1) % topic.partition_count().max(1);
+        let bytes = records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len() as u64)).sum();
+        report.add(AckedBatch { records: count, bytes, latency: sent.elapsed(), is_steady: written > load.warmup })?;
+    }
+    writer.finish().await?;
+    report.total()
+}
+
+/// Returns the instant `seconds` after `started`, capped at one year.
+fn due(started: Instant, seconds: f64) -> Instant {
+    started + Duration::from_secs_f64(seconds.min(SECONDS_MAX))
+}
+
+fn batch_bytes(settings: &mut Properties) -> Result<usize, Failure> {
+    let Some(size) = settings.take("batch.size") else { return Ok(BATCH_BYTES) };
+    let invalid =
+        |_| Failure::Input(format!("Invalid value {size} for configuration batch.size: expected a number of bytes"));
+    size.trim().parse().map_err(invalid)
+}
+
+fn load(parsed: &ParsedArgs) -> Result<Load, Failure> {
+    let missing = |flag: &str| Failure::Usage(format!("error: argument --{flag} is required"));
+    let throughput: f64 = parsed.number("throughput")?.ok_or_else(|| missing("throughput"))?;
+    let records = parsed.number("num-records")?.ok_or_else(|| missing("num-records"))?;
+    let interval = parsed.number("reporting-interval")?.map_or(DEFAULT_INTERVAL, Duration::from_millis);
+    if interval.is_zero() {
+        return Err(Failure::Usage("error: --reporting-interval should be greater than zero.".into()));
+    }
+    Ok(Load {
+        records,
+        payload: Payload::new(parsed)?,
+        warmup: warmup(parsed, records)?,
+        throughput: (throughput > 0.0).then_some(throughput),
+        interval,
+    })
+}
+
+fn records(load: &Load, first: u64, count: u64) -> Vec<OutgoingRecord> {
+    let timestamp_ms = now_ms();
+    let record = |number: u64| {
+        let value = Some(load.payload.value(number));
+        OutgoingRecord { value, timestamp_ms, ..OutgoingRecord::default() }
+    };
+    (first..first + count).map(record).collect()
+}
+
+/// An acknowledged batch.
+struct AckedBatch {
+    records: u64,
+    bytes: u64,
+    latency: Duration,
+    /// Whether the batch was sent after the warm-up.
+    is_steady: bool,
+}
+
+/// The statistics accumulated since `started`.
+struct Window {
+    started: Instant,
+    latencies: Latencies,
+    bytes: u64,
+}
+
+impl Window {
+    fn new(started: Instant) -> Window {
+        Window { started, latencies: Latencies::new(), bytes: 0 }
+    }
+
+    fn add(&mut self, sent: &AckedBatch) {
+        self.latencies.add(sent.records, sent.latency.as_millis() as u64);
+        self.bytes += sent.bytes;
+    }
+
+    /// Returns the records per second and MiB per second.
+    fn rates(&self) -> (f64, f64) {
+        let seconds = self.started.elapsed().as_secs_f64().max(0.001);
+        (self.latencies.records as f64 / seconds, self.bytes as f64 / seconds / f64::from(1 << 20))
+    }
+
+    fn summary(&self, label: &str) -> String {
+        let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|quantile| self.latencies.percentile(quantile));
+        let (per_second, megabytes) = self.rates();
+        format!(
+            "{} {label} sent, {per_second:.6} records/sec ({megabytes:.2} MB/sec), {:.2} ms avg latency, {:.2} ms max \
+             latency, {p50} ms 50th, {p95} ms 95th, {p99} ms 99th, {p999} ms 99.9th.\n",
+            self.latencies.records,
+            self.latencies.mean(),
+            self.latencies.max_ms as f64
+        )
+    }
+}
+
+/// The statistics of the whole run, the steady state and the current reporting interval.
+struct Report {
+    started: Instant,
+    all: Window,
+    steady: Option<Window>,
+    recent: Window,
+    interval: Duration,
+    has_warmup: bool,
+}
+
+impl Report {
+    fn new(load: &Load) -> Report {
+        let started = Instant::now();
+        let (all, recent) = (Window::new(started), Window::new(started));
+        Report { started, all, steady: None, recent, interval: load.interval, has_warmup: load.warmup > 0 }
+    }
+
+    fn add(&mut self, sent: AckedBatch) -> Outcome {
+        self.all.add(&sent);
+        self.recent.add(&sent);
+        if self.has_warmup && sent.is_steady {
+            let started = Instant::now() - sent.latency;
+            self.steady.get_or_insert_with(|| Window::new(started)).add(&sent);
+        }
+        if self.recent.started.elapsed() < self.interval {
+            return Ok(());
+        }
+        let recent = std::mem::replace(&mut self.recent, Window::new(Instant::now()));
+        let (per_second, megabytes) = recent.rates();
+        print_text(&format!(
+            "{} records sent, {per_second:.1} records/sec ({megabytes:.2} MB/sec), {:.1} ms avg latency, {:.1} ms max \
+             latency.\n",
+            recent.latencies.records,
+            recent.latencies.mean(),
+            recent.latencies.max_ms as f64
+        ))
+    }
+
+    fn total(&self) -> Outcome {
+        print_text(&self.all.summary("records"))?;
+        self.steady.iter().try_for_each(|steady| print_text(&steady.summary("steady state records")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn non_numeric_batch_size_is_rejected() {
+        let read = |setting: &[&str]| batch_bytes(&mut Properties::default().add(setting.iter().copied()).unwrap());
+        assert_eq!((read(&[]).unwrap(), read(&["batch.size=100"]).unwrap()), (BATCH_BYTES, 100));
+        for wrong in ["batch.size=16k", "batch.size=-1", "batch.size="] {
+            let error = read(&[wrong]).unwrap_err().to_string();
+            assert!(error.contains("batch.size"), "{wrong}: {error}");
+        }
+    }
+
+    #[test]
+    fn due_time_does_not_overflow() {
+        let started = Instant::now();
+        assert_eq!(due(started, 0.5) - started, Duration::from_millis(500));
+        assert!([1e18, f64::MAX, f64::INFINITY].iter().all(|seconds| due(started, *seconds) > started));
+    }
+}

@@ -1,0 +1,137 @@
+//! `kafka-reassign-partitions --execute` and `--cancel`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::{ClientError, TopicPartition};
+use protocol::ErrorCode;
+
+use super::super::flags::ParsedArgs;
+use super::super::{cluster_endpoint, connect, to_java_failure};
+use super::plan::{self, PartitionAssignment};
+use super::{LogDirs, clear_throttles, current_replicas, joined, log_dirs, missing, throttles};
+use crate::admin::reassignments;
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+use crate::small_file::read_text;
+
+const ALREADY_MOVING: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to \
+    override this and create a new partition assignment in addition to the existing one. The --additional flag can also \
+    be used to change the throttle by resubmitting the current reassignment.";
+
+const RUN_VERIFY: &str = "Warning: You must run --verify periodically, until the reassignment completes, to ensure the \
+    throttle is removed.\n";
+
+type Outcomes = BTreeMap<TopicPartition, Result<(), ClientError>>;
+
+pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
+    // A negative value means no throttle.
+    let limit = |flag| Ok::<_, Failure>(parsed.number::<i64>(flag)?.filter(|limit| *limit >= 0));
+    let (broker_throttle, log_dir_throttle) = (limit("throttle")?, limit("replica-alter-log-dirs-throttle")?);
+    let planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
+    plan::check(&planned)?;
+    let endpoint = cluster_endpoint(parsed).await?;
+    let ongoing = reassignments::list(&endpoint, None).await.map_err(to_java_failure)?;
+    if !parsed.has("additional") && !ongoing.is_empty() {
+        print_text(&format!("{ALREADY_MOVING}\n"))?;
+        return Err(Failure::AlreadyReported);
+    }
+    let is_registered = |id: &i32| endpoint.cluster.brokers.iter().any(|broker| broker.broker_id == *id);
+    if let Some(unknown) = planned.iter().flat_map(|planned| &planned.replicas).find(|id| !is_registered(id)) {
+        return Err(Failure::Input(format!("Unknown broker id {unknown}")));
+    }
+    let cluster = connect(parsed).await?;
+    let mut current =
+        current_replicas(&cluster, &planned.iter().map(|planned| &*planned.topic_partition.topic).collect()).await?;
+    let partitions: BTreeSet<&TopicPartition> = planned.iter().map(|planned| &planned.topic_partition).collect();
+    if let Some(unknown) = partitions.iter().find(|partition| !current.contains_key(partition)) {
+        let text = format!("Unable to find partition: {unknown}");
+        return Err(missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, text));
+    }
+    current.retain(|partition, _| partitions.contains(partition));
+    let dirs = log_dirs(&cluster, &current).await?;
+    check_log_dirs(&planned, &dirs)?;
+    print_text(&format!(
+        "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \
+         rollback\n",
+        plan::to_json(&current, &dirs)?
+    ))?;
+    if broker_throttle.or(log_dir_throttle).is_some() {
+        print_text(RUN_VERIFY)?;
+    }
+    if let Some(limit) = broker_throttle {
+        throttles::set(&cluster, limit, &planned, &current, &ongoing).await?;
+    }
+    if let Some(limit) = log_dir_throttle {
+        throttles::set_for_directories(&cluster, limit, &planned).await?;
+    }
+    let moves =
+        planned.iter().map(|planned| (planned.topic_partition.clone(), Some(planned.replicas.clone()))).collect();
+    let allow_factor_change = !parsed.has("disallow-replication-factor-change");
+    let outcomes = reassignments::alter(&endpoint, &moves, allow_factor_change).await.map_err(to_java_failure)?;
+    check_all(&outcomes, "Error reassigning partition(s):")?;
+    let s = if partitions.len() == 1 { "" } else { "s" };
+    print_text(&format!("Successfully started partition reassignment{s} for {}\n", joined(partitions.iter(), ",")))?;
+    planned.iter().try_for_each(|planned| {
+        planned.log_dirs.iter().try_for_each(|(broker, dir)| {
+            let partition = &planned.topic_partition;
+            print_text(&format!(
+                "Successfully started moving log directory to {dir} for replica {partition} with broker {broker} \n"
+            ))
+        })
+    })
+}
+
+/// Rejects moves between log directories. A plan may name a replica's current directory, because the printed rollback
+/// plan does so.
+fn check_log_dirs(planned: &[PartitionAssignment], dirs: &LogDirs) -> Outcome {
+    let mut chosen =
+        planned.iter().flat_map(|planned| planned.log_dirs.iter().map(|chosen| (&planned.topic_partition, chosen)));
+    let moved = chosen.find(|(partition, (broker, dir))| dirs.get(&((*partition).clone(), **broker)) != Some(dir));
+    match moved {
+        None => Ok(()),
+        Some((partition, (broker, dir))) => Err(Failure::Input(format!(
+            "{partition} cannot be moved to {dir} on broker {broker}: choosing a log directory is not supported; use \
+             \"any\""
+        ))),
+    }
+}
+
+fn check_all(outcomes: &Outcomes, heading: &str) -> Outcome {
+    let failed =
+        outcomes.iter().filter_map(|(partition, outcome)| outcome.as_ref().err().map(|error| (partition, error)));
+    let failed: Vec<String> =
+        failed.map(|(partition, error)| format!("{partition}: {}\n", error.kafka_message())).collect();
+    if failed.is_empty() {
+        return Ok(());
+    }
+    print_text(&format!("{heading}\n{}", failed.concat()))?;
+    Err(Failure::AlreadyReported)
+}
+
+pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
+    let planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
+    let endpoint = cluster_endpoint(parsed).await?;
+    let partitions: Vec<TopicPartition> = planned.iter().map(|planned| planned.topic_partition.clone()).collect();
+    let ongoing = match partitions.is_empty() {
+        true => BTreeMap::new(),
+        false => reassignments::list(&endpoint, Some(&partitions)).await.map_err(to_java_failure)?,
+    };
+    if ongoing.is_empty() {
+        print_text("None of the specified partition reassignments are active.\n")?;
+    } else {
+        let s = if ongoing.len() == 1 { "" } else { "s" };
+        let cancelled = ongoing.keys().map(|partition| (partition.clone(), None)).collect();
+        let outcomes = reassignments::alter(&endpoint, &cancelled, true).await.map_err(to_java_failure)?;
+        check_all(&outcomes, &format!("Error cancelling partition reassignment{s} for:"))?;
+        print_text(&format!(
+            "Successfully cancelled partition reassignment{s} for: {}\n",
+            joined(ongoing.keys(), ",")
+        ))?;
+    }
+    // Log directory moves are never active. Kafka's tool prints no newline after this message.
+    print_text("None of the specified partition moves are active.")?;
+    match parsed.has("preserve-throttles") {
+        true => Ok(()),
+        false => clear_throttles(&connect(parsed).await?, &planned).await,
+    }
+}

@@ -1,0 +1,222 @@
+//! `kafka-reassign-partitions`: option validation, `--list`, and helpers shared by the actions.
+
+mod execute;
+mod generate;
+mod plan;
+mod throttles;
+mod verify;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::{ClientError, Cluster, TopicPartition};
+use protocol::ErrorCode;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, errors, joined, to_java_failure};
+use crate::admin::configs::{self, ResourceType};
+use crate::admin::{nodes, reassignments};
+use crate::failure::{Failure, Outcome};
+use crate::output::{commas, print_text};
+
+pub(crate) const FLAGS: &[Flag] = &[
+    value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
+    BOOTSTRAP_CONTROLLER,
+    value("command-config", "file", "Client properties file"),
+    switch("generate", "Generate a candidate partition reassignment"),
+    switch("execute", "Start the reassignment"),
+    switch("verify", "Check whether the reassignment has completed"),
+    switch("cancel", "Cancel an active reassignment"),
+    switch("list", "List active reassignments"),
+    value("reassignment-json-file", "file", "JSON file with the reassignment, in the format that --generate prints"),
+    value(
+        "topics-to-move-json-file",
+        "file",
+        r#"--generate: JSON file such as {"topics":[{"topic":"t"}],"version":1}"#,
+    ),
+    value("broker-list", "1,2", "--generate: the brokers to assign the partitions to"),
+    switch("disable-rack-aware", "--generate: disable rack-aware assignment"),
+    switch("additional", "--execute: proceed even if other reassignments are active"),
+    switch("disallow-replication-factor-change", "--execute: reject changes to the replication factor"),
+    switch("preserve-throttles", "--verify, --cancel: do not remove throttles"),
+    value(
+        "throttle",
+        "bytes/s",
+        "--execute: replication throttle per broker, until --verify finds the reassignment complete",
+    ),
+    value(
+        "replica-alter-log-dirs-throttle",
+        "bytes/s",
+        "--execute: throttle for moves between log directories; no effect, because a broker has one log directory",
+    ),
+    value("timeout", "ms", "--execute, --cancel: timeout for log directory moves; no effect"),
+];
+
+const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
+/// Each action with its required and optional flags.
+const PERMITTED: [(&str, &[&str], &[&str]); 5] = [
+    ("generate", &["topics-to-move-json-file", "broker-list"], &["bootstrap-server", "disable-rack-aware"]),
+    (
+        "execute",
+        &["reassignment-json-file"],
+        &[
+            "bootstrap-server",
+            "additional",
+            "throttle",
+            "replica-alter-log-dirs-throttle",
+            "timeout",
+            "disallow-replication-factor-change",
+        ],
+    ),
+    ("verify", &["reassignment-json-file"], &["bootstrap-server", "preserve-throttles"]),
+    ("cancel", &["reassignment-json-file"], &["bootstrap-server", "preserve-throttles", "timeout"]),
+    ("list", &[], &["bootstrap-server", "bootstrap-controller"]),
+];
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
+const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+const BROKER_THROTTLES: [&str; 3] = [LEADER_RATE, FOLLOWER_RATE, DIRECTORY_RATE];
+const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+const TOPIC_THROTTLES: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
+
+pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
+    let action = check(parsed)?;
+    let done = match action {
+        "generate" => generate::run(parsed).await,
+        "execute" => execute::run(parsed).await,
+        "verify" => verify::run(parsed).await,
+        "cancel" => execute::cancel(parsed).await,
+        _ => list(parsed).await,
+    };
+    // Kafka's tool prints the error to standard output. Ottla's remedy goes to standard error to keep that output
+    // compatible.
+    match done {
+        Err(failure @ (Failure::Input(_) | Failure::Client(_) | Failure::Exception(_))) => {
+            print_text(&format!("Error: {}\n", errors::message(&failure)))?;
+            eprint!("{}", failure.remedy_line());
+            Err(Failure::AlreadyReported)
+        }
+        done => done,
+    }
+}
+
+/// Validates the combination of options and returns the action.
+fn check(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
+    let listed = ACTIONS.map(|action| format!("--{action}")).join(", ");
+    let action = super::one_action(parsed, &ACTIONS, &listed)?;
+    match (parsed.has("bootstrap-server"), parsed.has("bootstrap-controller")) {
+        (true, true) => {
+            return Err(Failure::Usage(
+                "Please don't specify both --bootstrap-server and --bootstrap-controller".into(),
+            ));
+        }
+        (false, false) => {
+            return Err(Failure::Usage("Please specify either --bootstrap-server or --bootstrap-controller".into()));
+        }
+        _ => {}
+    }
+    let permitted = PERMITTED.iter().find(|(name, ..)| *name == action);
+    let (_, required, others) = permitted.expect("every action has a row");
+    required.iter().try_for_each(|flag| parsed.required(flag).map(|_| ()))?;
+    let is_permitted =
+        |name: &str| name == action || name == "command-config" || required.contains(&name) || others.contains(&name);
+    match FLAGS.iter().find(|flag| parsed.has(flag.name) && !is_permitted(flag.name)) {
+        Some(flag) => {
+            let name = flag.name;
+            Err(Failure::Usage(format!("Option \"[{name}]\" can't be used with action \"[{action}]\"")))
+        }
+        None => Ok(action),
+    }
+}
+
+async fn list(parsed: &ParsedArgs) -> Outcome {
+    let moves = reassignments::list(&cluster_endpoint(parsed).await?, None).await.map_err(to_java_failure)?;
+    if moves.is_empty() {
+        return print_text("No partition reassignments found.\n");
+    }
+    print_text("Current partition reassignments:\n")?;
+    moves.iter().try_for_each(|(topic_partition, state)| {
+        let changed = |label: &str, replicas: &[i32]| match replicas {
+            [] => String::new(),
+            replicas => format!(" {label}: {}.", commas(replicas)),
+        };
+        let (adding, removing) =
+            (changed("adding", &state.adding_replicas), changed("removing", &state.removing_replicas));
+        print_text(&format!("{topic_partition}: replicas: {}.{adding}{removing}\n", commas(&state.replicas)))
+    })
+}
+
+/// Returns the replicas of every partition of the given topics. Fails if a topic does not exist.
+async fn current_replicas(
+    cluster: &Cluster,
+    topics: &BTreeSet<&str>,
+) -> Result<BTreeMap<TopicPartition, Vec<i32>>, Failure> {
+    let mut replicas = BTreeMap::new();
+    for name in topics {
+        let topic = cluster.topic(name).await.map_err(|error| match error.code() {
+            Some(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => missing(code, format!("Topic {name} not found.")),
+            _ => to_java_failure(error),
+        })?;
+        let partitions = topic.partitions.iter();
+        replicas.extend(
+            partitions.map(|found| (TopicPartition::new(topic.name.clone(), found.index), found.replicas.clone())),
+        );
+    }
+    Ok(replicas)
+}
+
+fn missing(code: ErrorCode, message: String) -> Failure {
+    let error = ClientError::Kafka { what: String::new(), code, message: Some(message) };
+    Failure::Input(errors::exception(&error))
+}
+
+type LogDirs = BTreeMap<(TopicPartition, i32), String>;
+
+/// Returns the log directory of each replica that its broker reports.
+async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32>>) -> Result<LogDirs, Failure> {
+    let topics: BTreeSet<String> = replicas.keys().map(|topic_partition| topic_partition.topic.to_string()).collect();
+    let topics: Vec<String> = topics.into_iter().collect();
+    let brokers: BTreeSet<i32> = replicas.values().flatten().copied().collect();
+    let mut found = LogDirs::new();
+    for broker in brokers {
+        for dir in nodes::log_dirs(cluster, broker, Some(&topics)).await.map_err(to_java_failure)? {
+            for topic in &dir.topics {
+                for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
+                    let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+                    found.insert((topic_partition, broker), dir.log_dir.clone());
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Removes the replication throttles from all brokers and from the topics in the plan.
+async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssignment]) -> Outcome {
+    let mut brokers: BTreeSet<i32> =
+        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
+    brokers.extend(assignments.iter().flat_map(|assignments| &assignments.replicas));
+    let s = |count: usize| if count == 1 { "" } else { "s" };
+    let named = joined(brokers.iter(), ",");
+    print_text(&format!("Clearing broker-level throttles on broker{} {named}\n", s(brokers.len())))?;
+    let cleared = |keys: &[&str]| keys.iter().map(|key| (key.to_string(), None)).collect::<Vec<configs::Change>>();
+    for broker in &brokers {
+        let changes = cleared(&BROKER_THROTTLES);
+        configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
+            .await
+            .map_err(to_java_failure)?;
+    }
+    let mut topics: Vec<&str> = Vec::new();
+    for assignments in assignments {
+        if !topics.contains(&&*assignments.topic_partition.topic) {
+            topics.push(&assignments.topic_partition.topic);
+        }
+    }
+    print_text(&format!("Clearing topic-level throttles on topic{} {}\n", s(topics.len()), topics.join(",")))?;
+    for topic in topics {
+        configs::alter(cluster, ResourceType::Topic, topic, cleared(&TOPIC_THROTTLES), false)
+            .await
+            .map_err(to_java_failure)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! `kafka-reassign-partitions --verify`: reports progress, and removes the throttles when the reassignment is
+//! complete.
+
+use std::collections::BTreeMap;
+
+use client::TopicPartition;
+use protocol::ErrorCode;
+
+use super::super::flags::ParsedArgs;
+use super::super::{cluster_endpoint, connect, to_java_failure};
+use super::plan::{self, PartitionAssignment};
+use super::{LogDirs, clear_throttles, log_dirs};
+use crate::admin::reassignments;
+use crate::failure::{Failure, Outcome};
+use crate::output::{commas, print_text};
+use crate::small_file::read_text;
+
+pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
+    let mut planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
+    let endpoint = cluster_endpoint(parsed).await?;
+    let cluster = connect(parsed).await?;
+    let ongoing = reassignments::list(&endpoint, None).await.map_err(to_java_failure)?;
+    let mut current: BTreeMap<TopicPartition, Vec<i32>> = BTreeMap::new();
+    for planned in &planned {
+        match cluster.topic(&planned.topic_partition.topic).await {
+            Ok(topic) => {
+                let found =
+                    topic.partitions.iter().find(|partition| partition.index == planned.topic_partition.partition);
+                current.insert(
+                    planned.topic_partition.clone(),
+                    found.map(|found| found.replicas.clone()).unwrap_or_default(),
+                );
+            }
+            // A missing topic is reported with an empty replica list.
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+            Err(error) => return Err(Failure::Client(error)),
+        }
+    }
+    let as_given = planned.clone();
+    planned.sort_by(|a, b| a.topic_partition.cmp(&b.topic_partition));
+    print_text("Status of partition reassignment:\n")?;
+    for planned in &planned {
+        let actual = current.get(&planned.topic_partition).map(Vec::as_slice).unwrap_or_default();
+        print_text(&state(planned, actual, ongoing.contains_key(&planned.topic_partition)))?;
+    }
+    let dirs = match planned.iter().any(|planned| !planned.log_dirs.is_empty()) {
+        true => log_dirs(&cluster, &current).await?,
+        false => LogDirs::new(),
+    };
+    let in_dirs: String = planned.iter().map(|planned| log_dir_status(planned, &dirs)).collect();
+    print_text(if in_dirs.is_empty() { "\n" } else { &in_dirs })?;
+    let is_complete = !planned.iter().any(|planned| ongoing.contains_key(&planned.topic_partition));
+    match is_complete && !parsed.has("preserve-throttles") {
+        true => clear_throttles(&cluster, &as_given).await,
+        false => Ok(()),
+    }
+}
+
+fn state(planned: &PartitionAssignment, actual: &[i32], is_moving: bool) -> String {
+    let PartitionAssignment { topic_partition, replicas, .. } = planned;
+    if is_moving {
+        format!("Reassignment of partition {topic_partition} is still in progress.\n")
+    } else if actual == replicas {
+        format!("Reassignment of partition {topic_partition} is completed.\n")
+    } else {
+        let (actual, wanted) = (commas(actual), commas(replicas));
+        format!(
+            "There is no active reassignment of partition {topic_partition}, but replica set is {actual} rather than {wanted}.\n"
+        )
+    }
+}
+
+fn log_dir_status(planned: &PartitionAssignment, dirs: &LogDirs) -> String {
+    let topic_partition = &planned.topic_partition;
+    let line = |(broker, wanted): (&i32, &String)| match dirs.get(&(topic_partition.clone(), *broker)) {
+        None => format!("Partition {topic_partition} cannot be found in any live log directory on broker {broker}.\n"),
+        Some(found) if found == wanted => {
+            format!("Reassignment of replica {topic_partition}-{broker} completed successfully.\n")
+        }
+        Some(found) => {
+            format!(
+                "Partition {topic_partition} on broker {broker} is not being moved from log dir {found} to {wanted}.\n"
+            )
+        }
+    };
+    planned.log_dirs.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_is_completed_in_progress_or_not_active() {
+        let planned = PartitionAssignment {
+            topic_partition: TopicPartition::new("t", 0),
+            replicas: vec![2],
+            log_dirs: BTreeMap::new(),
+        };
+        assert_eq!(state(&planned, &[2], false), "Reassignment of partition t-0 is completed.\n");
+        assert_eq!(state(&planned, &[1, 2], true), "Reassignment of partition t-0 is still in progress.\n");
+        let message = state(&planned, &[1, 3], false);
+        assert_eq!(
+            message,
+            "There is no active reassignment of partition t-0, but replica set is 1,3 rather than 2.\n"
+        );
+        let dirs = LogDirs::from([((planned.topic_partition.clone(), 2), "/a".to_string())]);
+        let in_dir = |dir: &str| {
+            log_dir_status(
+                &PartitionAssignment { log_dirs: BTreeMap::from([(2, dir.to_string())]), ..planned.clone() },
+                &dirs,
+            )
+        };
+        assert_eq!(in_dir("/a"), "Reassignment of replica t-0-2 completed successfully.\n");
+        assert!(in_dir("/b").contains("from log dir /a to /b"));
+    }
+}

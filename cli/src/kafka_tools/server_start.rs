@@ -1,0 +1,141 @@
+//! `kafka-server-start FILE --override k=v`, and `kafka-server-stop`.
+
+use std::fs::File;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use crate::failure::{Failure, Outcome};
+use crate::output::print_text;
+
+pub(crate) const FLAGS: &[Flag] = &[
+    value("override", "key=value", "Override a property in the file; can be repeated"),
+    switch(
+        "daemon",
+        "Run in the background, writing output to $LOG_DIR/kafkaServer.out (default: logs/kafkaServer.out)",
+    ),
+    switch("loggc", "No effect: Ottla has no garbage collector"),
+    value("name", "text", "No effect: Ottla does not use a JVM"),
+];
+
+pub(crate) const STOP_FLAGS: &[Flag] = &[
+    value("process-role", "role", "No effect: every Ottla process has all roles"),
+    value("node-id", "n", "Not supported: stop that node's process with kill"),
+];
+
+/// Scripts that run `kafka-server-start` wait for Kafka's startup lines on standard output.
+const READY_LINES: &str = "ottla.ready.lines=true";
+
+/// Returns the broker's config file and its overrides, of which later ones take precedence. Fails unless exactly one
+/// file is given.
+pub(crate) fn broker(parsed: &ParsedArgs) -> Result<(PathBuf, Vec<String>), Failure> {
+    match &parsed.positional[..] {
+        [file] => {
+            let settings = std::iter::once(READY_LINES).chain(parsed.values("override"));
+            Ok((file.into(), settings.map(str::to_owned).collect()))
+        }
+        _ => Err(Failure::Usage("USAGE: kafka-server-start server.properties [--override property=value]*".into())),
+    }
+}
+
+/// Starts the broker in a detached process with its output redirected to a file. Like Kafka's script, does not check
+/// that the broker started.
+pub(crate) fn start_in_background(parsed: &ParsedArgs) -> Outcome {
+    let logs = std::env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("logs"), PathBuf::from);
+    let path = logs.join("kafkaServer.out");
+    let unwritable =
+        |error| Failure::Input(format!("{}: {error}; set $LOG_DIR to use a different directory", path.display()));
+    std::fs::create_dir_all(&logs).map_err(unwritable)?;
+    let out = File::create(&path).map_err(unwritable)?;
+    Command::new(std::env::current_exe()?)
+        .arg("kafka-server-start")
+        .args(foreground_args(parsed))
+        .stdin(Stdio::null())
+        .stderr(out.try_clone()?)
+        .stdout(out)
+        // Keep Ctrl-C in the terminal from reaching the broker.
+        .process_group(0)
+        .spawn()?;
+    Ok(())
+}
+
+/// Returns the arguments of the background process. They are rebuilt from the parsed options so that no spelling of
+/// `--daemon` is passed on, which would spawn another process.
+fn foreground_args(parsed: &ParsedArgs) -> Vec<&str> {
+    let settings = parsed.values("override").flat_map(|setting| ["--override", setting]);
+    settings.chain(["--"]).chain(parsed.positional.iter().map(String::as_str)).collect()
+}
+
+/// Sends SIGTERM to all of this user's brokers on this machine. A container has only one.
+pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
+    if parsed.has("node-id") {
+        return Err(Failure::Input("--node-id is not supported; stop that node's process with kill".into()));
+    }
+    let own_pid = std::process::id();
+    let mut stopped = 0;
+    for entry in std::fs::read_dir("/proc")?.flatten() {
+        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
+        // A process may exit during the scan.
+        let Ok(line) = std::fs::read(entry.path().join("cmdline")) else { continue };
+        if id != own_pid && is_broker(&line) {
+            let process = i32::try_from(id).ok().and_then(Pid::from_raw);
+            stopped += usize::from(process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok()));
+        }
+    }
+    match stopped {
+        0 => {
+            print_text("No kafka server to stop\n")?;
+            Err(Failure::AlreadyReported)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether a NUL-separated command line belongs to a broker.
+fn is_broker(line: &[u8]) -> bool {
+    let args: Vec<String> =
+        line.split(|byte| *byte == 0).map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
+    let name = |arg: &String| {
+        let name = arg.rsplit('/').next().unwrap_or_default();
+        name.strip_suffix(".sh").unwrap_or(name).to_string()
+    };
+    let first = args.first().map(name).unwrap_or_default();
+    let second = args.get(1).map(String::as_str).unwrap_or_default();
+    let runs_broker = matches!(second, "" | "broker" | "kafka-server-start" | "kafka-server-start.sh");
+    first == "kafka-server-start" || (first == "ottla" && (runs_broker || second.starts_with("--")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn daemon_flag_is_not_passed_to_the_background_process() {
+        let flags: Vec<&Flag> = FLAGS.iter().collect();
+        let parsed = |args: &[&str]| {
+            let args: Vec<String> = args.iter().map(|arg| arg.to_string()).collect();
+            ParsedArgs::parse(&flags, &args).unwrap()
+        };
+        for written in ["-daemon", "--daemon", "--daem", "-d"] {
+            let original = parsed(&[written, "-name", "daemon", "server.properties", "--override", "a=b"]);
+            let started = parsed(&foreground_args(&original));
+            assert!(original.has("daemon") && !started.has("daemon"), "{written}");
+            assert_eq!(broker(&started).unwrap(), broker(&original).unwrap(), "{written}");
+        }
+    }
+
+    #[test]
+    fn broker_command_lines_are_distinguished_from_tools() {
+        for line in
+            ["ottla\0", "/bin/ottla\0broker\0--set\0a=b\0", "bin/kafka-server-start.sh\0f\0", "ottla\0--config\0f\0"]
+        {
+            assert!(is_broker(line.as_bytes()), "{line:?}");
+        }
+        for line in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""] {
+            assert!(!is_broker(line.as_bytes()), "{line:?}");
+        }
+    }
+}
