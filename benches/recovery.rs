@@ -101,7 +101,7 @@ fn drop_from_cache(directory: &Path) {
 
 /// Reads a field of `/proc/PID/status` and converts it from kB to MiB.
 fn status_mib(broker: &BrokerProcess, key: &str) -> f64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", broker.id())).expect("it runs");
+    let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("it runs");
     let value = status.lines().find_map(|line| line.strip_prefix(key)).expect("Linux says so");
     value.trim().trim_end_matches(" kB").parse::<f64>().expect("a number") * 1024.0 / MIB
 }

@@ -58,7 +58,7 @@ async fn soak(length: Duration) {
     let begun = Instant::now();
     while begun.elapsed() < length {
         tokio::time::sleep(SAMPLE).await;
-        let (all, anonymous) = (broker.resident_bytes(), anonymous_bytes(broker.id()));
+        let (all, anonymous) = (broker.resident_bytes(), anonymous_bytes(broker.pid()));
         let disk = size_of(&broker.data_dir());
         println!(
             "{:>5.0} s  RSS {:>6.1} MB, anonymous {:>6.1} MB; on disk {:>5} MB; sent {} MB, read {} records",

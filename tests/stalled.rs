@@ -8,8 +8,8 @@
 #[path = "system/broker_process.rs"]
 mod broker_process;
 #[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "crash/faulty.rs"]
-mod faulty;
+#[path = "crash/fault_injection.rs"]
+mod fault_injection;
 
 use std::time::{Duration, Instant};
 
@@ -24,25 +24,25 @@ use protocol::records::Codec;
 use tokio::task::JoinSet;
 
 use crate::broker_process::BrokerProcess;
-use crate::faulty::{Fault, create, record};
+use crate::fault_injection::{InjectedFault, create_topic_with_configs, record};
 
 const STALL: Duration = Duration::from_secs(2);
-const MEASURED: Duration = Duration::from_secs(7);
+const MEASURE_DURATION: Duration = Duration::from_secs(7);
 /// Duration of the baseline measurement before the stall.
-const UNDISTURBED: Duration = Duration::from_secs(1);
-const BETWEEN: Duration = Duration::from_millis(5);
+const BASELINE_DURATION: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_millis(5);
 /// Allowed p99 increase over the baseline.
-const P99_MAX: Duration = Duration::from_millis(50);
+const P99_INCREASE_MAX: Duration = Duration::from_millis(50);
 /// More producers than the broker has blocking threads.
 const PRODUCERS: i32 = 40;
 /// Number of partitions whose segments the producers fill.
-const ROLLING: i32 = 8;
+const ROLLING_PARTITIONS: i32 = 8;
 /// Number of initially empty partitions.
-const FRESH: i32 = 4000;
+const EMPTY_PARTITIONS: i32 = 4000;
 /// Clients that open the empty partitions; more than the broker has worker threads.
 const OPENERS: i32 = 8;
 /// Number of topics to delete.
-const DOOMED: i32 = 3;
+const TOPICS_TO_DELETE: i32 = 3;
 const GROUP: &str = "steady";
 
 /// Latencies of one kind of request.
@@ -52,15 +52,15 @@ struct Probe {
 }
 
 impl Probe {
-    /// Repeats a request for `length` and records its latencies.
-    async fn run<F: Future<Output = ()>>(name: &'static str, length: Duration, ask: impl Fn() -> F) -> Probe {
-        let begun = Instant::now();
+    /// Repeats a request for `duration` and records its latencies.
+    async fn run<F: Future<Output = ()>>(name: &'static str, duration: Duration, send: impl Fn() -> F) -> Probe {
+        let started = Instant::now();
         let mut latencies = Vec::new();
-        while begun.elapsed() < length {
-            let asked = Instant::now();
-            ask().await;
-            latencies.push(asked.elapsed());
-            tokio::time::sleep(BETWEEN).await;
+        while started.elapsed() < duration {
+            let sent_at = Instant::now();
+            send().await;
+            latencies.push(sent_at.elapsed());
+            tokio::time::sleep(PROBE_INTERVAL).await;
         }
         latencies.sort();
         Probe { name, latencies }
@@ -70,15 +70,15 @@ impl Probe {
         self.latencies[self.latencies.len() * 99 / 100]
     }
 
-    fn check(&self, undisturbed: &Probe) {
-        let (count, p99, before) = (self.latencies.len(), self.p99(), undisturbed.p99());
+    fn check(&self, baseline: &Probe) {
+        let (count, p99, before) = (self.latencies.len(), self.p99(), baseline.p99());
         let worst = self.latencies[count - 1];
         eprintln!("{:<12} {count} answers, p99 {p99:.1?} (undisturbed {before:.1?}), worst {worst:.1?}", self.name);
-        let told =
+        let summary =
             || format!("{}: p99 of {count} answers is {p99:?}, before {before:?}, the worst {worst:?}", self.name);
-        assert!(p99 < P99_MAX + before, "[timeout] {}", told());
+        assert!(p99 < P99_INCREASE_MAX + before, "[timeout] {}", summary());
         // Even a single request that waits for a flush takes two seconds.
-        assert!(worst < STALL / 2, "[timeout] {}", told());
+        assert!(worst < STALL / 2, "[timeout] {}", summary());
     }
 }
 
@@ -97,7 +97,7 @@ async fn steady_member(cluster: &Cluster) -> GroupConsumer {
 }
 
 /// Starts every kind of disk-bound operation, with more concurrency than the broker has threads.
-fn press(address: &str, tasks: &mut JoinSet<()>) {
+fn start_disk_load(address: &str, tasks: &mut JoinSet<()>) {
     for index in 0..PRODUCERS {
         let address = address.to_string();
         tasks.spawn(async move {
@@ -105,7 +105,7 @@ fn press(address: &str, tasks: &mut JoinSet<()>) {
             let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
             loop {
                 // Every second batch rolls a segment, which flushes the previous one.
-                let _ = producer.send("rolling", index % ROLLING, &[record(600_000)]).await;
+                let _ = producer.send("rolling", index % ROLLING_PARTITIONS, &[record(600_000)]).await;
                 let _ = producer.send("fresh", index, &[record(10)]).await;
             }
         });
@@ -114,8 +114,8 @@ fn press(address: &str, tasks: &mut JoinSet<()>) {
     let deleting = address.to_string();
     tasks.spawn(async move {
         let cluster = Cluster::connect(&deleting, "press").await.unwrap();
-        let doomed: Vec<String> = (0..DOOMED).map(|index| format!("doomed-{index}")).collect();
-        for name in doomed {
+        let to_delete: Vec<String> = (0..TOPICS_TO_DELETE).map(|index| format!("doomed-{index}")).collect();
+        for name in to_delete {
             let topics = vec![DeleteTopicState { name: Some(name.clone()), ..Default::default() }];
             let request = DeleteTopicsRequest { topics, topic_names: vec![name], timeout_ms: 10_000 };
             let _ = cluster.any().await.unwrap().send(&request).await;
@@ -125,10 +125,10 @@ fn press(address: &str, tasks: &mut JoinSet<()>) {
         let address = address.to_string();
         tasks.spawn(async move {
             let cluster = Cluster::connect(&address, "press").await.unwrap();
-            for partition in (PRODUCERS + opener..FRESH).step_by(OPENERS as usize) {
-                let place = TopicPartition::new("fresh", partition);
-                let _ = list_offsets(&cluster, &[place], StartOffset::Earliest).await;
-                tokio::time::sleep(4 * BETWEEN).await;
+            for partition in (PRODUCERS + opener..EMPTY_PARTITIONS).step_by(OPENERS as usize) {
+                let topic_partition = TopicPartition::new("fresh", partition);
+                let _ = list_offsets(&cluster, &[topic_partition], StartOffset::Earliest).await;
+                tokio::time::sleep(4 * PROBE_INTERVAL).await;
             }
         });
     }
@@ -150,25 +150,25 @@ fn press(address: &str, tasks: &mut JoinSet<()>) {
 async fn fetch(connection: &Connection, partition: &FetchPartition, topic: &FetchTopic) {
     let topics = vec![FetchTopic { partitions: vec![partition.clone()], ..topic.clone() }];
     let request = FetchRequest { max_wait_ms: 0, min_bytes: 0, max_bytes: 1 << 20, topics, ..Default::default() };
-    let answer = connection.send_version(&request, 12).await.unwrap();
-    let found = &answer.responses[0].partitions[0];
+    let response = connection.send_version(&request, 12).await.unwrap();
+    let found = &response.responses[0].partitions[0];
     assert!(!found.error_code.is_error() && found.records.is_some(), "{:?}", found.error_code);
 }
 
 /// Prepares the test data and restarts the broker, so that none of it is in memory.
-async fn prepared() -> BrokerProcess {
+async fn start_with_cold_data() -> BrokerProcess {
     let mut broker = BrokerProcess::start(&["log.segment.bytes=1048576", "offsets.topic.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    for (name, partitions) in [("calm", 2), ("rolling", ROLLING), ("fresh", FRESH)] {
-        create(&cluster, name, partitions, &[]).await;
+    for (name, partitions) in [("calm", 2), ("rolling", ROLLING_PARTITIONS), ("fresh", EMPTY_PARTITIONS)] {
+        create_topic_with_configs(&cluster, name, partitions, &[]).await;
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for partition in 0..2 {
         producer.send("calm", partition, &[record(1000)]).await.unwrap();
     }
-    for index in 0..DOOMED {
+    for index in 0..TOPICS_TO_DELETE {
         let name = format!("doomed-{index}");
-        create(&cluster, &name, 1, &[]).await;
+        create_topic_with_configs(&cluster, &name, 1, &[]).await;
         producer.send(&name, 0, &[record(1000)]).await.unwrap();
     }
     broker.stop();
@@ -176,8 +176,8 @@ async fn prepared() -> BrokerProcess {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_fsync_delays_only_who_needs_it() {
-    let broker = prepared().await;
+async fn stalled_fsync_does_not_delay_reads_or_memory_only_requests() {
+    let broker = start_with_cold_data().await;
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let member = steady_member(&cluster).await;
     let connect = || Connection::connect(&broker.address, "probe");
@@ -194,33 +194,35 @@ async fn a_stalled_fsync_delays_only_who_needs_it() {
     let calm = FetchTopic { topic: "calm".into(), ..Default::default() };
     let named = MetadataRequestTopic { name: Some("calm".into()), ..Default::default() };
     let topics = MetadataRequest { topics: Some(vec![named]), ..Default::default() };
-    let probe = async |length: Duration| {
+    let probe = async |duration: Duration| {
         let probes = tokio::join!(
-            Probe::run("ApiVersions", length, || async {
+            Probe::run("ApiVersions", duration, || async {
                 versions.send_version(&ApiVersionsRequest::default(), 0).await.unwrap();
             }),
-            Probe::run("Metadata", length, || async {
+            Probe::run("Metadata", duration, || async {
                 metadata.send(&topics).await.unwrap();
             }),
-            Probe::run("Heartbeat", length, || async {
-                let answer = heartbeats.send(&heartbeat).await.unwrap();
-                assert!(!answer.error_code.is_error(), "{}", answer.error_code);
+            Probe::run("Heartbeat", duration, || async {
+                let response = heartbeats.send(&heartbeat).await.unwrap();
+                assert!(!response.error_code.is_error(), "{}", response.error_code);
             }),
-            Probe::run("Fetch", length, || fetch(&fetches, &wanted, &calm)),
+            Probe::run("Fetch", duration, || fetch(&fetches, &wanted, &calm)),
         );
         <[Probe; 4]>::from(probes)
     };
-    let undisturbed = probe(UNDISTURBED).await;
-    let Some(fault) = Fault::begin(&broker, &format!("fdatasync,fsync:delay_enter={}", STALL.as_micros()), None) else {
+    let baseline = probe(BASELINE_DURATION).await;
+    let Some(fault) =
+        InjectedFault::inject(&broker, &format!("fdatasync,fsync:delay_enter={}", STALL.as_micros()), None)
+    else {
         return;
     };
-    let mut pressing = JoinSet::new();
-    press(&broker.address, &mut pressing);
-    let (mut producer, begun) = (Producer::new(&cluster, Acks::All, Codec::None), Instant::now());
+    let mut disk_load = JoinSet::new();
+    start_disk_load(&broker.address, &mut disk_load);
+    let (mut producer, started) = (Producer::new(&cluster, Acks::All, Codec::None), Instant::now());
     producer.send("calm", 0, &[record(1000)]).await.unwrap();
-    assert!(begun.elapsed() >= STALL, "the disk is not slow: {:?}", begun.elapsed());
-    let stalled = probe(MEASURED).await;
-    fault.end();
-    pressing.shutdown().await;
-    stalled.iter().zip(&undisturbed).for_each(|(stalled, undisturbed)| stalled.check(undisturbed));
+    assert!(started.elapsed() >= STALL, "the disk is not slow: {:?}", started.elapsed());
+    let stalled = probe(MEASURE_DURATION).await;
+    fault.remove();
+    disk_load.shutdown().await;
+    stalled.iter().zip(&baseline).for_each(|(stalled, baseline)| stalled.check(baseline));
 }

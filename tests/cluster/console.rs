@@ -1,16 +1,16 @@
 //! The console of any broker can read and write data on the other brokers.
 
-use crate::http_client::{Answer, send};
-use crate::nodes::{Nodes, create_topic};
+use crate::http_client::{HttpResponse, send};
+use crate::test_cluster::{TestCluster, create_topic};
 
 /// Calls the console API as a local browser would.
-fn api(nodes: &Nodes, id: i32, method: &str, path: &str, body: &str) -> Answer {
+fn api(nodes: &TestCluster, id: i32, method: &str, path: &str, body: &str) -> HttpResponse {
     send(&nodes.up[&id].http_address(), method, &format!("/api/{path}"), body)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_broker_shows_what_the_others_have() {
-    let nodes = Nodes::start(3, &[]);
+async fn console_reads_and_writes_partitions_on_other_brokers() {
+    let nodes = TestCluster::start(3, &[]);
     create_topic(&nodes.client().await, "spread", 6, 1).await;
     for partition in 0..6 {
         let body = format!(r#"{{"value": "in {partition}", "partition": {partition}}}"#);
@@ -28,22 +28,26 @@ async fn one_broker_shows_what_the_others_have() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn any_broker_knows_how_late_a_group_is_and_moves_it() {
-    let nodes = Nodes::start(3, &[]);
+async fn console_on_any_broker_shows_group_lag_and_resets_offsets() {
+    let nodes = TestCluster::start(3, &[]);
     create_topic(&nodes.client().await, "spread", 6, 1).await;
     for partition in 0..6 {
         let body = format!(r#"{{"value": "in {partition}", "partition": {partition}}}"#);
         assert_eq!(api(&nodes, 1, "POST", "topics/spread/messages", &body).status, 200);
     }
     for (id, to, lag) in [(1, "earliest", 6), (2, "latest", 0), (3, "earliest", 6)] {
-        let moved = api(&nodes, id, "POST", "groups/g/offsets", &format!(r#"{{"to": "{to}", "topic": "spread"}}"#));
-        assert_eq!(moved.status, 200, "broker {id}: {}", moved.body);
+        let reset = api(&nodes, id, "POST", "groups/g/offsets", &format!(r#"{{"to": "{to}", "topic": "spread"}}"#));
+        assert_eq!(reset.status, 200, "broker {id}: {}", reset.body);
         for id in 1..=3 {
             let group: serde_json::Value =
                 serde_json::from_str(&api(&nodes, id, "GET", "groups/g?behind=true", "").body).unwrap();
             assert_eq!((&group["lag"], &group["state"]), (&lag.into(), &"Empty".into()), "broker {id}: {group}");
-            let late = group["partitions"].as_array().unwrap().iter().filter(|one| one["lag"] == 1);
-            assert_eq!(late.filter(|one| one["behind_ms"].is_u64()).count(), lag, "broker {id}: {group}");
+            let lagging = group["partitions"].as_array().unwrap().iter().filter(|partition| partition["lag"] == 1);
+            assert_eq!(
+                lagging.filter(|partition| partition["behind_ms"].is_u64()).count(),
+                lag,
+                "broker {id}: {group}"
+            );
             let listed = api(&nodes, id, "GET", "groups?lag=true", "").body;
             assert!(listed.contains(&format!(r#""lag":{lag}"#)), "broker {id}: {listed}");
         }

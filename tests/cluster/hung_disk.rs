@@ -2,12 +2,12 @@
 
 use protocol::ErrorCode;
 
+use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
 use crate::broker_process::BrokerProcess;
-use crate::faults::{PARTITIONS, TOPIC, loaded};
-use crate::faulty::{Fault, create};
-use crate::history::{check, check_replicas};
-use crate::nodes::{Nodes, Seen, create_topic};
-use crate::one_request::{ACKS_ALL, ACKS_LEADER, Replica, eventually, metric, until_readyz};
+use crate::fault_injection::{InjectedFault, create_topic_with_configs};
+use crate::log_checks::{check_acknowledged, check_replicas};
+use crate::probes::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, metric, until_readyz};
+use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 const HUNG_FLUSH: &str = "fsync,fdatasync:delay_enter=600s";
 const HUNG_WRITE: &str = "pwrite64:delay_enter=600s";
@@ -15,34 +15,36 @@ const HUNG_WRITE: &str = "pwrite64:delay_enter=600s";
 const SETTINGS: [&str; 3] =
     ["ottla.disk.stall.timeout.ms=2000", "replica.lag.time.max.ms=600000", "min.insync.replicas=2"];
 
-async fn until_excluded(nodes: &Nodes, hung: i32) {
-    let is_excluded = |one: &Seen| one.leader > 0 && one.leader != hung && !one.isr.contains(&hung);
-    nodes.until(hung % 3 + 1, TOPIC, |seen| seen.iter().all(is_excluded)).await;
+async fn until_excluded(nodes: &TestCluster, hung: i32) {
+    let is_excluded =
+        |partition: &PartitionView| partition.leader > 0 && partition.leader != hung && !partition.isr.contains(&hung);
+    nodes.until_partitions(hung % 3 + 1, TOPIC, |partitions| partitions.iter().all(is_excluded)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
-    let mut nodes = Nodes::start(3, &SETTINGS);
-    let (cluster, mut load) = loaded(&nodes).await;
+    let mut nodes = TestCluster::start(3, &SETTINGS);
+    let (cluster, mut load) = start_load(&nodes).await;
     for is_controller in [false, true] {
         let controller = nodes.controller().await;
         let hung = if is_controller { controller } else { controller % 3 + 1 };
-        let Some(fault) = Fault::begin(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
+        let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
         until_excluded(&nodes, hung).await;
         // Its metadata log hangs too, so its own image still names it as a leader.
         for index in 0..PARTITIONS {
-            let refused = Replica::on(&nodes.up[&hung], TOPIC, index).await.produce(ACKS_LEADER, b"lost").await;
-            assert_eq!(refused, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            let rejected =
+                ReplicaClient::connect(&nodes.up[&hung], TOPIC, index).await.produce(ACKS_LEADER, b"lost").await;
+            assert_eq!(rejected, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         until_readyz(&nodes.up[&hung], "disk stalled: flushing").await;
         assert_eq!(metric(&nodes.up[&hung], "ottla_log_dir_stalled"), 1.0);
-        load.goes_on().await;
-        fault.end();
+        load.await_progress().await;
+        fault.remove();
         until_readyz(&nodes.up[&hung], "ready").await;
         nodes.until_in_sync(hung, TOPIC).await;
     }
     let written = load.stop().await;
-    check(&cluster, TOPIC, &written).await;
+    check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
@@ -50,15 +52,15 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
 /// The new controller fences the old one before its lease expires and before the stall is detected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
-    let nodes = Nodes::start(3, &SETTINGS);
+    let nodes = TestCluster::start(3, &SETTINGS);
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
     nodes.until_in_sync(1, TOPIC).await;
     let (hung, topic) = (nodes.controller().await, cluster.topic(TOPIC).await.unwrap());
     let index = (0..PARTITIONS).find(|index| topic.leader(*index).unwrap() == hung).unwrap();
-    let leader = Replica::on(&nodes.up[&hung], TOPIC, index).await;
+    let leader = ReplicaClient::connect(&nodes.up[&hung], TOPIC, index).await;
     assert_eq!(leader.produce(ACKS_ALL, b"kept").await, ErrorCode::NONE);
-    let Some(_fault) = Fault::begin(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
+    let Some(_fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
     // Any change of the metadata makes the controller flush its log.
     let change = tokio::spawn(async move { create_topic(&cluster, "change", 1, 1).await });
     until_excluded(&nodes, hung).await;
@@ -68,29 +70,30 @@ async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replace
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_outlasts_the_leadership_is_not_acknowledged() {
-    let nodes = Nodes::start(3, &SETTINGS);
+    let nodes = TestCluster::start(3, &SETTINGS);
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, 1, 3).await;
     nodes.until_in_sync(1, TOPIC).await;
     let hung = cluster.topic(TOPIC).await.unwrap().leader(0).unwrap();
-    let leader = Replica::on(&nodes.up[&hung], TOPIC, 0).await;
+    let leader = ReplicaClient::connect(&nodes.up[&hung], TOPIC, 0).await;
     assert_eq!(leader.produce(ACKS_ALL, b"kept").await, ErrorCode::NONE);
     let segment = nodes.up[&hung].data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"));
-    let Some(fault) = Fault::begin(&nodes.up[&hung], HUNG_WRITE, Some(&segment)) else { return };
-    let (answer, ()) = tokio::join!(leader.produce(ACKS_LEADER, b"lost"), async {
+    let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_WRITE, Some(&segment)) else { return };
+    let (response, ()) = tokio::join!(leader.produce(ACKS_LEADER, b"lost"), async {
         until_excluded(&nodes, hung).await;
         until_readyz(&nodes.up[&hung], "disk stalled: writing").await;
-        fault.end();
+        fault.remove();
     });
-    assert_eq!(answer, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(response, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     nodes.until_in_sync(hung, TOPIC).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_recovers_after_all_disks_hung() {
-    let mut nodes = Nodes::start(3, &SETTINGS);
-    let (cluster, mut load) = loaded(&nodes).await;
-    let faults: Option<Vec<Fault>> = nodes.up.values().map(|node| Fault::begin(node, HUNG_FLUSH, None)).collect();
+    let mut nodes = TestCluster::start(3, &SETTINGS);
+    let (cluster, mut load) = start_load(&nodes).await;
+    let faults: Option<Vec<InjectedFault>> =
+        nodes.up.values().map(|node| InjectedFault::inject(node, HUNG_FLUSH, None)).collect();
     let Some(faults) = faults else { return };
     for node in nodes.up.values() {
         until_readyz(node, "disk stalled").await;
@@ -99,21 +102,21 @@ async fn the_cluster_recovers_after_all_disks_hung() {
     for node in nodes.up.values() {
         until_readyz(node, "ready").await;
     }
-    load.goes_on().await;
+    load.await_progress().await;
     nodes.until_in_sync(1, TOPIC).await;
     let written = load.stop().await;
-    check(&cluster, TOPIC, &written).await;
+    check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_disk_is_not_taken_for_a_hung_one() {
-    let nodes = Nodes::start(3, &["min.insync.replicas=2"]);
-    let (_cluster, mut load) = loaded(&nodes).await;
-    load.goes_on().await;
+async fn slow_disk_is_not_reported_as_stalled() {
+    let nodes = TestCluster::start(3, &["min.insync.replicas=2"]);
+    let (_cluster, mut load) = start_load(&nodes).await;
+    load.await_progress().await;
     let slow = &nodes.up[&(nodes.controller().await % 3 + 1)];
-    let Some(_fault) = Fault::begin(slow, "fsync,fdatasync:delay_enter=1s", None) else { return };
+    let Some(_fault) = InjectedFault::inject(slow, "fsync,fdatasync:delay_enter=1s", None) else { return };
     // Together these flushes take longer than the stall timeout.
     let flushes = || metric(slow, "ottla_flush_seconds_sum");
     let before = flushes();
@@ -125,21 +128,22 @@ async fn a_slow_disk_is_not_taken_for_a_hung_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_with_a_hung_disk_is_not_ready_and_serves_reads() {
     let broker = BrokerProcess::start(&["ottla.disk.stall.timeout.ms=1000"]);
-    create(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
-    let (writer, reader) = (Replica::on(&broker, TOPIC, 0).await, Replica::on(&broker, TOPIC, 0).await);
+    create_topic_with_configs(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
+    let (writer, reader) =
+        (ReplicaClient::connect(&broker, TOPIC, 0).await, ReplicaClient::connect(&broker, TOPIC, 0).await);
     assert_eq!(writer.produce(ACKS_ALL, b"before").await, ErrorCode::NONE);
     let segment = broker.data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"));
     for (injection, action) in [(HUNG_FLUSH, "flushing"), (HUNG_WRITE, "writing")] {
         let cause = format!("{action} {}", segment.display());
-        let Some(fault) = Fault::begin(&broker, injection, Some(&segment)) else { return };
-        let (answer, ()) = tokio::join!(writer.produce(ACKS_ALL, b"delayed"), async {
+        let Some(fault) = InjectedFault::inject(&broker, injection, Some(&segment)) else { return };
+        let (response, ()) = tokio::join!(writer.produce(ACKS_ALL, b"delayed"), async {
             // No request arrives before this line, so the broker has to notice by itself.
             eventually("the stall is logged", async || broker.log().contains(&cause)).await;
             until_readyz(&broker, &format!("disk stalled: {cause}")).await;
             assert_eq!(reader.offsets_from(0).await.unwrap().first(), Some(&0));
-            fault.end();
+            fault.remove();
         });
-        assert_eq!(answer, ErrorCode::NONE);
+        assert_eq!(response, ErrorCode::NONE);
         until_readyz(&broker, "ready").await;
     }
 }

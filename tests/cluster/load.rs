@@ -13,15 +13,15 @@ use tokio::time::{Instant, timeout};
 use crate::broker_process::DEADLINE;
 
 /// Delay between a producer's batches: short enough for continuous traffic, long enough for a busy machine.
-const PAUSE: Duration = Duration::from_millis(2);
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 /// Maximum time without an acknowledgement. No test keeps a partition unavailable for longer.
-const PATIENCE: Duration = DEADLINE.saturating_mul(3);
+const ACK_TIMEOUT: Duration = DEADLINE.saturating_mul(3);
 /// Records per batch.
 const BATCH_RECORDS: u64 = 3;
 
 /// A producer's final result.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub(crate) struct ProducerOutcome {
     /// Records `0..acknowledged` were acknowledged. The next three may also have been written.
     pub(crate) acknowledged: u64,
     /// The longest time between two acknowledgements.
@@ -41,7 +41,7 @@ struct Control {
 pub(crate) struct Load {
     topic: &'static str,
     control: Arc<Control>,
-    writers: Vec<JoinHandle<Written>>,
+    writers: Vec<JoinHandle<ProducerOutcome>>,
     /// Acknowledged records per partition.
     acknowledged: Vec<watch::Receiver<u64>>,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Load {
 impl Load {
     /// Starts the producers and waits until each has received an acknowledgement.
     pub(crate) async fn start(cluster: &Cluster, topic: &'static str, partitions: i32) -> Load {
-        Load::start_paced(cluster, topic, partitions, PAUSE).await
+        Load::start_paced(cluster, topic, partitions, BATCH_INTERVAL).await
     }
 
     /// Like `start`, with `interval` between a producer's batches.
@@ -65,9 +65,9 @@ impl Load {
             // Idempotent producers retry until success without creating duplicates.
             let mut producer = Producer::idempotent(cluster, Codec::None).await.unwrap();
             producer.send(topic, partition, &records(0)).await.unwrap();
-            let (progress, seen) = watch::channel(BATCH_RECORDS);
+            let (progress, receiver) = watch::channel(BATCH_RECORDS);
             writers.push(tokio::spawn(write(producer, topic, partition, progress, Arc::clone(&control))));
-            acknowledged.push(seen);
+            acknowledged.push(receiver);
         }
         Load { topic, control, writers, acknowledged }
     }
@@ -80,7 +80,7 @@ impl Load {
     /// The number of acknowledged records in each partition. Fails the test if a writer has failed.
     pub(crate) fn acknowledged(&self) -> Vec<u64> {
         assert!(!self.writers.iter().any(JoinHandle::is_finished), "a writer of {} has failed", self.topic);
-        self.acknowledged.iter().map(|seen| *seen.borrow()).collect()
+        self.acknowledged.iter().map(|receiver| *receiver.borrow()).collect()
     }
 
     /// Checks that each partition has acknowledged a batch that was sent after `before` was taken.
@@ -90,17 +90,17 @@ impl Load {
     }
 
     /// Waits until each partition has acknowledged a batch sent after this call.
-    pub(crate) async fn goes_on(&mut self) {
-        for (partition, seen) in self.acknowledged.iter_mut().enumerate() {
+    pub(crate) async fn await_progress(&mut self) {
+        for (partition, receiver) in self.acknowledged.iter_mut().enumerate() {
             // The next batch may already be in flight.
-            let wanted = *seen.borrow() + 2 * BATCH_RECORDS;
-            let more = timeout(DEADLINE, seen.wait_for(|acknowledged| *acknowledged >= wanted)).await;
+            let wanted = *receiver.borrow() + 2 * BATCH_RECORDS;
+            let more = timeout(DEADLINE, receiver.wait_for(|acknowledged| *acknowledged >= wanted)).await;
             more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: nothing is acknowledged")).unwrap();
         }
     }
 
     /// Stops the producers and returns the result for each partition.
-    pub(crate) async fn stop(self) -> Vec<Written> {
+    pub(crate) async fn stop(self) -> Vec<ProducerOutcome> {
         self.control.is_stopped.store(true, Ordering::Release);
         let mut all = Vec::new();
         for writer in self.writers {
@@ -116,8 +116,8 @@ async fn write(
     partition: i32,
     progress: watch::Sender<u64>,
     control: Arc<Control>,
-) -> Written {
-    let mut written = Written { acknowledged: BATCH_RECORDS, longest_gap: Duration::ZERO };
+) -> ProducerOutcome {
+    let mut written = ProducerOutcome { acknowledged: BATCH_RECORDS, longest_gap: Duration::ZERO };
     let mut last = Instant::now();
     while !control.is_stopped.load(Ordering::Acquire) {
         if control.is_paused.load(Ordering::Acquire) {
@@ -128,8 +128,8 @@ async fn write(
         let batch = records(written.acknowledged);
         // Resend the same batch when the client's own retries time out.
         while let Err(error) = producer.send(topic, partition, &batch).await {
-            let goes_on = error.is_retriable() && last.elapsed() < PATIENCE;
-            assert!(goes_on, "{topic}-{partition}, record {}: {error}", written.acknowledged);
+            let can_retry = error.is_retriable() && last.elapsed() < ACK_TIMEOUT;
+            assert!(can_retry, "{topic}-{partition}, record {}: {error}", written.acknowledged);
         }
         written.acknowledged += BATCH_RECORDS;
         progress.send_replace(written.acknowledged);

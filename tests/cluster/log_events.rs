@@ -9,8 +9,8 @@ use protocol::messages::alter_client_quotas::{
 use protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::nodes::{Nodes, create_topic};
-use crate::one_request::eventually;
+use crate::probes::eventually;
+use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "logged";
 const PARTITIONS: i32 = 60;
@@ -24,14 +24,14 @@ fn assert_no_debug_output(log: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failover_logs_leader_and_isr_changes_in_summary() {
-    let mut nodes = Nodes::start(3, &[]);
+    let mut nodes = TestCluster::start(3, &[]);
     create_topic(&nodes.client().await, TOPIC, PARTITIONS, 3).await;
     nodes.until_in_sync(1, TOPIC).await;
     let log = nodes.up[&1].log();
     assert!(!log.contains("partition leader changed"), "creating a topic is not a leader change: {log}");
 
     nodes.kill(3);
-    nodes.until_replaced(3, TOPIC).await;
+    nodes.until_leader_replaced(3, TOPIC).await;
     nodes.up[&1].await_line(&["INFO partition leader changed", "previous_leader=3", "partitions=logged-"]);
     nodes.up[&1].await_line(&["INFO ISR shrank", "removed=[3]", "isr=[1, 2]", "partitions=logged-"]);
     let log = nodes.up[&1].log();
@@ -47,12 +47,13 @@ async fn a_failover_logs_leader_and_isr_changes_in_summary() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rebalances_are_logged_with_their_reason() {
-    let nodes = Nodes::start(2, &["offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2"]);
+    let nodes = TestCluster::start(2, &["offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2"]);
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, 2, 2).await;
-    let logged = async |words: &[&str]| {
-        let has_line = |log: String| log.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        eventually(&format!("a line has {words:?}"), async || nodes.up.values().any(|node| has_line(node.log()))).await;
+    let await_log_line = async |fragments: &[&str]| {
+        let has_line = |log: String| log.lines().any(|line| fragments.iter().all(|fragment| line.contains(fragment)));
+        eventually(&format!("a line has {fragments:?}"), async || nodes.up.values().any(|node| has_line(node.log())))
+            .await;
     };
 
     let mut consumer = GroupConsumer::new(&cluster, GroupConfig::new("classic", &[TOPIC]));
@@ -60,8 +61,9 @@ async fn rebalances_are_logged_with_their_reason() {
         while !matches!(consumer.next_event(Duration::from_secs(1)).await, Ok(Some(GroupEvent::Assigned(_)))) {}
     };
     tokio::time::timeout(DEADLINE, assigned).await.expect("[timeout] the member gets an assignment");
-    logged(&["INFO group rebalance started group=\"classic\" generation=0 members=1 reason=\"member joined\""]).await;
-    logged(&["INFO group rebalance completed group=\"classic\" generation=1 members=1"]).await;
+    await_log_line(&["INFO group rebalance started group=\"classic\" generation=0 members=1 reason=\"member joined\""])
+        .await;
+    await_log_line(&["INFO group rebalance completed group=\"classic\" generation=1 members=1"]).await;
 
     let join = ConsumerGroupHeartbeatRequest {
         group_id: "modern".into(),
@@ -73,9 +75,10 @@ async fn rebalances_are_logged_with_their_reason() {
     };
     let coordinator = cluster.coordinator("modern").await.unwrap();
     eventually("the member joins", async || !coordinator.send(&join).await.unwrap().error_code.is_error()).await;
-    logged(&["INFO consumer group rebalance started group=\"modern\" epoch=2 members=1", "member joined"]).await;
+    await_log_line(&["INFO consumer group rebalance started group=\"modern\" epoch=2 members=1", "member joined"])
+        .await;
     coordinator.send(&ConsumerGroupHeartbeatRequest { member_epoch: -1, ..join }).await.unwrap();
-    logged(&["INFO consumer group rebalance started group=\"modern\" epoch=3 members=0", "member left"]).await;
+    await_log_line(&["INFO consumer group rebalance started group=\"modern\" epoch=3 members=0", "member left"]).await;
     nodes.up.values().for_each(|node| assert_no_debug_output(&node.log()));
 }
 

@@ -3,48 +3,48 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod bootstrap;
+mod broker_failover;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/broker_process.rs"]
 mod broker_process;
-mod cli_partial;
+mod chaos;
+mod cli_partial_results;
+mod cluster_growth;
 mod console;
-mod console_partial;
-mod coordinators;
-mod cut_off;
+mod console_partial_results;
+mod coordinator_failover;
 mod disk_faults;
-mod faults;
+mod failed_disk;
 #[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../crash/faulty.rs"]
-mod faulty;
-mod formation;
-mod full;
-mod grown;
-mod history;
+#[path = "../crash/fault_injection.rs"]
+mod fault_injection;
+mod fetch_from_follower;
+mod full_disk;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/http_client.rs"]
 mod http_client;
 mod hung_disk;
-mod idle;
+mod idle_partition;
 mod load;
+mod log_checks;
 mod log_events;
-mod nearby;
+mod network_partition;
 mod no_quorum;
 mod node_authentication;
-mod nodes;
-mod one_request;
+mod outage_monitoring;
 #[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../crash/reader.rs"]
-mod reader;
-mod repair;
-mod restored;
-mod roles;
+#[path = "../crash/partition_reader.rs"]
+mod partition_reader;
+mod probes;
+mod process_roles;
+mod reassignment_throttle;
+mod replica_repair;
+mod restore_from_backup;
 mod runbook;
-mod schemas;
-mod scrubbed;
-mod sick;
-mod storm;
+mod schema_registry;
+mod scrubber;
 mod supervisor;
-mod throttled;
+mod test_cluster;
 mod upgrade;
-mod watched;
 mod workload;

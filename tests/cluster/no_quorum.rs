@@ -4,19 +4,19 @@ use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 
-use crate::nodes::{Nodes, create_topic};
-use crate::one_request::{ACKS_ALL, ACKS_LEADER, Replica, eventually, until_readyz};
+use crate::probes::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, until_readyz};
+use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "readable";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn committed_records_stay_readable_without_a_quorum() {
-    let mut nodes = Nodes::start(3, &["min.insync.replicas=2"]);
+    let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, 1, 3).await;
     nodes.until_in_sync(1, TOPIC).await;
     let id = cluster.topic(TOPIC).await.unwrap().leader(0).unwrap();
-    let leader = Replica::on(&nodes.up[&id], TOPIC, 0).await;
+    let leader = ReplicaClient::connect(&nodes.up[&id], TOPIC, 0).await;
     for _ in 0..3 {
         assert_eq!(leader.produce(ACKS_ALL, b"committed").await, ErrorCode::NONE);
     }
@@ -26,7 +26,7 @@ async fn committed_records_stay_readable_without_a_quorum() {
     for acks in [ACKS_ALL, ACKS_LEADER] {
         assert_eq!(leader.produce(acks, b"refused").await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    nodes.until(id, TOPIC, |seen| seen[0].leader == id).await;
+    nodes.until_partitions(id, TOPIC, |partitions| partitions[0].leader == id).await;
     assert_eq!(leader.offsets_from(0).await, Ok(vec![0, 1, 2]));
     let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
     let topics = vec![ListOffsetsTopic { name: TOPIC.into(), partitions }];

@@ -13,18 +13,18 @@ use crate::supervisor::{Node, Supervisor};
 use crate::workload::{SETTINGS, Workload};
 
 pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
-const REFUSED: &str = "refused a connection to the controller listener";
+const REJECTED: &str = "refused a connection to the controller listener";
 const BY_ADDRESS: &str = "does not respond at any of their addresses";
 const BY_SECRET: &str = "do not have the same secret";
 const ROLLED_OUT: &str = "all nodes now authenticate with the cluster secret";
 
-/// Waits for a line with all of `words` in the log of the node's current run.
-async fn until_logged(nodes: &mut Supervisor, id: i32, words: &[&str]) {
+/// Waits for a line with all of `fragments` in the log of the node's current run.
+async fn until_logged(nodes: &mut Supervisor, id: i32, fragments: &[&str]) {
     let has_line = async |nodes: &Supervisor| {
         let log = nodes.nodes[&id].log();
         let current = log.rsplit("---- test: starting").next().unwrap();
-        let is_there = current.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        is_there.then_some(()).ok_or_else(|| format!("node {id} has not logged {words:?}"))
+        let is_logged = current.lines().any(|line| fragments.iter().all(|fragment| line.contains(fragment)));
+        is_logged.then_some(()).ok_or_else(|| format!("node {id} has not logged {fragments:?}"))
     };
     nodes.until("a line is logged", has_line).await;
 }
@@ -40,12 +40,12 @@ fn doctor(node: &Node) -> (bool, String) {
 }
 
 /// A node on other addresses that has the settings of `member`, and so its list of voters.
-fn outsider(member: &Node, settings: &[&str]) -> Supervisor {
-    let mut outside = Supervisor::new(1, Path::new(OTTLA), &[]);
+fn start_unknown_node(member: &Node, settings: &[&str]) -> Supervisor {
+    let mut unknown_node = Supervisor::new(1, Path::new(OTTLA), &[]);
     let own = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
-    outside.node(1).settings = own.map(str::to_owned).collect();
-    outside.start_all();
-    outside
+    unknown_node.node(1).settings = own.map(str::to_owned).collect();
+    unknown_node.start_all();
+    unknown_node
 }
 
 /// Restarts each node with this build and the secret. Writes continue with every node down, and in every mix.
@@ -82,18 +82,19 @@ async fn without_a_secret_only_the_configured_nodes_are_admitted() {
     nodes.start_all();
     nodes.until_healthy().await;
     until_logged(&mut nodes, 1, &["WARN", "only by address", "ottla.cluster.secret"]).await;
-    assert!(!nodes.node(1).log().contains(REFUSED), "{}", nodes.node(1).log());
+    assert!(!nodes.node(1).log().contains(REJECTED), "{}", nodes.node(1).log());
     let (fails, report) = doctor(nodes.node(1));
     assert!(fails && report.contains("FAIL  nodes       no cluster secret is set on broker 1, 2, 3"), "{report}");
 
     // Node 3 is down, so that the last outsider can claim its id and its address.
     nodes.node(3).stop();
     for (id, roles) in [(4, "broker,controller"), (5, "broker"), (3, "broker,controller")] {
-        let mut outside = outsider(nodes.node(1), &[&format!("node.id={id}"), &format!("process.roles={roles}")]);
-        let refused = format!("refused node {id} at");
-        until_logged(&mut nodes, 1, &[REFUSED, &refused, BY_ADDRESS, "ottla.cluster.secret", "peer=127."]).await;
-        until_logged(&mut outside, 1, &[&refused, BY_ADDRESS]).await;
-        outside.node(1).http_get("/readyz").unwrap_err();
+        let mut unknown_node =
+            start_unknown_node(nodes.node(1), &[&format!("node.id={id}"), &format!("process.roles={roles}")]);
+        let rejected = format!("refused node {id} at");
+        until_logged(&mut nodes, 1, &[REJECTED, &rejected, BY_ADDRESS, "ottla.cluster.secret", "peer=127."]).await;
+        until_logged(&mut unknown_node, 1, &[&rejected, BY_ADDRESS]).await;
+        unknown_node.node(1).http_get("/readyz").unwrap_err();
     }
 
     // A configured node is admitted with an empty disk too.
@@ -103,11 +104,11 @@ async fn without_a_secret_only_the_configured_nodes_are_admitted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broker_that_is_already_a_member_stays_one() {
+async fn existing_broker_stays_admitted_when_security_is_enabled() {
     let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[]);
     nodes.start_all();
     nodes.until_healthy().await;
-    let mut broker = outsider(nodes.node(1), &["node.id=4", "process.roles=broker"]);
+    let mut broker = start_unknown_node(nodes.node(1), &["node.id=4", "process.roles=broker"]);
     until_ready(&mut broker, 1).await;
     for settings in [&SETTINGS[..], &[SECRET]] {
         for id in 1..=4 {
@@ -129,7 +130,7 @@ async fn a_secret_is_added_by_a_rolling_restart_and_then_required() {
     nodes.node(3).settings.pop();
     nodes.start_all();
     for id in [1, 2] {
-        until_logged(&mut nodes, id, &[REFUSED, BY_SECRET, "peer=127."]).await;
+        until_logged(&mut nodes, id, &[REJECTED, BY_SECRET, "peer=127."]).await;
     }
     nodes.node(3).http_get("/readyz").unwrap_err();
 
@@ -165,8 +166,8 @@ async fn during_a_rollout_the_secret_is_waived_only_at_a_members_address() {
     nodes.node(2).stop();
     nodes.node(3).stop();
     for (id, reason) in [(3, BY_ADDRESS), (4, BY_SECRET)] {
-        let _outside = outsider(nodes.node(2), &[&format!("node.id={id}")]);
-        until_logged(&mut nodes, 1, &[REFUSED, &format!("node {id} at"), reason]).await;
+        let _unknown_node = start_unknown_node(nodes.node(2), &[&format!("node.id={id}")]);
+        until_logged(&mut nodes, 1, &[REJECTED, &format!("node {id} at"), reason]).await;
     }
 }
 
@@ -175,7 +176,7 @@ async fn a_new_cluster_requires_its_secret_from_the_start() {
     let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[SECRET]);
     nodes.node(3).settings.pop();
     nodes.start_all();
-    until_logged(&mut nodes, 1, &[REFUSED, BY_SECRET]).await;
+    until_logged(&mut nodes, 1, &[REJECTED, BY_SECRET]).await;
     nodes.node(3).http_get("/readyz").unwrap_err();
 }
 
@@ -191,52 +192,51 @@ fn use_tls(node: &mut Node, issuer: &CertificateAuthority, trusted: &Certificate
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_node_that_rejects_a_certificate_logs_why() {
-    let (ours, other) =
+async fn rejected_node_certificate_is_logged_with_reason() {
+    let (trusted_ca, other) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(2, Path::new(OTTLA), &[]);
-    for (id, issuer) in [(1, &ours), (2, &other)] {
+    for (id, issuer) in [(1, &trusted_ca), (2, &other)] {
         let host = nodes.node(id).host.clone();
-        use_tls(nodes.node(id), issuer, &ours, &host);
+        use_tls(nodes.node(id), issuer, &trusted_ca, &host);
     }
     nodes.start_all();
-    until_logged(&mut nodes, 1, &[REFUSED, "the client's certificate CN=node is signed by CN=other", "peer=127."])
+    until_logged(&mut nodes, 1, &[REJECTED, "the client's certificate CN=node is signed by CN=other", "peer=127."])
         .await;
-    let called = format!("TLS handshake with the node at {} failed", nodes.node(2).controller_address());
-    until_logged(&mut nodes, 1, &[&called, "is signed by CN=other"]).await;
+    let handshake_failure = format!("TLS handshake with the node at {} failed", nodes.node(2).controller_address());
+    until_logged(&mut nodes, 1, &[&handshake_failure, "is signed by CN=other"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
-    let (ours, other) =
+    let (trusted_ca, other) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(3, Path::new(OTTLA), &["listener.name.controller.ssl.client.auth=none"]);
-    let mut outside = Supervisor::new(1, Path::new(OTTLA), &[]);
-    outside.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
-    use_tls(outside.node(1), &other, &ours, "outsider");
+    let mut unknown_node = Supervisor::new(1, Path::new(OTTLA), &[]);
+    unknown_node.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
+    use_tls(unknown_node.node(1), &other, &trusted_ca, "outsider");
     for node in nodes.nodes.values_mut() {
         let host = node.host.clone();
-        use_tls(node, &ours, &ours, &host);
+        use_tls(node, &trusted_ca, &trusted_ca, &host);
     }
     nodes.start_all();
     nodes.until_healthy().await;
     // Its certificate is not asked for, so it gets as far as the address check.
-    outside.start_all();
-    until_logged(&mut nodes, 1, &[REFUSED, "refused node 4 at", BY_ADDRESS]).await;
+    unknown_node.start_all();
+    until_logged(&mut nodes, 1, &[REJECTED, "refused node 4 at", BY_ADDRESS]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_tls_is_logged_by_a_node_without() {
-    let (authority, mut nodes) =
-        (CertificateAuthority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
-    use_tls(nodes.node(2), &authority, &authority, "node");
+async fn tls_mismatch_between_nodes_is_logged_on_both() {
+    let (ca, mut nodes) = (CertificateAuthority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
+    use_tls(nodes.node(2), &ca, &ca, "node");
     nodes.start_all();
-    until_logged(&mut nodes, 1, &[REFUSED, "the same security protocol", "peer=127."]).await;
-    until_logged(&mut nodes, 2, &[REFUSED, "is not using TLS", "peer=127."]).await;
+    until_logged(&mut nodes, 1, &[REJECTED, "the same security protocol", "peer=127."]).await;
+    until_logged(&mut nodes, 2, &[REJECTED, "is not using TLS", "peer=127."]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refused_token_is_logged_although_the_client_only_disconnects() {
+async fn rejected_token_is_logged_when_client_only_disconnects() {
     let listeners = "listeners=SASL_PLAINTEXT://127.0.0.1:0";
     let node =
         BrokerProcess::start(&[listeners, "sasl.enabled.mechanisms=OAUTHBEARER", "ottla.oauthbearer.unsecured=true"]);

@@ -64,7 +64,7 @@ fn back_up(cluster: &mut Supervisor, id: i32) -> PathBuf {
     backup
 }
 
-async fn healthy(count: i32) -> Supervisor {
+async fn start_healthy(count: i32) -> Supervisor {
     let mut cluster = Supervisor::new(count, Path::new(OTTLA), &[]);
     cluster.start_all();
     cluster.until_healthy().await;
@@ -77,7 +77,7 @@ async fn until_ready(cluster: &mut Supervisor, id: i32) {
 }
 
 /// Waits until the other two nodes no longer send clients to the node that is down.
-async fn until_other_controller(cluster: &mut Supervisor, down: i32) {
+async fn until_fenced(cluster: &mut Supervisor, down: i32) {
     let is_replaced = async |cluster: &Supervisor| {
         for node in cluster.nodes.values().filter(|node| node.id != down) {
             let metadata = request(&node.client_address(), &MetadataRequest::default()).await?;
@@ -91,12 +91,12 @@ async fn until_other_controller(cluster: &mut Supervisor, down: i32) {
 }
 
 async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
-    let says_why = async |cluster: &Supervisor| match cluster.nodes[&id].http_get("/readyz") {
+    let reports_reason = async |cluster: &Supervisor| match cluster.nodes[&id].http_get("/readyz") {
         Ok(_) => panic!("node {id} is ready"),
         Err(text) if text.contains(reason) => Ok(()),
         Err(text) => Err(text),
     };
-    cluster.until("the node says why it waits", says_why).await;
+    cluster.until("the node says why it waits", reports_reason).await;
 }
 
 fn assert_exits_with(node: &mut Node, reason: &str) {
@@ -123,14 +123,14 @@ fn damage_metadata(node: &Node, topic: &str) -> (PathBuf, Vec<u8>) {
 }
 
 #[tokio::test]
-async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
-    let mut cluster = healthy(3).await;
+async fn restored_controller_rejoins_and_catches_up() {
+    let mut cluster = start_healthy(3).await;
     let id = cluster.controller().await;
     let backup = back_up(&mut cluster, id);
     cluster.until_healthy().await;
     fill(cluster.node(id), "second");
     cluster.node(id).stop();
-    until_other_controller(&mut cluster, id).await;
+    until_fenced(&mut cluster, id).await;
     fill(cluster.node(id % 3 + 1), "third");
     copy(&backup, &cluster.node(id).data_dir);
     cluster.node(id).start();
@@ -138,17 +138,17 @@ async fn a_restored_controller_rejoins_and_gets_what_it_missed() {
     assert!(cluster.node(id).log().contains("rejoining the metadata quorum as a learner"));
     // It is ready only as a voter, so the cluster survives the loss of another node at once.
     cluster.node(id % 3 + 1).kill();
-    until_other_controller(&mut cluster, id % 3 + 1).await;
+    until_fenced(&mut cluster, id % 3 + 1).await;
     ottla(&["topic", "create", "fourth", "--replication-factor", "2", "-b", &cluster.node(id).client_address()], "");
     cluster.node(id % 3 + 1).start();
     assert_complete(&mut cluster, &["first", "second", "third"]).await;
 }
 
 #[tokio::test]
-async fn an_older_copy_and_a_lagging_node_wait_for_the_node_that_has_everything() {
-    let mut cluster = healthy(3).await;
+async fn restored_and_lagging_nodes_wait_for_up_to_date_voter() {
+    let mut cluster = start_healthy(3).await;
     cluster.node(3).stop();
-    until_other_controller(&mut cluster, 3).await;
+    until_fenced(&mut cluster, 3).await;
     let backup = back_up(&mut cluster, 1);
     fill(cluster.node(2), "second");
     cluster.node(1).kill();
@@ -162,8 +162,8 @@ async fn an_older_copy_and_a_lagging_node_wait_for_the_node_that_has_everything(
 }
 
 #[tokio::test]
-async fn copies_taken_node_by_node_start_with_the_newest_data() {
-    let (mut cluster, mut backups) = (healthy(3).await, Vec::new());
+async fn backups_taken_at_different_times_restore_newest_data() {
+    let (mut cluster, mut backups) = (start_healthy(3).await, Vec::new());
     for (id, topic) in [(2, "second"), (3, "third"), (1, "fourth")] {
         fill(cluster.node(id), topic);
         backups.push((id, back_up(&mut cluster, id)));
@@ -177,7 +177,7 @@ async fn copies_taken_node_by_node_start_with_the_newest_data() {
 
 #[tokio::test]
 async fn a_damaged_or_missing_metadata_log_is_fetched_again() {
-    let mut cluster = healthy(3).await;
+    let mut cluster = start_healthy(3).await;
     cluster.node(2).stop();
     let (_, damaged) = damage_metadata(cluster.node(2), "first");
     cluster.node(2).start();
@@ -192,8 +192,8 @@ async fn a_damaged_or_missing_metadata_log_is_fetched_again() {
 }
 
 #[tokio::test]
-async fn a_single_node_refuses_a_damaged_metadata_log_until_it_is_recovered() {
-    let mut cluster = healthy(1).await;
+async fn single_node_rejects_damaged_metadata_log_until_recovered() {
+    let mut cluster = start_healthy(1).await;
     ["second", "third"].into_iter().for_each(|topic| fill(cluster.node(1), topic));
     cluster.node(1).stop();
     let (path, damaged) = damage_metadata(cluster.node(1), "second");
@@ -208,9 +208,9 @@ async fn a_single_node_refuses_a_damaged_metadata_log_until_it_is_recovered() {
 
 #[tokio::test]
 async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
-    let mut cluster = healthy(3).await;
-    let refusal = run(&["cluster", "recover", cluster.node(1).data_dir.to_str().unwrap(), "--execute"], "");
-    assert!(String::from_utf8_lossy(&refusal.stderr).contains("in use"), "{refusal:?}");
+    let mut cluster = start_healthy(3).await;
+    let rejection = run(&["cluster", "recover", cluster.node(1).data_dir.to_str().unwrap(), "--execute"], "");
+    assert!(String::from_utf8_lossy(&rejection.stderr).contains("in use"), "{rejection:?}");
     cluster.kill_all();
     fs::remove_dir_all(&cluster.node(2).data_dir).unwrap();
     cluster.node(1).start();
@@ -234,13 +234,13 @@ async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
     cluster.node(3).start();
     cluster.until_healthy().await;
     cluster.node(1).kill();
-    until_other_controller(&mut cluster, 1).await;
+    until_fenced(&mut cluster, 1).await;
     assert_eq!(consume(cluster.node(2), "first"), records(0..110));
 }
 
 #[tokio::test]
 async fn a_restore_drill_never_touches_the_original_cluster() {
-    let mut original = healthy(3).await;
+    let mut original = start_healthy(3).await;
     let id = original.controller().await;
     let backups: Vec<PathBuf> = (1..=3).map(|id| back_up(&mut original, id)).collect();
     original.until_healthy().await;
@@ -283,8 +283,8 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_running_node_whose_checkpoints_are_ahead_is_recovered() {
-    let mut cluster = healthy(1).await;
+async fn live_backup_with_checkpoints_ahead_of_log_is_recovered() {
+    let mut cluster = start_healthy(1).await;
     let early = cluster.root().join("early");
     copy(&cluster.node(1).data_dir.join("first-0"), &early);
     produce(cluster.node(1), "first", &records(100..200));
@@ -320,7 +320,7 @@ async fn the_only_controller_is_restored_from_a_brokers_metadata() {
     cluster.stop_all();
     for is_disk_lost in [false, true] {
         if is_disk_lost {
-            format_again(cluster.node(1));
+            reformat(cluster.node(1));
         }
         let brokers = cluster.node(2).data_dir.join(METADATA);
         copy(&brokers, &cluster.node(1).data_dir.join(METADATA));
@@ -332,7 +332,7 @@ async fn the_only_controller_is_restored_from_a_brokers_metadata() {
 }
 
 /// Replaces a node's directory with a newly formatted one of the same cluster.
-fn format_again(node: &Node) {
+fn reformat(node: &Node) {
     let properties = fs::read_to_string(node.data_dir.join("meta.properties")).unwrap();
     let cluster_id = properties.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap();
     fs::remove_dir_all(&node.data_dir).unwrap();

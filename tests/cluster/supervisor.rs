@@ -22,7 +22,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
-/// Not Kafka's ports, so these nodes cannot meet those of `Nodes` in the same subnet.
+/// Not Kafka's ports, so these nodes cannot meet those of `TestCluster` in the same subnet.
 const CLIENT_PORT: u16 = 25392;
 const CONTROLLER_PORT: u16 = 25393;
 const HTTP_PORT: u16 = 25380;
@@ -110,14 +110,14 @@ impl Node {
 
     /// Waits until the process has exited. The node stays down until the next [`Node::start`].
     pub(crate) fn wait(&mut self) -> ExitStatus {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             if let Some(status) = self.process.as_mut().expect("the node was started").try_wait().unwrap() {
                 self.process = None;
                 self.annotate_log(&format!("ended with {status}"));
                 return status;
             }
-            assert!(begun.elapsed() < HEAL_TIMEOUT, "node {} does not stop", self.id);
+            assert!(started.elapsed() < HEAL_TIMEOUT, "node {} does not stop", self.id);
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -287,8 +287,8 @@ impl Supervisor {
 
     /// Lets `duration` pass while restarting nodes that exit.
     pub(crate) async fn run_for(&mut self, duration: Duration) {
-        let begun = Instant::now();
-        while begun.elapsed() < duration {
+        let started = Instant::now();
+        while started.elapsed() < duration {
             sleep(POLL_INTERVAL.min(duration)).await;
             self.restart_exited();
         }
@@ -300,11 +300,11 @@ impl Supervisor {
         goal: &str,
         mut check: impl AsyncFnMut(&Supervisor) -> Result<T, String>,
     ) -> T {
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             match check(self).await {
                 Ok(value) => return value,
-                Err(obstacle) => assert!(begun.elapsed() < HEAL_TIMEOUT, "expected that {goal}, but {obstacle}"),
+                Err(last_error) => assert!(started.elapsed() < HEAL_TIMEOUT, "expected that {goal}, but {last_error}"),
             }
             self.run_for(POLL_INTERVAL).await;
         }

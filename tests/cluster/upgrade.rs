@@ -13,7 +13,7 @@ use crate::supervisor::Supervisor;
 use crate::workload::{SETTINGS, Workload};
 
 /// How long the cluster works in each mix of releases.
-const MIXED_FOR: Duration = Duration::from_secs(2);
+const MIXED_VERSION_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
@@ -36,21 +36,21 @@ async fn a_rolling_upgrade_with_the_controller_last_loses_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
 async fn a_rolling_upgrade_can_add_the_cluster_secret() {
-    add_secret_under_load(Supervisor::new(3, &previous(), &SETTINGS)).await;
+    add_secret_under_load(Supervisor::new(3, &previous_binary(), &SETTINGS)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
 async fn a_rolling_upgrade_keeps_the_cluster_secret() {
-    add_secret_under_load(Supervisor::new(3, &previous(), &[&SETTINGS[..], &[SECRET]].concat())).await;
+    add_secret_under_load(Supervisor::new(3, &previous_binary(), &[&SETTINGS[..], &[SECRET]].concat())).await;
 }
 
-fn previous() -> PathBuf {
+fn previous_binary() -> PathBuf {
     std::env::var_os("OTTLA_PREVIOUS_BIN").expect("OTTLA_PREVIOUS_BIN names the program").into()
 }
 
 async fn upgrade(order: Order) {
-    let mut nodes = Supervisor::new(3, &previous(), &SETTINGS);
+    let mut nodes = Supervisor::new(3, &previous_binary(), &SETTINGS);
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
     let mut remaining = vec![1, 2, 3];
@@ -63,7 +63,7 @@ async fn upgrade(order: Order) {
         workload.await_progress(&mut nodes).await;
         nodes.node(id).program = PathBuf::from(OTTLA);
         nodes.node(id).start();
-        nodes.run_for(MIXED_FOR).await;
+        nodes.run_for(MIXED_VERSION_DURATION).await;
         workload.verify(&mut nodes).await;
         // A failover in this mix of releases, which also restarts the nodes that are not upgraded yet.
         let controller = nodes.controller().await;

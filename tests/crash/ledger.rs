@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use crate::reader::Contents;
-use crate::value::{self, BatchId};
+use crate::partition_reader::PartitionContents;
+use crate::record_value::{self, BatchId};
 
 /// A producer's retry behavior, which determines how many copies of a batch the log may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Discipline {
+pub(crate) enum RetryMode {
     /// Retries until acknowledged; the broker deduplicates.
     Idempotent,
     /// Retries until acknowledged; duplicates are possible.
     Retrying,
     /// Never retries; an unacknowledged batch may or may not be in the log.
-    Once,
+    NoRetry,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum SendOutcome {
     /// No response was received.
     Unknown,
     /// Acknowledged, with the offset if the response had one.
@@ -25,16 +25,16 @@ enum Fate {
 }
 
 #[derive(Debug)]
-struct Sent {
-    discipline: Discipline,
+struct SentBatch {
+    retry_mode: RetryMode,
     count: u32,
-    fate: Fate,
+    outcome: SendOutcome,
 }
 
 /// The ledger of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct PartitionLedger {
-    sent: BTreeMap<BatchId, Sent>,
+    sent: BTreeMap<BatchId, SentBatch>,
     next: BTreeMap<u32, u32>,
     /// Records that have been read, by offset. They must never change.
     seen: BTreeMap<i64, (BatchId, u32)>,
@@ -62,12 +62,12 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     /// Records that a batch is about to be sent.
-    pub(crate) fn sending(&mut self, partition: i32, writer: u32, count: u32, discipline: Discipline) -> BatchId {
+    pub(crate) fn record_send(&mut self, partition: i32, writer: u32, count: u32, retry_mode: RetryMode) -> BatchId {
         let ledger = self.partitions.entry(partition).or_default();
         let next = ledger.next.entry(writer).or_default();
         let id = BatchId { writer, number: *next };
         *next += 1;
-        ledger.sent.insert(id, Sent { discipline, count, fate: Fate::Unknown });
+        ledger.sent.insert(id, SentBatch { retry_mode, count, outcome: SendOutcome::Unknown });
         id
     }
 
@@ -75,11 +75,11 @@ impl Ledger {
     pub(crate) fn acknowledged(&mut self, partition: i32, batch: BatchId, offset: i64) {
         self.acknowledged += 1;
         let sent = self.partitions.get_mut(&partition).and_then(|ledger| ledger.sent.get_mut(&batch)).unwrap();
-        sent.fate = Fate::Acknowledged((offset >= 0).then_some(offset));
+        sent.outcome = SendOutcome::Acknowledged((offset >= 0).then_some(offset));
     }
 
     /// Records that an offset commit is about to be sent.
-    pub(crate) fn committing(&mut self, positions: &BTreeMap<i32, i64>) {
+    pub(crate) fn record_commit_attempt(&mut self, positions: &BTreeMap<i32, i64>) {
         for (partition, offset) in positions {
             let committed = &mut self.partitions.entry(*partition).or_default().committed;
             committed.1 = committed.1.max(*offset);
@@ -96,7 +96,7 @@ impl Ledger {
     }
 
     /// Picks an offset for DeleteRecords among the acknowledged records, and records the attempt.
-    pub(crate) fn deleting(&mut self, partition: i32, random: &mut fastrand::Rng) -> i64 {
+    pub(crate) fn pick_delete_offset(&mut self, partition: i32, random: &mut fastrand::Rng) -> i64 {
         self.is_deletion_void = false;
         let ledger = self.partitions.entry(partition).or_default();
         let end = ledger.seen.last_key_value().map_or(0, |(offset, _)| offset + 1);
@@ -116,28 +116,28 @@ impl Ledger {
     }
 
     /// Records that the log start checkpoint was removed, so deleted records may reappear.
-    pub(crate) fn starts_forgotten(&mut self) {
+    pub(crate) fn record_log_start_checkpoint_removed(&mut self) {
         self.is_deletion_void = true;
         self.partitions.values_mut().for_each(|ledger| ledger.deleted.0 = 0);
     }
 
     /// Checks a partition against the ledger. No producer may be active, and all retries must have completed.
-    pub(crate) fn check(&mut self, partition: i32, contents: &Contents, committed: Option<i64>) {
+    pub(crate) fn check(&mut self, partition: i32, contents: &PartitionContents, committed: Option<i64>) {
         let ledger = self.partitions.entry(partition).or_default();
-        let (sure, perhaps) = ledger.deleted;
-        let Contents { start, end, .. } = *contents;
+        let (confirmed, attempted) = ledger.deleted;
+        let PartitionContents { start, end, .. } = *contents;
         self.read += contents.records.len() as u64;
         match self.retention_bytes {
-            Some(bytes) if start > perhaps => check_retained(partition, contents, bytes),
+            Some(bytes) if start > attempted => check_retained(partition, contents, bytes),
             _ => assert!(
-                (sure..=perhaps).contains(&start),
-                "{partition}: begins at {start}, deleted {sure} to {perhaps}"
+                (confirmed..=attempted).contains(&start),
+                "{partition}: begins at {start}, deleted {confirmed} to {attempted}"
             ),
         }
-        let perhaps = perhaps.max(start);
+        let attempted = attempted.max(start);
         // Records that were observed as deleted must not reappear.
-        ledger.deleted = (start, perhaps);
-        let copies = ledger.walk(partition, contents);
+        ledger.deleted = (start, attempted);
+        let copies = ledger.validate_records(partition, contents);
         for (id, sent) in &mut ledger.sent {
             check_batch(partition, *id, sent, copies.get(id).map_or(&[], Vec::as_slice), start);
         }
@@ -145,9 +145,12 @@ impl Ledger {
         let lost = ledger.seen.range(start..).find(|(offset, _)| **offset >= end);
         assert!(lost.is_none(), "{partition}: {lost:?} was there and is not, the end is {end}");
         // A member that has consumed nothing from a partition commits its log start offset.
-        let (told, tried) = (ledger.committed.0, ledger.committed.1.max(perhaps));
+        let (acknowledged_commit, attempted_commit) = (ledger.committed.0, ledger.committed.1.max(attempted));
         let committed = committed.unwrap_or(0);
-        assert!((told..=tried).contains(&committed), "{partition}: {committed} is committed, not {told} to {tried}");
+        assert!(
+            (acknowledged_commit..=attempted_commit).contains(&committed),
+            "{partition}: {committed} is committed, not {acknowledged_commit} to {attempted_commit}"
+        );
         assert!(committed <= end, "{partition}: {committed} is committed, and the end is {end}");
         ledger.committed.0 = committed;
     }
@@ -155,21 +158,21 @@ impl Ledger {
 
 impl PartitionLedger {
     /// Validates every record and returns the base offsets of each batch's copies.
-    fn walk(&mut self, partition: i32, contents: &Contents) -> BTreeMap<BatchId, Vec<i64>> {
+    fn validate_records(&mut self, partition: i32, contents: &PartitionContents) -> BTreeMap<BatchId, Vec<i64>> {
         let mut copies: BTreeMap<BatchId, Vec<i64>> = BTreeMap::new();
         let mut open: Option<(BatchId, u32)> = None;
         for (record, expected) in contents.records.iter().zip(contents.start..) {
             let offset = record.offset;
             assert_eq!(offset, expected, "{partition}: offsets have a gap");
             let bytes = record.value.as_deref().unwrap_or_default();
-            let Some((id, count, index)) = value::parse(bytes) else {
+            let Some((id, count, index)) = record_value::parse(bytes) else {
                 panic!("{partition}: nobody sent what stands at {offset}: {:?}", String::from_utf8_lossy(bytes));
             };
             let sent = self.sent.get(&id).unwrap_or_else(|| panic!("{partition}: {id:?} at {offset} was never sent"));
             assert_eq!(sent.count, count, "{partition}: {id:?} at {offset}");
-            let begins = index == 0 || offset == contents.start;
+            let is_batch_start = index == 0 || offset == contents.start;
             assert!(
-                open == Some((id, index)) || (open.is_none() && begins),
+                open == Some((id, index)) || (open.is_none() && is_batch_start),
                 "{partition}: at {offset} stands {index} of {count} of {id:?}, and {open:?} was to follow"
             );
             open = (index + 1 < count).then_some((id, index + 1));
@@ -189,38 +192,38 @@ impl PartitionLedger {
 /// The first copies of a producer's batches must be in send order.
 fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     let mut last: Option<(BatchId, i64)> = None;
-    for (id, places) in copies {
-        if let Some((before, place)) = last.filter(|(before, _)| before.writer == id.writer) {
-            assert!(place < places[0], "{partition}: {before:?} stands at {place} and {id:?} at {places:?}");
+    for (id, offsets) in copies {
+        if let Some((before, offset)) = last.filter(|(before, _)| before.writer == id.writer) {
+            assert!(offset < offsets[0], "{partition}: {before:?} stands at {offset} and {id:?} at {offsets:?}");
         }
-        last = Some((*id, places[0]));
+        last = Some((*id, offsets[0]));
     }
 }
 
 /// Retention may delete only data beyond `retention.bytes`. Values are incompressible and make up nearly all of the
 /// log.
-fn check_retained(partition: i32, contents: &Contents, retention_bytes: usize) {
+fn check_retained(partition: i32, contents: &PartitionContents, retention_bytes: usize) {
     let bytes: usize = contents.records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len())).sum();
     assert!(bytes > retention_bytes * 8 / 10, "{partition}: only {bytes} bytes are left from {} on", contents.start);
 }
 
-fn check_batch(partition: i32, id: BatchId, sent: &mut Sent, places: &[i64], start: i64) {
-    let once = sent.discipline != Discipline::Retrying;
-    assert!(!once || places.len() <= 1, "{partition}: {id:?} stands at {places:?}");
+fn check_batch(partition: i32, id: BatchId, sent: &mut SentBatch, offsets: &[i64], start: i64) {
+    let at_most_once = sent.retry_mode != RetryMode::Retrying;
+    assert!(!at_most_once || offsets.len() <= 1, "{partition}: {id:?} stands at {offsets:?}");
     let last = |offset: i64| offset + i64::from(sent.count);
-    match sent.fate {
-        Fate::Acknowledged(Some(offset)) => assert!(
-            places.contains(&offset) || last(offset) <= start,
-            "{partition}: {id:?} was acknowledged at {offset}, and stands at {places:?}"
+    match sent.outcome {
+        SendOutcome::Acknowledged(Some(offset)) => assert!(
+            offsets.contains(&offset) || last(offset) <= start,
+            "{partition}: {id:?} was acknowledged at {offset}, and stands at {offsets:?}"
         ),
-        Fate::Acknowledged(None) => {
-            assert!(!places.is_empty() || start > 0, "{partition}: {id:?} was acknowledged, and is nowhere");
-            sent.fate = Fate::Acknowledged(places.first().copied());
+        SendOutcome::Acknowledged(None) => {
+            assert!(!offsets.is_empty() || start > 0, "{partition}: {id:?} was acknowledged, and is nowhere");
+            sent.outcome = SendOutcome::Acknowledged(offsets.first().copied());
         }
         // A batch that has been read once counts as acknowledged and must not disappear.
-        Fate::Unknown => {
-            let found = places.first().map(|place| Fate::Acknowledged(Some(*place)));
-            sent.fate = found.unwrap_or(Fate::Unknown);
+        SendOutcome::Unknown => {
+            let found = offsets.first().map(|offset| SendOutcome::Acknowledged(Some(*offset)));
+            sent.outcome = found.unwrap_or(SendOutcome::Unknown);
         }
     }
 }

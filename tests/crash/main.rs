@@ -1,6 +1,6 @@
 //! Durability of acknowledged writes when the broker is killed, and behavior on a slow or failing disk.
 //!
-//! `killed_again_and_again` runs the real binary under load, kills it at seeded moments, damages file tails as a crash
+//! `repeated_kills_lose_no_acknowledged_data` runs the real binary under load, kills it at seeded moments, damages file tails as a crash
 //! would, restarts it and compares all readable data with what was acknowledged. `transactions/` does the same for
 //! transactional applications, with its own history checker.
 //!
@@ -9,89 +9,94 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod actors;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/broker_process.rs"]
 mod broker_process;
-mod compacted;
-mod damage;
-mod damaged;
+mod clients;
+mod compacted_topic;
+mod corruption;
+mod crash_damage;
+mod disk_errors;
 mod failed_flush;
-mod faulty;
+mod fault_injection;
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/http_client.rs"]
 mod http_client;
 mod ledger;
-mod made;
-mod reader;
-mod schemas;
-mod sick;
+mod partition_reader;
+mod record_value;
+mod schema_ids;
+mod seed_run;
 mod small_disk;
+mod topic_lifecycle;
 mod transactions;
-mod value;
-mod world;
 
 use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use world::{Tally, World};
+use seed_run::{RunStats, SeedRun};
 
 /// Number of kills in the default run.
 const CYCLES: u64 = 180;
 /// Kills per data directory. All data is read back after each kill.
-const CYCLES_PER_WORLD: u64 = 12;
+const CYCLES_PER_SEED: u64 = 12;
 /// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
-const LANES: usize = 8;
+const PARALLEL_SEEDS: usize = 8;
 const FIRST_SEED: u64 = 1;
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
 }
 
 #[test]
-fn killed_again_and_again() {
-    let seed = number("OTTLA_SEED");
-    let cycles = number("OTTLA_CYCLES").unwrap_or(if seed.is_some() { CYCLES_PER_WORLD } else { CYCLES });
-    let (worlds, seed) = (cycles.div_ceil(CYCLES_PER_WORLD), seed.unwrap_or(FIRST_SEED));
-    let (begun, done) = (Instant::now(), AtomicU64::new(0));
-    let total = Mutex::new(Tally::default());
-    in_lanes(LANES, seed..seed + worlds, run, |tally| {
-        total.lock().unwrap().add(&tally);
-        let done = done.fetch_add(CYCLES_PER_WORLD, Ordering::Relaxed) + CYCLES_PER_WORLD;
-        eprintln!("{done} of {} kills after {:.0?}", worlds * CYCLES_PER_WORLD, begun.elapsed());
+fn repeated_kills_lose_no_acknowledged_data() {
+    let seed = env_number("OTTLA_SEED");
+    let cycles = env_number("OTTLA_CYCLES").unwrap_or(if seed.is_some() { CYCLES_PER_SEED } else { CYCLES });
+    let (seed_count, seed) = (cycles.div_ceil(CYCLES_PER_SEED), seed.unwrap_or(FIRST_SEED));
+    let (started, done) = (Instant::now(), AtomicU64::new(0));
+    let total = Mutex::new(RunStats::default());
+    run_seeds_in_parallel(PARALLEL_SEEDS, seed..seed + seed_count, run, |stats| {
+        total.lock().unwrap().add(&stats);
+        let done = done.fetch_add(CYCLES_PER_SEED, Ordering::Relaxed) + CYCLES_PER_SEED;
+        eprintln!("{done} of {} kills after {:.0?}", seed_count * CYCLES_PER_SEED, started.elapsed());
     });
     let total = total.into_inner().unwrap();
     eprintln!("{total:?}");
-    total.was_worth_it(worlds);
+    total.assert_sufficient_coverage(seed_count);
 }
 
-/// Runs `live` for each seed on `lanes` threads and passes each result to `ended`.
-fn in_lanes<T>(lanes: usize, seeds: Range<u64>, live: impl Fn(u64) -> T + Sync, ended: impl Fn(T) + Sync) {
+/// Runs `run_seed` for each seed on `threads` threads and passes each result to `on_result`.
+fn run_seeds_in_parallel<T>(
+    threads: usize,
+    seeds: Range<u64>,
+    run_seed: impl Fn(u64) -> T + Sync,
+    on_result: impl Fn(T) + Sync,
+) {
     let next = AtomicU64::new(seeds.start);
     std::thread::scope(|scope| {
-        for _ in 0..lanes {
+        for _ in 0..threads {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= seeds.end {
                         return;
                     }
-                    ended(live(seed));
+                    on_result(run_seed(seed));
                 }
             });
         }
     });
 }
 
-fn run(seed: u64) -> Tally {
+fn run(seed: u64) -> RunStats {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let mut world = World::new(seed).await;
-        for _ in 0..CYCLES_PER_WORLD {
+        let mut world = SeedRun::new(seed).await;
+        for _ in 0..CYCLES_PER_SEED {
             world.cycle().await;
         }
-        world.end().await
+        world.finish().await
     })
 }

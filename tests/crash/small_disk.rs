@@ -13,8 +13,8 @@ use protocol::messages::delete_topics::DeleteTopicState;
 use tempfile::TempDir;
 
 use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::faulty::{create, send_once};
-use crate::reader::read;
+use crate::fault_injection::{create_topic_with_configs, send_once};
+use crate::partition_reader::read_partition;
 
 const DISK_BYTES: u64 = 24 << 20;
 const BATCH_BYTES: usize = 300_000;
@@ -22,8 +22,8 @@ const BATCH_BYTES: usize = 300_000;
 const BATCHES_MAX: usize = DISK_BYTES as usize / BATCH_BYTES;
 
 /// Mount commands: `$0` is the image file, `$1` the mount point and `$2` the size in bytes.
-const EXT4: &str = "mkfs.ext4 -q -m 0 \"$0\" && mount -o loop \"$0\" \"$1\"";
-const MEMORY: &str = "mount -t tmpfs -o size=\"$2\" small \"$1\"";
+const MOUNT_EXT4: &str = "mkfs.ext4 -q -m 0 \"$0\" && mount -o loop \"$0\" \"$1\"";
+const MOUNT_TMPFS: &str = "mount -t tmpfs -o size=\"$2\" small \"$1\"";
 
 /// A mount in a private namespace, which lasts as long as the holder process.
 struct SmallDisk {
@@ -47,9 +47,9 @@ impl SmallDisk {
             Ok(holder) => holder,
             Err(error) => return skip(&format!("unshare: {error}")),
         };
-        let mut said = String::new();
-        BufReader::new(holder.stdout.take().expect("it is piped")).read_line(&mut said).unwrap();
-        if said.trim() == "mounted" {
+        let mut first_line = String::new();
+        BufReader::new(holder.stdout.take().expect("it is piped")).read_line(&mut first_line).unwrap();
+        if first_line.trim() == "mounted" {
             return Some(SmallDisk { holder, directory, _image: image });
         }
         let output = holder.wait_with_output().unwrap();
@@ -62,7 +62,7 @@ impl SmallDisk {
         for setting in settings {
             command.args(["--set", setting]);
         }
-        BrokerProcess::start_through(command, Arc::clone(&self.directory))
+        BrokerProcess::start_in_directory(command, Arc::clone(&self.directory))
     }
 }
 
@@ -95,8 +95,8 @@ async fn fill(cluster: &Cluster) -> usize {
     panic!("{BATCHES_MAX} batches of {BATCH_BYTES} bytes fit into {DISK_BYTES} bytes")
 }
 
-async fn assert_kept(cluster: &Cluster, acknowledged: usize) {
-    let found = read(cluster, "full", 0).await.unwrap().records;
+async fn assert_acknowledged_records_present(cluster: &Cluster, acknowledged: usize) {
+    let found = read_partition(cluster, "full", 0).await.unwrap().records;
     // The rejected batch may still have been appended at the end.
     assert!((acknowledged..=acknowledged + 1).contains(&found.len()), "{} of {acknowledged}", found.len());
     for (index, record) in found.iter().enumerate() {
@@ -105,54 +105,54 @@ async fn assert_kept(cluster: &Cluster, acknowledged: usize) {
     }
 }
 
-async fn fills_and_is_killed(mount: &str, reserve: &str) {
+async fn fill_kill_and_recover(mount: &str, reserve: &str) {
     let Some(disk) = SmallDisk::mount(mount) else { return };
     let mut broker = disk.start(&["log.segment.bytes=1048576", reserve]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "kept", 1, &[]).await;
-    create(&cluster, "full", 1, &[]).await;
+    create_topic_with_configs(&cluster, "kept", 1, &[]).await;
+    create_topic_with_configs(&cluster, "full", 1, &[]).await;
     send_once(&cluster, "kept", b"before").await.unwrap();
     let acknowledged = fill(&cluster).await;
     assert!(acknowledged > 10, "{acknowledged} batches");
-    assert_kept(&cluster, acknowledged).await;
+    assert_acknowledged_records_present(&cluster, acknowledged).await;
 
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_kept(&cluster, acknowledged).await;
-    let doomed = DeleteTopicState { name: Some("full".into()), ..Default::default() };
-    let request = DeleteTopicsRequest { topics: vec![doomed], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert!(!answer.responses[0].error_code.is_error(), "{answer:?}");
-    let begun = Instant::now();
+    assert_acknowledged_records_present(&cluster, acknowledged).await;
+    let topic = DeleteTopicState { name: Some("full".into()), ..Default::default() };
+    let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert!(!response.responses[0].error_code.is_error(), "{response:?}");
+    let started = Instant::now();
     loop {
         match send_once(&cluster, "kept", b"after").await {
             Ok(written) => break assert_eq!(written.base_offset, 1),
             // The broker checks for free space only periodically.
             Err(error) => assert_eq!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{error}"),
         }
-        assert!(begun.elapsed() < DEADLINE, "there is space and it is not used:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "there is space and it is not used:\n{}", broker.log());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert_eq!(read(&cluster, "kept", 0).await.unwrap().records.len(), 2);
+    assert_eq!(read_partition(&cluster, "kept", 0).await.unwrap().records.len(), 2);
 }
 
 #[tokio::test]
-async fn a_small_disk_fills_up_to_the_reserve() {
-    fills_and_is_killed(EXT4, "ottla.log.reserve.bytes=4194304").await;
+async fn ext4_filled_to_the_reserve_survives_a_kill() {
+    fill_kill_and_recover(MOUNT_EXT4, "ottla.log.reserve.bytes=4194304").await;
 }
 
 #[tokio::test]
-async fn a_small_disk_fills_up_to_the_last_block() {
-    fills_and_is_killed(EXT4, "ottla.log.reserve.bytes=0").await;
+async fn ext4_filled_completely_survives_a_kill() {
+    fill_kill_and_recover(MOUNT_EXT4, "ottla.log.reserve.bytes=0").await;
 }
 
 #[tokio::test]
-async fn a_small_disk_in_memory_fills_up_to_the_reserve() {
-    fills_and_is_killed(MEMORY, "ottla.log.reserve.bytes=4194304").await;
+async fn tmpfs_filled_to_the_reserve_survives_a_kill() {
+    fill_kill_and_recover(MOUNT_TMPFS, "ottla.log.reserve.bytes=4194304").await;
 }
 
 #[tokio::test]
-async fn a_small_disk_in_memory_fills_up_to_the_last_page() {
-    fills_and_is_killed(MEMORY, "ottla.log.reserve.bytes=0").await;
+async fn tmpfs_filled_completely_survives_a_kill() {
+    fill_kill_and_recover(MOUNT_TMPFS, "ottla.log.reserve.bytes=0").await;
 }

@@ -12,8 +12,8 @@ pub(crate) static START_MS: LazyLock<i64> = LazyLock::new(|| {
     now.as_millis() as i64 - 60_000
 });
 
-pub(crate) const CRC_AT: usize = 17;
-pub(crate) const ATTRIBUTES_AT: usize = 21;
+pub(crate) const CRC_POSITION: usize = 17;
+pub(crate) const ATTRIBUTES_POSITION: usize = 21;
 
 /// A batch of `count` records with keys, a millisecond apart.
 pub(crate) fn plain(count: i64) -> Bytes {
@@ -49,8 +49,8 @@ pub(crate) fn sequenced(producer_id: i64, epoch: i16, sequence: i32, count: i64)
     records(BatchBuilder::new(0).producer(producer_id, epoch, sequence), 0..count)
 }
 
-pub(crate) fn records(mut builder: BatchBuilder, which: std::ops::Range<i64>) -> Bytes {
-    for number in which {
+pub(crate) fn records(mut builder: BatchBuilder, range: std::ops::Range<i64>) -> Bytes {
+    for number in range {
         let (key, value) = (format!("key {number}"), format!("value {number}"));
         builder.append(*START_MS + number, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
     }
@@ -61,21 +61,21 @@ pub(crate) fn records(mut builder: BatchBuilder, which: std::ops::Range<i64>) ->
 pub(crate) fn patched(batch: Bytes, at: usize, bytes: &[u8]) -> Bytes {
     let mut batch = BytesMut::from(batch);
     batch[at..at + bytes.len()].copy_from_slice(bytes);
-    if at >= ATTRIBUTES_AT {
-        let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
-        batch[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
+    if at >= ATTRIBUTES_POSITION {
+        let crc = crc32c::crc32c(&batch[ATTRIBUTES_POSITION..]);
+        batch[CRC_POSITION..ATTRIBUTES_POSITION].copy_from_slice(&crc.to_be_bytes());
     }
     batch.freeze()
 }
 
 /// The raw fields of a record, relative to its batch.
 #[derive(Clone, Copy)]
-pub(crate) struct Crafted {
+pub(crate) struct RawRecord {
     pub(crate) attributes: u8,
     pub(crate) timestamp_delta: i64,
     pub(crate) offset_delta: i64,
     /// Added to the record's declared length.
-    pub(crate) lie: i64,
+    pub(crate) length_error: i64,
     /// The encoded record from the key length onward.
     pub(crate) content: &'static [u8],
 }
@@ -84,12 +84,12 @@ pub(crate) struct Crafted {
 pub(crate) const KEY_AND_VALUE: &[u8] = &[2, b'k', 2, b'v', 0];
 
 /// A valid record at `offset_delta`.
-pub(crate) fn crafted(offset_delta: i64) -> Crafted {
-    Crafted { attributes: 0, timestamp_delta: offset_delta, offset_delta, lie: 0, content: KEY_AND_VALUE }
+pub(crate) fn raw_record(offset_delta: i64) -> RawRecord {
+    RawRecord { attributes: 0, timestamp_delta: offset_delta, offset_delta, length_error: 0, content: KEY_AND_VALUE }
 }
 
 /// A batch whose header declares `count` records, with `stream` as its arbitrary record data.
-pub(crate) fn packed(codec: Codec, count: i32, stream: &[u8]) -> Bytes {
+pub(crate) fn with_raw_records(codec: Codec, count: i32, stream: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(&records(BatchBuilder::new(0), 0..1)[..61]);
     bytes.extend_from_slice(stream);
     let length = bytes.len() as i32 - 12;
@@ -97,25 +97,25 @@ pub(crate) fn packed(codec: Codec, count: i32, stream: &[u8]) -> Bytes {
     bytes[23..27].copy_from_slice(&(count - 1).to_be_bytes());
     bytes[35..43].copy_from_slice(&(*START_MS + i64::from(count) - 1).to_be_bytes());
     bytes[57..61].copy_from_slice(&count.to_be_bytes());
-    patched(bytes.freeze(), ATTRIBUTES_AT, &i16::from(codec.id()).to_be_bytes())
+    patched(bytes.freeze(), ATTRIBUTES_POSITION, &i16::from(codec.id()).to_be_bytes())
 }
 
 /// Encodes records without compression.
-pub(crate) fn stream(records: &[Crafted]) -> Vec<u8> {
+pub(crate) fn stream(records: &[RawRecord]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for record in records {
         let mut content = vec![record.attributes];
-        put(&mut content, record.timestamp_delta);
-        put(&mut content, record.offset_delta);
+        put_varint(&mut content, record.timestamp_delta);
+        put_varint(&mut content, record.offset_delta);
         content.extend_from_slice(record.content);
-        put(&mut bytes, content.len() as i64 + record.lie);
+        put_varint(&mut bytes, content.len() as i64 + record.length_error);
         bytes.extend(content);
     }
     bytes
 }
 
 /// Writes a zigzag varint.
-fn put(out: &mut Vec<u8>, value: i64) {
+fn put_varint(out: &mut Vec<u8>, value: i64) {
     let mut rest = (value << 1 ^ value >> 63) as u64;
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);

@@ -19,9 +19,9 @@ const SETTINGS: &[&str] = &[
 ];
 /// Extra settings that make Kafka compute assignments immediately and synchronously, instead of once a second in the
 /// background.
-const SETTINGS_OF_KAFKA: &[&str] =
+const KAFKA_SETTINGS: &[&str] =
     &["group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"];
-const START_LIMIT: Duration = Duration::from_secs(20);
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The two running brokers.
 pub(crate) struct Brokers {
@@ -54,7 +54,7 @@ impl Kafka {
     fn start(dir: &Path) -> Kafka {
         let mut kafka = Kafka { address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), dir: dir.to_path_buf() };
         let mut start = xtask();
-        start.args(["oracle", "start"]).arg(dir).args(["--heap", "512m"]).args(SETTINGS).args(SETTINGS_OF_KAFKA);
+        start.args(["oracle", "start"]).arg(dir).args(["--heap", "512m"]).args(SETTINGS).args(KAFKA_SETTINGS);
         let output = start.stderr(Stdio::inherit()).output().expect("cargo runs");
         let address = String::from_utf8_lossy(&output.stdout);
         kafka.address = address.trim().parse().unwrap_or_else(|_| panic!("Kafka did not start: {address:?}"));
@@ -97,7 +97,7 @@ impl Ottla {
         let errors = log.try_clone().expect("a second handle of an open file");
         let process = command.stdout(log).stderr(errors).spawn().expect("the binary was just built");
         let mut ottla = Ottla { address, log: dir.join("out.log"), process };
-        let deadline = Instant::now() + START_LIMIT;
+        let deadline = Instant::now() + START_TIMEOUT;
         while TcpStream::connect(address).is_err() {
             let ended = ottla.process.try_wait().expect("a child of ours");
             let log = || std::fs::read_to_string(dir.join("out.log")).unwrap_or_default();

@@ -1,39 +1,39 @@
 //! Intentional differences in cluster-level APIs.
 
-use crate::known::{ALL, Known};
+use crate::known_differences::{ALL_VERSIONS, KnownDifference};
 
-pub(crate) const CLUSTER: &[Known] = &[
-    Known {
-        place: "cluster: ",
+pub(crate) const CLUSTER: &[KnownDifference] = &[
+    KnownDifference {
+        scenario: "cluster: ",
         api: "",
-        versions: ALL,
+        versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
         reason: "success has no message; Kafka sends an empty one",
     },
-    Known {
-        place: "cluster: the quorum",
+    KnownDifference {
+        scenario: "cluster: the quorum",
         api: "DescribeQuorum",
-        versions: ALL,
+        versions: ALL_VERSIONS,
         path: "replica_directory_id",
         kafka: "AAAAAAAAAAAAAAAAAAAAAA",
         ottla: "",
         reason: "Kafka knows directories from kraft.version 1 on; here they are always known",
     },
-    Known {
-        place: "cluster: the quorum",
+    KnownDifference {
+        scenario: "cluster: the quorum",
         api: "DescribeQuorum",
-        versions: ALL,
+        versions: ALL_VERSIONS,
         path: "listeners[CONTROLLER]",
         kafka: "CONTROLLER",
         ottla: "nothing",
         reason: "the controller has no listener of its own",
     },
-    Known {
-        place: "cluster: features: a level that it has",
+    KnownDifference {
+        scenario: "cluster: features: a level that it has",
         api: "UpdateFeatures",
-        versions: ALL,
+        versions: ALL_VERSIONS,
         path: "",
         kafka: "NONE",
         ottla: "",

@@ -1,32 +1,32 @@
 //! Sends the same valid and invalid requests to Apache Kafka and to Ottla, and compares the responses.
 //!
-//! `scenarios/` has hand-written requests by area, and `random.rs` generates random ones. `normal.rs` masks values
-//! that differ between any two brokers, and `known.rs` lists intentional differences.
+//! `scenarios/` has hand-written requests by area, and `random.rs` generates random ones. `normalize.rs` masks values
+//! that differ between any two brokers, and `known_differences.rs` lists intentional differences.
 //!
 //! Run with `cargo test --test differential`. `DIFFERENTIAL_SEED` repeats the random part, `DIFFERENTIAL_ROUNDS`
 //! extends it, and `DIFFERENTIAL_ONLY=groups,commits` selects areas.
 
 mod batch;
+mod broker_client;
+mod broker_pair;
 mod brokers;
-mod known;
 mod known_cluster;
 mod known_consumers;
+mod known_differences;
 mod known_security;
-mod normal;
-mod pair;
+mod normalize;
 mod random;
+mod response_tree;
 mod scenarios;
-mod side;
-mod tree;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use broker_client::BrokerClient;
+use broker_pair::BrokerPair;
 use brokers::Brokers;
-use pair::Pair;
-use side::Side;
 
 #[test]
-fn both_answer_alike() {
+fn ottla_and_kafka_responses_match() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let brokers = match Brokers::start(dir.path()) {
         Ok(brokers) => brokers,
@@ -36,12 +36,12 @@ fn both_answer_alike() {
             return;
         }
     };
-    let mut pair = Pair::new(Side::new(brokers.kafka), Side::new(brokers.ottla));
-    let asked = catch_unwind(AssertUnwindSafe(|| {
+    let mut pair = BrokerPair::new(BrokerClient::new(brokers.kafka), BrokerClient::new(brokers.ottla));
+    let result = catch_unwind(AssertUnwindSafe(|| {
         scenarios::run(&mut pair);
         random::run(&mut pair);
     }));
-    let alike = pair.report();
-    asked.unwrap_or_else(|panic| resume_unwind(panic));
-    assert!(alike, "Ottla answers differently; see above");
+    let is_match = pair.report();
+    result.unwrap_or_else(|panic| resume_unwind(panic));
+    assert!(is_match, "Ottla answers differently; see above");
 }

@@ -14,10 +14,10 @@ use protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchReque
 use protocol::messages::offset_for_leader_epoch::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use protocol::messages::*;
 
-use crate::pair::Pair;
-use crate::scenarios::{create, produce_to, wait_for_coordinator};
-use crate::side::Side;
-use crate::{batch, known};
+use crate::broker_client::BrokerClient;
+use crate::broker_pair::BrokerPair;
+use crate::scenarios::{create_topic, produce_to, wait_for_coordinator};
+use crate::{batch, known_differences};
 
 /// Default for `DIFFERENTIAL_ROUNDS`.
 const ROUNDS: usize = 500;
@@ -25,35 +25,35 @@ const TOPICS: &[&str] = &["random.a", "random.b", "random.missing", "random.c", 
 const GROUPS: &[&str] = &["random.1", "random.2", "", "random.3"];
 
 /// The seed is `DIFFERENTIAL_SEED`, or else taken from the clock.
-pub(crate) fn run(pair: &mut Pair) {
+pub(crate) fn run(pair: &mut BrokerPair) {
     let now = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_nanos() as u64);
-    let given = std::env::var("DIFFERENTIAL_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed = given.unwrap_or_else(now);
+    let configured_seed = std::env::var("DIFFERENTIAL_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = configured_seed.unwrap_or_else(now);
     println!("DIFFERENTIAL_SEED={seed}");
-    pair.scenario(known::RANDOM);
+    pair.scenario(known_differences::RANDOM);
     wait_for_coordinator(pair);
-    create(pair, "random.a", 1, &[]);
-    create(pair, "random.b", 3, &[]);
-    create(pair, "random.c", 1, &[("cleanup.policy", "compact")]);
+    create_topic(pair, "random.a", 1, &[]);
+    create_topic(pair, "random.b", 3, &[]);
+    create_topic(pair, "random.c", 1, &[("cleanup.policy", "compact")]);
     let mut rng = Rng::with_seed(seed);
     let rounds = std::env::var("DIFFERENTIAL_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(ROUNDS);
     for round in 0..rounds {
         let label = format!("round {round} of seed {seed}");
-        one(pair, &label, &mut rng);
+        random_request(pair, &label, &mut rng);
     }
 }
 
-fn one(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn random_request(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     match rng.u8(..16) {
         0..4 => produce(pair, label, rng),
         4..7 => fetch(pair, label, rng),
         7 => list_offsets(pair, label, rng),
-        8 => epochs(pair, label, rng),
+        8 => offset_for_leader_epoch(pair, label, rng),
         9 => metadata(pair, label, rng),
         10 | 11 => commit(pair, label, rng),
         12 => fetch_offsets(pair, label, rng),
         13 => delete_records(pair, label, rng),
-        14 => member(pair, label, rng),
+        14 => non_member_request(pair, label, rng),
         _ => configs(pair, label, rng),
     }
 }
@@ -62,7 +62,7 @@ fn pick<'a>(rng: &mut Rng, from: &[&'a str]) -> &'a str {
     from[rng.usize(..from.len())]
 }
 
-fn small(rng: &mut Rng) -> i32 {
+fn small_int(rng: &mut Rng) -> i32 {
     rng.i32(-2..5)
 }
 
@@ -79,9 +79,9 @@ fn version(rng: &mut Rng, versions: std::ops::RangeInclusive<i16>) -> i16 {
     rng.i16(versions)
 }
 
-fn produce(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn produce(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, 3..=pair.latest::<ProduceRequest>());
-    let (topic, index) = (pick(rng, TOPICS), small(rng));
+    let (topic, index) = (pick(rng, TOPICS), small_int(rng));
     let mut bytes = match rng.u8(..4) {
         0 => batch::without_key(),
         1 => batch::sequenced(8000 + rng.i64(0..3), rng.i16(-1..2), rng.i32(-1..6), rng.i64(1..4)),
@@ -91,19 +91,19 @@ fn produce(pair: &mut Pair, label: &str, rng: &mut Rng) {
         // Leave out the timestamps, which depend on each broker's clock, and the codec, for which only Kafka inspects
         // the data.
         let (at, width) = [(8, 4), (16, 1), (17, 4), (23, 4), (53, 4), (57, 4)][rng.usize(..6)];
-        let bytes_there: Vec<u8> = (0..width).map(|place| if place + 1 == width { rng.u8(..8) } else { 0 }).collect();
-        bytes = batch::patched(bytes, at, &bytes_there);
+        let patch: Vec<u8> = (0..width).map(|index| if index + 1 == width { rng.u8(..8) } else { 0 }).collect();
+        bytes = batch::patched(bytes, at, &patch);
     }
     let acks = [-1, 1][rng.usize(..2)];
-    pair.ask(label, version, |side| ProduceRequest { acks, ..produce_to(side, topic, index, &bytes) });
+    pair.compare(label, version, |side| ProduceRequest { acks, ..produce_to(side, topic, index, &bytes) });
 }
 
-fn fetch(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn fetch(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<FetchRequest>());
     let parts: Vec<(&str, FetchPartition)> = (0..rng.usize(1..4))
         .map(|_| {
             let partition = FetchPartition {
-                partition: small(rng),
+                partition: small_int(rng),
                 current_leader_epoch: rng.i32(-1..2),
                 fetch_offset: offset(rng),
                 last_fetched_epoch: rng.i32(-1..2),
@@ -115,12 +115,12 @@ fn fetch(pair: &mut Pair, label: &str, rng: &mut Rng) {
         .collect();
     let (session_id, session_epoch) = (rng.i32(0..2), rng.i32(-1..2));
     let isolation_level = rng.i8(0..2);
-    pair.ask(label, version, |side: &Side| FetchRequest {
+    pair.compare(label, version, |side: &BrokerClient| FetchRequest {
         max_bytes: 1 << 20,
         isolation_level,
         session_id,
         session_epoch,
-        topics: one_each(&parts)
+        topics: first_per_name(&parts)
             .map(|(topic, partition)| FetchTopic {
                 topic: topic.into(),
                 topic_id: side.topic_id(topic),
@@ -132,24 +132,24 @@ fn fetch(pair: &mut Pair, label: &str, rng: &mut Rng) {
 }
 
 /// Keeps the first entry per name. Duplicate topics in a request are tested elsewhere.
-fn one_each<'a, T: Clone>(parts: &'a [(&'a str, T)]) -> impl Iterator<Item = (&'a str, T)> {
-    let is_first = |place: usize| parts[..place].iter().all(|(name, _)| *name != parts[place].0);
-    (0..parts.len()).filter(move |place| is_first(*place)).map(|place| parts[place].clone())
+fn first_per_name<'a, T: Clone>(parts: &'a [(&'a str, T)]) -> impl Iterator<Item = (&'a str, T)> {
+    let is_first = |index: usize| parts[..index].iter().all(|(name, _)| *name != parts[index].0);
+    (0..parts.len()).filter(move |index| is_first(*index)).map(|index| parts[index].clone())
 }
 
-fn list_offsets(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn list_offsets(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<ListOffsetsRequest>());
     // Omit MAX_TIMESTAMP, for which Kafka can return deleted records.
     let special = [-1, -2, -4, -5, -6, -7, -8];
     let timestamp = if rng.bool() { special[rng.usize(..special.len())] } else { *batch::START_MS + rng.i64(-3..8) };
     let partition = ListOffsetsPartition {
-        partition_index: small(rng),
+        partition_index: small_int(rng),
         current_leader_epoch: rng.i32(-1..2),
         timestamp,
         max_num_offsets: rng.i32(0..4),
     };
     let (name, isolation_level) = (pick(rng, TOPICS), rng.i8(0..2));
-    pair.ask(label, version, |_| ListOffsetsRequest {
+    pair.compare(label, version, |_| ListOffsetsRequest {
         replica_id: -1,
         isolation_level,
         topics: vec![ListOffsetsTopic { name: name.into(), partitions: vec![partition.clone()] }],
@@ -157,11 +157,11 @@ fn list_offsets(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-fn epochs(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn offset_for_leader_epoch(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<OffsetForLeaderEpochRequest>());
-    let (topic, partition) = (pick(rng, TOPICS), small(rng));
+    let (topic, partition) = (pick(rng, TOPICS), small_int(rng));
     let (current_leader_epoch, leader_epoch) = (rng.i32(-2..3), rng.i32(-2..3));
-    pair.ask(label, version, |_| OffsetForLeaderEpochRequest {
+    pair.compare(label, version, |_| OffsetForLeaderEpochRequest {
         replica_id: -1,
         topics: vec![OffsetForLeaderTopic {
             topic: topic.into(),
@@ -170,35 +170,35 @@ fn epochs(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-fn metadata(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn metadata(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, 1..=pair.latest::<MetadataRequest>());
     let names: Vec<&str> = (0..rng.usize(..4)).map(|_| pick(rng, TOPICS)).collect();
-    let asked = rng.bool();
-    pair.ask(label, version, |_| MetadataRequest {
+    let flag = rng.bool();
+    pair.compare(label, version, |_| MetadataRequest {
         topics: Some(
             names
                 .iter()
                 .map(|name| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() })
                 .collect(),
         ),
-        allow_auto_topic_creation: asked,
-        include_cluster_authorized_operations: asked,
-        include_topic_authorized_operations: asked,
+        allow_auto_topic_creation: flag,
+        include_cluster_authorized_operations: flag,
+        include_topic_authorized_operations: flag,
     });
 }
 
-fn commit(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn commit(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<OffsetCommitRequest>());
     let (group, topic) = (pick(rng, GROUPS), pick(rng, TOPICS));
     let partition = OffsetCommitRequestPartition {
-        partition_index: small(rng),
+        partition_index: small_int(rng),
         committed_offset: offset(rng),
         committed_leader_epoch: rng.i32(-1..3),
         committed_metadata: rng.bool().then(|| "m".repeat(rng.usize(..3) * 2048)),
         ..Default::default()
     };
     let generation = rng.i32(-1..1);
-    pair.ask(label, version, |side: &Side| OffsetCommitRequest {
+    pair.compare(label, version, |side: &BrokerClient| OffsetCommitRequest {
         group_id: group.into(),
         generation_id_or_member_epoch: generation,
         topics: vec![OffsetCommitRequestTopic {
@@ -210,10 +210,10 @@ fn commit(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-fn fetch_offsets(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn fetch_offsets(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, 2..=pair.latest::<OffsetFetchRequest>());
-    let (group, topic, partition, all) = (pick(rng, GROUPS), pick(rng, TOPICS), small(rng), rng.bool());
-    pair.ask(label, version, |side: &Side| {
+    let (group, topic, partition, all) = (pick(rng, GROUPS), pick(rng, TOPICS), small_int(rng), rng.bool());
+    pair.compare(label, version, |side: &BrokerClient| {
         let partition_indexes = vec![partition];
         let topics = vec![OffsetFetchRequestTopic { name: topic.into(), partition_indexes: partition_indexes.clone() }];
         let by_group =
@@ -231,23 +231,23 @@ fn fetch_offsets(pair: &mut Pair, label: &str, rng: &mut Rng) {
     });
 }
 
-fn delete_records(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn delete_records(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<DeleteRecordsRequest>());
-    let partition = DeleteRecordsPartition { partition_index: small(rng), offset: rng.i64(-2..12) };
+    let partition = DeleteRecordsPartition { partition_index: small_int(rng), offset: rng.i64(-2..12) };
     let name = pick(rng, TOPICS);
-    pair.ask(label, version, |_| DeleteRecordsRequest {
+    pair.compare(label, version, |_| DeleteRecordsRequest {
         topics: vec![DeleteRecordsTopic { name: name.into(), partitions: vec![partition.clone()] }],
         timeout_ms: 1000,
     });
 }
 
 /// Sends a group request as a non-member.
-fn member(pair: &mut Pair, label: &str, rng: &mut Rng) {
-    let (group, generation_id, member) = (pick(rng, GROUPS), small(rng), pick(rng, &["stranger", ""]));
+fn non_member_request(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
+    let (group, generation_id, member) = (pick(rng, GROUPS), small_int(rng), pick(rng, &["stranger", ""]));
     match rng.u8(..4) {
         0 => {
             let version = version(rng, pair.versions::<HeartbeatRequest>());
-            pair.ask(label, version, |_| HeartbeatRequest {
+            pair.compare(label, version, |_| HeartbeatRequest {
                 group_id: group.into(),
                 generation_id,
                 member_id: member.into(),
@@ -256,7 +256,7 @@ fn member(pair: &mut Pair, label: &str, rng: &mut Rng) {
         }
         1 => {
             let version = version(rng, pair.versions::<SyncGroupRequest>());
-            pair.ask(label, version, |_| SyncGroupRequest {
+            pair.compare(label, version, |_| SyncGroupRequest {
                 group_id: group.into(),
                 generation_id,
                 member_id: member.into(),
@@ -267,14 +267,14 @@ fn member(pair: &mut Pair, label: &str, rng: &mut Rng) {
         }
         2 => {
             let version = version(rng, pair.versions::<DescribeGroupsRequest>());
-            pair.ask(label, version, |_| DescribeGroupsRequest {
+            pair.compare(label, version, |_| DescribeGroupsRequest {
                 groups: vec![group.into()],
                 include_authorized_operations: generation_id > 0,
             });
         }
         _ => {
             let version = version(rng, pair.versions::<JoinGroupRequest>());
-            pair.ask(label, version, |_| JoinGroupRequest {
+            pair.compare(label, version, |_| JoinGroupRequest {
                 group_id: group.into(),
                 session_timeout_ms: 10_000,
                 rebalance_timeout_ms: 10_000,
@@ -290,18 +290,18 @@ fn member(pair: &mut Pair, label: &str, rng: &mut Rng) {
     }
 }
 
-fn configs(pair: &mut Pair, label: &str, rng: &mut Rng) {
+fn configs(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
     let version = version(rng, pair.versions::<DescribeConfigsRequest>());
-    let (name, more) = (pick(rng, TOPICS), rng.bool());
+    let (name, verbose) = (pick(rng, TOPICS), rng.bool());
     let keys = ["retention.ms", "cleanup.policy", "max.message.bytes", "nonsense"];
     let keys: Vec<String> = (0..rng.usize(1..4)).map(|_| pick(rng, &keys).to_string()).collect();
-    pair.ask(label, version, |_| DescribeConfigsRequest {
+    pair.compare(label, version, |_| DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             resource_type: 2,
             resource_name: name.into(),
             configuration_keys: Some(keys.clone()),
         }],
-        include_synonyms: more,
-        include_documentation: more,
+        include_synonyms: verbose,
+        include_documentation: verbose,
     });
 }

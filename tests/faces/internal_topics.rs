@@ -1,7 +1,7 @@
 //! Compares Kafka's and Ottla's message formatters for internal topics on the same broker.
 
 use super::process::Broker;
-use super::{face, real, script};
+use super::{apache_tools, run_tool, script};
 
 const FORMATTERS: [&str; 3] =
     ["OffsetsMessageFormatter", "GroupMetadataMessageFormatter", "TransactionLogMessageFormatter"];
@@ -12,16 +12,16 @@ const TRANSACTION: &str = "\0\0\0\x01x\t\0\x01\0\0\0\0\0\0\0\x05\0\x02\0\0\0\x64
 const BROKEN: &str = "\0\0\0\x01x\t\0\x01\0\n";
 
 #[test]
-fn internal_topics_are_formatted_as_kafka_does() {
-    let Ok(mut real) = real::Tools::start() else {
+fn internal_topic_formatters_match_kafka() {
+    let Ok(mut real) = apache_tools::ApacheTools::start() else {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools do not run");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
     let broker = Broker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |tool: &str, arguments: &str, input: &str| {
-        let said = face(tool, &script::words(arguments, &broker.address), input);
-        assert_eq!(said.code, 0, "{said:?}");
+        let output = run_tool(tool, &script::split_args(arguments, &broker.address), input);
+        assert_eq!(output.code, 0, "{output:?}");
     };
     run("kafka-console-producer", "@ --topic t", "a\nb\n");
     run("kafka-console-consumer", "@ --topic t --group g --from-beginning --max-messages 2", "");
@@ -30,18 +30,20 @@ fn internal_topics_are_formatted_as_kafka_does() {
     run("kafka-console-producer", &format!("@ --topic tx {parse_key}"), TRANSACTION);
     run("kafka-console-producer", &format!("@ --topic broken {parse_key}"), &format!("{BROKEN}{TRANSACTION}"));
     // Warm up the JVM, whose first read takes longer than the timeout used below.
-    let first = script::words("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
-    assert_eq!(real.run("console-consumer", &first, "").out, "a\n");
+    let first = script::split_args("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
+    assert_eq!(real.run("console-consumer", &first, "").stdout, "a\n");
     let mut different = 0;
     let mut compare = |arguments: &str| {
-        let words =
-            script::words(&format!("@ {arguments} --partition 0 --offset earliest --timeout-ms 1500"), &broker.address);
-        let (ours, theirs) = (face("kafka-console-consumer", &words, ""), real.run("console-consumer", &words, ""));
-        if (ours.code, &ours.out) != (theirs.code, &theirs.out) {
+        let args = script::split_args(
+            &format!("@ {arguments} --partition 0 --offset earliest --timeout-ms 1500"),
+            &broker.address,
+        );
+        let (ottla, kafka) = (run_tool("kafka-console-consumer", &args, ""), real.run("console-consumer", &args, ""));
+        if (ottla.code, &ottla.stdout) != (kafka.code, &kafka.stdout) {
             different += 1;
-            eprintln!("--- {arguments}\nKafka's: {theirs:#?}\nours:    {ours:#?}");
+            eprintln!("--- {arguments}\nKafka's: {kafka:#?}\nours:    {ottla:#?}");
         }
-        ours.out
+        ottla.stdout
     };
     let mut all = String::new();
     for formatter in FORMATTERS {

@@ -14,7 +14,7 @@ pub(crate) struct Step<'a> {
 impl Step<'_> {
     /// Parses `tool arguments`, optionally followed by ` <<< ` and stdin with `\n` escapes. A leading `~` means that
     /// output lines may be in any order.
-    pub(crate) fn of(line: &str) -> Step<'_> {
+    pub(crate) fn parse(line: &str) -> Step<'_> {
         let (command, input) = line.split_once(" <<< ").unwrap_or((line, ""));
         let command = command.trim();
         let is_unordered = command.starts_with('~');
@@ -27,7 +27,7 @@ impl Step<'_> {
 
 /// Splits arguments into words. `@` expands to the broker's address, `@C` to the same address as a controller, `^` to
 /// a space and `DIR` to this test's source directory.
-pub(crate) fn words(arguments: &str, address: &str) -> Vec<String> {
+pub(crate) fn split_args(arguments: &str, address: &str) -> Vec<String> {
     let word = |word: &str| match word {
         "@" => vec!["--bootstrap-server".into(), address.into()],
         "@C" => vec!["--bootstrap-controller".into(), address.into()],

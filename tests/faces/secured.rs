@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// Enables SASL on the only listener, the authorizer and delegation tokens.
-pub(crate) const BROKER: &[&str] = &[
+pub(crate) const BROKER_ARGS: &[&str] = &[
     "broker",
     "--set",
     "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
@@ -111,9 +111,9 @@ pub(crate) const LINES: &[&str] = &[
 ];
 
 /// Extracts the HMAC from the output of a token creation.
-pub(crate) fn hmac(out: &str) -> Option<String> {
-    let (_, made) = out.split_once("Created delegation token with tokenId : ")?;
-    let (id, table) = made.split_once('\n')?;
+pub(crate) fn parse_hmac(out: &str) -> Option<String> {
+    let (_, created) = out.split_once("Created delegation token with tokenId : ")?;
+    let (id, table) = created.split_once('\n')?;
     let row = table.lines().find(|line| line.starts_with(id))?;
     row.split_whitespace().nth(1).map(str::to_owned)
 }

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 
 use super::process::Broker;
-use super::{Said, face, real, script};
+use super::{ToolOutput, apache_tools, run_tool, script};
 
 /// The command lines, in execution order.
 const LINES: &[&str] = &[
@@ -25,12 +25,12 @@ const LINES: &[&str] = &[
 
 /// Normalizes output by removing timestamps and sorting consecutive events of one kind, as well as fields and
 /// partitions, which Java keeps in hash maps.
-fn normal(said: &Said) -> (i32, Vec<String>, String) {
+fn normalize(output: &ToolOutput) -> (i32, Vec<String>, String) {
     let mut out: Vec<(String, String)> = Vec::new();
     let mut row = 0;
-    for line in said.out.lines() {
+    for line in output.stdout.lines() {
         let (name, line) = match serde_json::from_str(line) {
-            Ok(Value::Object(event)) => (event["name"].to_string(), without_clock(event)),
+            Ok(Value::Object(event)) => (event["name"].to_string(), without_volatile_fields(event)),
             _ => (String::new(), line.to_string()),
         };
         if out.last().is_some_and(|(last, _)| *last != name) {
@@ -40,14 +40,14 @@ fn normal(said: &Said) -> (i32, Vec<String>, String) {
         out[row..].sort();
     }
     // argparse wraps lines at the terminal width, and Ottla appends a line about `--help`.
-    let words: Vec<&str> = said.err.split_whitespace().collect();
+    let words: Vec<&str> = output.stderr.split_whitespace().collect();
     let error = words.iter().position(|word| *word == "error:");
     let end = words.iter().position(|word| word.starts_with("kafka-")).unwrap_or(words.len());
     let lines = out.into_iter().map(|(_, line)| line).collect();
-    (said.code, lines, error.map_or(String::new(), |from| words[from..end].join(" ")))
+    (output.code, lines, error.map_or(String::new(), |from| words[from..end].join(" ")))
 }
 
-fn without_clock(mut event: Map<String, Value>) -> String {
+fn without_volatile_fields(mut event: Map<String, Value>) -> String {
     for field in ["timestamp", "avg_throughput", "message"] {
         event.remove(field);
     }
@@ -59,33 +59,33 @@ fn without_clock(mut event: Map<String, Value>) -> String {
     Value::Object(event).to_string()
 }
 
-fn play(run: impl Fn(&str, &[String]) -> Said) -> Vec<Said> {
+fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
     let broker = Broker::start(&["broker"]);
-    let create = |arguments: &str| face("kafka-topics", &script::words(arguments, &broker.address), "");
+    let create = |arguments: &str| run_tool("kafka-topics", &script::split_args(arguments, &broker.address), "");
     assert_eq!(create("@ --create --topic v --partitions 2").code, 0);
     assert_eq!(create("@ --create --topic one").code, 0);
-    let said = |line: &&str| {
+    let run_line = |line: &&str| {
         let (tool, arguments) = line.split_once(' ').unwrap();
-        run(tool, &script::words(arguments, &broker.address))
+        run(tool, &script::split_args(arguments, &broker.address))
     };
-    LINES.iter().map(said).collect()
+    LINES.iter().map(run_line).collect()
 }
 
 #[test]
-fn the_verifiable_tools_say_what_kafkas_say() {
-    if real::Tools::start().is_err() {
+fn verifiable_producer_and_consumer_output_matches_kafka() {
+    if apache_tools::ApacheTools::start().is_err() {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools do not run");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     }
-    let theirs = std::thread::spawn(|| play(real::alone));
-    let ours = play(|tool, arguments| face(&format!("kafka-{tool}"), arguments, ""));
+    let kafka = std::thread::spawn(|| run_script(apache_tools::run_in_own_jvm));
+    let ottla = run_script(|tool, arguments| run_tool(&format!("kafka-{tool}"), arguments, ""));
     let mut different = 0;
-    for ((line, ours), theirs) in LINES.iter().zip(ours).zip(theirs.join().unwrap()) {
-        let (ours, theirs) = (normal(&ours), normal(&theirs));
-        if ours != theirs {
+    for ((line, ottla), kafka) in LINES.iter().zip(ottla).zip(kafka.join().unwrap()) {
+        let (ottla, kafka) = (normalize(&ottla), normalize(&kafka));
+        if ottla != kafka {
             different += 1;
-            eprintln!("--- {line}\nKafka's: {theirs:#?}\nours:    {ours:#?}");
+            eprintln!("--- {line}\nKafka's: {kafka:#?}\nours:    {ottla:#?}");
         }
     }
     assert_eq!(different, 0, "command lines that answer differently; see above");

@@ -1,11 +1,11 @@
 //! Forms a three-container cluster from typical Compose settings, using the Apache, Confluent and Bitnami image
 //! variables on one node each.
 
-use crate::podman::{Container, Network, READY, Wanted, image};
+use crate::podman::{Container, ContainerSpec, Network, READY, image};
 
 const VOTERS: &str = "1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-const MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
+const PROTOCOL_MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
 
 /// Environment variables, the start script and the address that the node's own tools use.
 type Node = (&'static [(&'static str, &'static str)], &'static str, &'static str);
@@ -15,7 +15,7 @@ const NODES: [Node; 3] = [
         &[
             ("KAFKA_NODE_ID", "1"),
             ("KAFKA_PROCESS_ROLES", "broker,controller"),
-            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_CONTROLLER_QUORUM_VOTERS", VOTERS),
             ("KAFKA_LISTENERS", "PLAINTEXT://:19092,CONTROLLER://:9093,PLAINTEXT_HOST://:9092"),
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "PLAINTEXT"),
@@ -33,7 +33,7 @@ const NODES: [Node; 3] = [
             ("KAFKA_NODE_ID", "2"),
             ("KAFKA_BROKER_ID", "2"),
             ("KAFKA_PROCESS_ROLES", "broker,controller"),
-            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_CONTROLLER_QUORUM_VOTERS", VOTERS),
             ("KAFKA_LISTENERS", "PLAINTEXT://kafka-2:29092,CONTROLLER://kafka-2:9093,PLAINTEXT_HOST://0.0.0.0:9092"),
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "PLAINTEXT"),
@@ -65,7 +65,7 @@ const NODES: [Node; 3] = [
 ];
 
 #[test]
-fn variables_of_three_nodes_make_one_cluster() {
+fn three_containers_form_a_cluster_from_environment_variables() {
     let Some(image) = image() else { return };
     let Some(network) = Network::create() else { return };
     let names: Vec<String> = (1..=NODES.len()).map(|number| format!("kafka-{number}")).collect();
@@ -74,7 +74,7 @@ fn variables_of_three_nodes_make_one_cluster() {
         let address = network.address(number);
         let mut options = vec!["--network", &*network.name, "--ip", &*address];
         options.extend(hosts.iter().flat_map(|host| ["--add-host", host.as_str()]));
-        Container::run(image, &Wanted { options: &options, environment, command: &[script] })
+        Container::run(image, &ContainerSpec { options: &options, environment, command: &[script] })
     };
     let nodes: Vec<Container> = (1..).zip(&NODES).map(start).collect();
     for (node, (_, _, address)) in nodes.iter().zip(&NODES) {

@@ -1,18 +1,18 @@
-//! The individual rules by which the four Kafka images map variables and files to settings. `conventions.rs` tests
+//! The individual rules by which the four Kafka images map variables and files to settings. `drop_in.rs` tests
 //! complete environments.
 
-use crate::podman::{Container, READY, Wanted, image};
+use crate::podman::{Container, ContainerSpec, READY, image};
 
-fn ready(options: &[&str], environment: &[(&str, &str)]) -> Option<Container> {
-    let container = Container::run(image()?, &Wanted { options, environment, command: &[] });
+fn start_ready(options: &[&str], environment: &[(&str, &str)]) -> Option<Container> {
+    let container = Container::run(image()?, &ContainerSpec { options, environment, command: &[] });
     container.wait_for(READY);
     Some(container)
 }
 
 /// Asserts that startup fails and returns the log.
-fn refused(environment: &[(&str, &str)]) -> Option<String> {
-    let container = Container::run(image()?, &Wanted { environment, ..Wanted::default() });
-    assert_eq!(container.wait_for_end(), 1, "{environment:?}");
+fn failed_start_log(environment: &[(&str, &str)]) -> Option<String> {
+    let container = Container::run(image()?, &ContainerSpec { environment, ..ContainerSpec::default() });
+    assert_eq!(container.wait_for_exit(), 1, "{environment:?}");
     Some(container.logs().1)
 }
 
@@ -25,7 +25,7 @@ fn setting(container: &Container, key: &str) -> String {
 }
 
 #[test]
-fn variables_that_are_no_settings_say_nothing() {
+fn non_setting_variables_log_no_warning() {
     let environment = [
         ("KAFKA_VERSION", "4.3.1"),
         ("KAFKA_HEAP_OPTS", "-Xmx1g"),
@@ -53,44 +53,44 @@ fn variables_that_are_no_settings_say_nothing() {
         ("LOG4J_LOGGER_KAFKA", "INFO"),
         ("START_TIMEOUT", "60"),
     ];
-    let Some(container) = ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment) else { return };
     let (_, err) = container.logs();
     assert!(!err.contains("WARN") && !err.contains("ERROR"), "{err}");
 }
 
 #[test]
-fn underscores_become_dots_and_the_environment_beats_the_file() {
+fn variables_map_to_settings_and_override_config_file() {
     let directory = tempfile::tempdir().unwrap();
     let file = "num.partitions=4\nlog.retention.ms=5000000\nmessage.max.bytes=2000000\n";
     std::fs::write(directory.path().join("server.properties"), file).unwrap();
-    for place in ["/mnt/shared/config", "/bitnami/kafka/config"] {
-        let volume = format!("{}:{place}:ro", directory.path().display());
+    for mount_point in ["/mnt/shared/config", "/bitnami/kafka/config"] {
+        let volume = format!("{}:{mount_point}:ro", directory.path().display());
         let environment = [("KAFKA_NUM_PARTITIONS", "7"), ("KAFKA_CFG_LOG_RETENTION_MS", "6000000")];
-        let Some(container) = ready(&["--volume", &volume], &environment) else { return };
+        let Some(container) = start_ready(&["--volume", &volume], &environment) else { return };
         assert_eq!(setting(&container, "num.partitions"), "7");
         assert_eq!(setting(&container, "log.retention.ms"), "6000000");
-        assert_eq!(setting(&container, "message.max.bytes"), "2000000", "from the file in {place}");
+        assert_eq!(setting(&container, "message.max.bytes"), "2000000", "from the file in {mount_point}");
         // Apache's image drops its defaults when a file is mounted. Ottla's defaults do not conflict with the file.
         container.round_trip("localhost:9092");
     }
 }
 
 #[test]
-fn a_variable_may_name_a_file_with_its_value() {
+fn file_suffix_variable_reads_value_from_file() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("rack"), "zone-7\n").unwrap();
     std::fs::write(directory.path().join("id"), "abcdefghijklmnopqrstuv\n").unwrap();
     let volume = format!("{}:/run/secrets:ro", directory.path().display());
     let environment =
         [("KAFKA_CFG_BROKER_RACK_FILE", "/run/secrets/rack"), ("KAFKA_KRAFT_CLUSTER_ID_FILE", "/run/secrets/id")];
-    let Some(container) = ready(&["--volume", &volume], &environment) else { return };
+    let Some(container) = start_ready(&["--volume", &volume], &environment) else { return };
     assert_eq!(setting(&container, "broker.rack"), "zone-7");
     let meta = container.sh("cat /var/lib/kafka/data/meta.properties");
     assert!(meta.contains("cluster.id=abcdefghijklmnopqrstuv"), "{meta}");
 }
 
 #[test]
-fn what_compose_files_say_of_a_cluster_of_one_is_accepted() {
+fn typical_single_node_compose_variables_are_accepted() {
     let environment = [
         ("KAFKA_KRAFT_MODE", "true"),
         ("KAFKA_SOME_NEW_KEY", "1"),
@@ -108,15 +108,15 @@ fn what_compose_files_say_of_a_cluster_of_one_is_accepted() {
         ("KAFKA_SKIP_KRAFT_STORAGE_INIT", "true"),
         ("KAFKA_INITIAL_CONTROLLERS", "1@localhost:9093:0"),
     ];
-    let Some(container) = ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment) else { return };
     container.round_trip("localhost:9092");
     container.round_trip("localhost:9095");
     let (_, err) = container.logs();
     assert!(err.contains("some.new.key (environment variable KAFKA_SOME_NEW_KEY) is unknown and ignored"), "{err}");
     // An empty host advertises the address that the client connected to. Kafka's images advertise the hostname
     // instead.
-    let told = container.sh("ottla cluster -o json -b 127.0.0.1:9092");
-    assert!(told.contains("\"127.0.0.1\""), "{told}");
+    let cluster = container.sh("ottla cluster -o json -b 127.0.0.1:9092");
+    assert!(cluster.contains("\"127.0.0.1\""), "{cluster}");
     assert!(!container.sh("ls /var/lib/kafka/data/logs").is_empty());
     assert_eq!(
         container.exec(&["sh", "-c", "echo x | ottla produce not-there"]).0,
@@ -126,8 +126,8 @@ fn what_compose_files_say_of_a_cluster_of_one_is_accepted() {
 }
 
 #[test]
-fn what_would_only_look_protected_stops_the_start() {
-    for (variable, value, words) in [
+fn ineffective_security_and_invalid_variables_fail_startup() {
+    for (variable, value, fragment) in [
         ("KAFKA_SSL_KEYSTORE_FILENAME", "kafka.keystore.jks", "ssl.keystore.location"),
         ("KAFKA_SSL_KEY_CREDENTIALS", "creds", "ssl.key.credentials"),
         ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN", "sasl.enabled.mechanisms"),
@@ -141,8 +141,8 @@ fn what_would_only_look_protected_stops_the_start() {
         ("CUSTOM_INIT_SCRIPT", "echo x", "CUSTOM_INIT_SCRIPT"),
         ("BROKER_ID_COMMAND", "echo 1", "BROKER_ID_COMMAND"),
     ] {
-        let Some(log) = refused(&[(variable, value)]) else { return };
-        assert!(log.contains("ERROR") && log.contains(words), "{variable}: {log}");
+        let Some(log) = failed_start_log(&[(variable, value)]) else { return };
+        assert!(log.contains("ERROR") && log.contains(fragment), "{variable}: {log}");
     }
 }
 
@@ -154,7 +154,7 @@ fn a_controller_is_healthy_without_brokers() {
         ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
         ("KAFKA_LISTENERS", "CONTROLLER://:9093"),
     ];
-    let Some(container) = ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment) else { return };
     assert_eq!(
         container.sh("ottla healthcheck && timeout 2 wget -q -Y off -O - http://localhost:8080/readyz").trim(),
         "ready"
@@ -162,16 +162,16 @@ fn a_controller_is_healthy_without_brokers() {
 }
 
 #[test]
-fn topics_of_wurstmeister_may_have_lines() {
+fn kafka_create_topics_accepts_newline_separator() {
     let environment =
         [("KAFKA_CREATE_TOPICS", "one:2:1\nstate:1:1:compact\n"), ("KAFKA_CREATE_TOPICS_SEPARATOR", "$'\\n'")];
-    let Some(container) = ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment) else { return };
     assert_eq!(container.sh("ottla topic describe one -o json").matches("\"leader\"").count(), 2);
     assert!(container.sh("ottla topic describe state").contains("compact"));
 }
 
 #[test]
-fn topics_of_a_mounted_config_map_are_there_when_it_is_ready() {
+fn topics_from_mounted_config_map_exist_when_ready() {
     let directory = tempfile::tempdir().unwrap();
     let file = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: orders}\nspec: {partitions: 3}\n---\n- clicks\n";
     std::fs::create_dir(directory.path().join("..1")).unwrap();
@@ -180,14 +180,14 @@ fn topics_of_a_mounted_config_map_are_there_when_it_is_ready() {
     std::os::unix::fs::symlink("..data/topics.yaml", directory.path().join("topics.yaml")).unwrap();
     let volume = format!("{}:/etc/ottla/topics:ro", directory.path().display());
     let environment = [("OTTLA_TOPICS_FILE", "/etc/ottla/topics")];
-    let Some(container) = ready(&["--volume", &volume, "--read-only"], &environment) else { return };
+    let Some(container) = start_ready(&["--volume", &volume, "--read-only"], &environment) else { return };
     assert_eq!(container.sh("ottla topic describe orders -o json").matches("\"leader\"").count(), 3);
     assert!(container.sh("kafka-topics --bootstrap-server localhost:9092 --list").contains("clicks"));
 }
 
 #[test]
-fn health_checks_of_compose_files_work_as_typed() {
-    let Some(container) = ready(&[], &[]) else { return };
+fn common_compose_health_checks_work_unchanged() {
+    let Some(container) = start_ready(&[], &[]) else { return };
     for check in [
         "kafka-topics --bootstrap-server localhost:9092 --list",
         "kafka-topics.sh --bootstrap-server localhost:9092 --list",

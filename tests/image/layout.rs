@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::podman::{Container, Wanted, image, podman};
+use crate::podman::{Container, ContainerSpec, image, podman};
 
 const TOOLS: [&str; 6] = [
     "kafka-topics",
@@ -15,9 +15,9 @@ const TOOLS: [&str; 6] = [
 ];
 
 #[test]
-fn tools_are_where_people_type_them() {
+fn kafka_tools_are_linked_at_conventional_paths() {
     let Some(image) = image() else { return };
-    let container = Container::run(image, &Wanted { command: &["sleep", "1000"], ..Wanted::default() });
+    let container = Container::run(image, &ContainerSpec { command: &["sleep", "1000"], ..ContainerSpec::default() });
     assert_eq!(container.sh("pwd"), "/opt/kafka\n");
     for directory in ["/opt/kafka/bin", "bin", "/opt/bitnami/kafka/bin", "/usr/bin", "/bin"] {
         for tool in TOOLS {
@@ -45,21 +45,21 @@ fn tools_are_where_people_type_them() {
 }
 
 #[test]
-fn public_authorities_are_known() {
+fn image_includes_public_ca_certificates() {
     let Some(image) = image() else { return };
-    let container = Container::run(image, &Wanted { command: &["sleep", "1000"], ..Wanted::default() });
+    let container = Container::run(image, &ContainerSpec { command: &["sleep", "1000"], ..ContainerSpec::default() });
     let count = container.sh("grep -c 'BEGIN CERTIFICATE' /etc/ssl/certs/ca-certificates.crt");
     assert!(count.trim().parse::<u32>().unwrap() > 100, "{count}");
 }
 
 #[test]
-fn every_tool_that_the_program_has_is_linked() {
+fn every_kafka_tool_is_linked_in_usr_bin() {
     let Some(image) = image() else { return };
-    let container = Container::run(image, &Wanted { command: &["sleep", "1000"], ..Wanted::default() });
-    let (code, faces, _) = container.exec(&["ottla", "--list-faces"]);
+    let container = Container::run(image, &ContainerSpec { command: &["sleep", "1000"], ..ContainerSpec::default() });
+    let (code, tools, _) = container.exec(&["ottla", "--list-faces"]);
     assert_eq!(code, Some(0), "the program says under which names it answers");
-    for face in faces.split_whitespace() {
-        assert_eq!(container.sh(&format!("readlink -f /usr/bin/{face}")), "/usr/bin/ottla\n", "{face}");
+    for tool in tools.split_whitespace() {
+        assert_eq!(container.sh(&format!("readlink -f /usr/bin/{tool}")), "/usr/bin/ottla\n", "{tool}");
     }
 }
 

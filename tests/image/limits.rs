@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::podman::{Container, READY, Wanted, image};
+use crate::podman::{Container, ContainerSpec, READY, image};
 
 /// Minimal pod resource limits.
-const SMALL: &[&str] =
+const SMALL_POD_LIMITS: &[&str] =
     &["--memory", "64m", "--cpus", "0.1", "--read-only", "--read-only-tmpfs=false", "--user", "54321"];
 
 /// A line of /proc/PID/status, in KiB.
@@ -24,9 +24,9 @@ fn cpu_ms(pid: u32) -> u64 {
 }
 
 #[test]
-fn a_small_read_only_container_of_anybody_serves_and_stops() {
+fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let Some(image) = image() else { return };
-    let container = Container::run(image, &Wanted { options: SMALL, ..Wanted::default() });
+    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, ..ContainerSpec::default() });
     let out = container.wait_for(READY);
     // This includes podman's startup on a busy machine. The broker logs its own startup time.
     println!("ready {:?} after podman was asked to start it", container.started.elapsed());
@@ -53,38 +53,38 @@ fn a_small_read_only_container_of_anybody_serves_and_stops() {
 }
 
 #[test]
-fn what_was_written_is_there_after_a_stop_and_a_start_on_the_same_volume() {
+fn data_survives_container_restart_on_same_volume() {
     let Some(image) = image() else { return };
     let directory = tempfile::tempdir().unwrap();
     // A volume owned by another user, with the contents of a new ext4 file system.
     std::fs::create_dir(directory.path().join("lost+found")).unwrap();
     let volume = format!("{}:/var/lib/kafka/data", directory.path().display());
     let options = ["--volume", &volume, "--read-only", "--user", "0"];
-    let wanted = Wanted { options: &options, ..Wanted::default() };
-    let first = Container::run(image, &wanted);
+    let spec = ContainerSpec { options: &options, ..ContainerSpec::default() };
+    let first = Container::run(image, &spec);
     first.wait_for(READY);
     first.round_trip("localhost:9092");
     assert_eq!(first.stop().0, 0);
-    let second = Container::run(image, &wanted);
+    let second = Container::run(image, &spec);
     second.wait_for(READY);
     assert_eq!(second.sh("ottla consume there-and-back --from-beginning -n 1"), "b\n");
 }
 
 #[test]
-fn too_little_memory_is_refused_with_the_number() {
+fn insufficient_memory_fails_startup_and_names_the_minimum() {
     let Some(image) = image() else { return };
     let options = ["--memory", "24m"];
-    let container = Container::run(image, &Wanted { options: &options, ..Wanted::default() });
-    assert_eq!(container.wait_for_end(), 1);
+    let container = Container::run(image, &ContainerSpec { options: &options, ..ContainerSpec::default() });
+    assert_eq!(container.wait_for_exit(), 1);
     let (_, err) = container.logs();
     assert!(err.contains("is limited to 25165824 bytes") && err.contains("needs 33554432"), "{err}");
 }
 
 #[test]
-fn the_least_memory_that_is_accepted_is_enough() {
+fn minimum_memory_limit_sustains_load() {
     let Some(image) = image() else { return };
     let options = ["--memory", "32m", "--memory-swap", "32m"];
-    let container = Container::run(image, &Wanted { options: &options, ..Wanted::default() });
+    let container = Container::run(image, &ContainerSpec { options: &options, ..ContainerSpec::default() });
     container.wait_for(READY);
     container.sh("ottla topic create load --partitions 4");
     // Send 32 MB, as much as the broker's memory limit.
@@ -94,13 +94,13 @@ fn the_least_memory_that_is_accepted_is_enough() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_written_is_told_with_the_cure() {
+fn read_only_data_directory_fails_startup_and_is_named() {
     let Some(image) = image() else { return };
     let directory = tempfile::tempdir().unwrap();
     let volume = format!("{}:/var/lib/kafka/data:ro", directory.path().display());
     let options = ["--volume", &volume];
-    let container = Container::run(image, &Wanted { options: &options, ..Wanted::default() });
-    assert_eq!(container.wait_for_end(), 1);
+    let container = Container::run(image, &ContainerSpec { options: &options, ..ContainerSpec::default() });
+    assert_eq!(container.wait_for_exit(), 1);
     let (_, err) = container.logs();
     assert!(err.contains("/var/lib/kafka/data"), "{err}");
 }

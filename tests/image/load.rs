@@ -4,24 +4,24 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::podman::{Beside, Container, READY, Wanted, image};
+use crate::podman::{Container, ContainerSpec, READY, Sidecar, image};
 
 /// Total rate of all producers.
 const BYTES_PER_SECOND: u64 = 60_000_000;
 /// Each producer has one request in flight, as the tool does.
 const PRODUCERS: u64 = 4;
 const RECORD_BYTES: u64 = 1000;
-const LOAD_S: u64 = 20;
+const DEFAULT_LOAD_SECONDS: u64 = 20;
 /// Extra time allowed for the producers on a busy machine.
-const LATE: Duration = Duration::from_secs(120);
+const EXTRA_TIME: Duration = Duration::from_secs(120);
 /// Minimum percentage of the planned load for a valid run. Producers catch up after falling behind, so any shortfall
 /// comes from the disk, which occasionally stalls for a second or two.
-const TAKEN_PERCENT: u64 = 80;
+const MIN_LOAD_PERCENT: u64 = 80;
 
 /// The memory cgroup directory of `pid`, for cgroup v1 or v2.
 fn memory_cgroup(pid: u32) -> PathBuf {
-    let of = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap();
-    let path = |prefix: &str| of.lines().find_map(|line| line.split_once(prefix)).map(|(_, path)| path.to_owned());
+    let cgroups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap();
+    let path = |prefix: &str| cgroups.lines().find_map(|line| line.split_once(prefix)).map(|(_, path)| path.to_owned());
     match path(":memory:") {
         Some(path) => Path::new("/sys/fs/cgroup/memory").join(path.trim_start_matches('/')),
         None => Path::new("/sys/fs/cgroup").join(path("::").unwrap().trim_start_matches('/')),
@@ -52,7 +52,7 @@ fn rate_mb(report: &str) -> f64 {
 #[test]
 fn sixty_megabytes_a_second_fit_into_64_mib() {
     let Some(image) = image() else { return };
-    let seconds = std::env::var("OTTLA_IMAGE_LOAD_S").map_or(LOAD_S, |text| text.parse().unwrap());
+    let seconds = std::env::var("OTTLA_IMAGE_LOAD_S").map_or(DEFAULT_LOAD_SECONDS, |text| text.parse().unwrap());
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     std::os::unix::fs::chown(directory.path(), Some(1001), Some(0)).unwrap();
     let volume = format!("{}:/var/lib/kafka/data", directory.path().display());
@@ -63,12 +63,12 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
         ("KAFKA_LOG_SEGMENT_BYTES", "50000000"),
         ("KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS", "2000"),
     ];
-    let broker = Container::run(image, &Wanted { options: &options, environment: &environment, command: &[] });
+    let broker = Container::run(image, &ContainerSpec { options: &options, environment: &environment, command: &[] });
     broker.wait_for(READY);
     let cgroup = memory_cgroup(broker.pid());
     let records = BYTES_PER_SECOND * seconds / RECORD_BYTES / PRODUCERS;
-    let producers: Vec<Beside<'_>> = (0..PRODUCERS).map(|number| producer(&broker, image, number, records)).collect();
-    let reader = broker.beside(
+    let producers: Vec<Sidecar<'_>> = (0..PRODUCERS).map(|number| producer(&broker, image, number, records)).collect();
+    let reader = broker.run_sidecar(
         image,
         &[],
         &[
@@ -86,12 +86,12 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
             "--hide-header",
         ],
     );
-    let within = Duration::from_secs(seconds) + LATE;
+    let timeout = Duration::from_secs(seconds) + EXTRA_TIME;
     let mut rate = 0.0;
     for producer in producers {
-        rate += rate_mb(&producer.wait(within));
+        rate += rate_mb(&producer.wait(timeout));
     }
-    let read = reader.wait(within);
+    let read = reader.wait(timeout);
     let vm_hwm = std::fs::read_to_string(format!("/proc/{}/status", broker.pid())).unwrap();
     let vm_hwm = vm_hwm.lines().find(|line| line.starts_with("VmHWM")).unwrap_or_default().to_owned();
     println!(
@@ -101,16 +101,16 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
     println!("read meanwhile: {}", read.trim());
     assert_eq!(oom_kills(&cgroup), 0);
     assert!(broker.is_running() && broker.inspect("{{.State.OOMKilled}}") == "false");
-    let taken = (rate * f64::from(1 << 20)) as u64;
-    assert!(taken >= BYTES_PER_SECOND * TAKEN_PERCENT / 100, "{rate:.1} MiB/s were taken");
+    let achieved = (rate * f64::from(1 << 20)) as u64;
+    assert!(achieved >= BYTES_PER_SECOND * MIN_LOAD_PERCENT / 100, "{rate:.1} MiB/s were taken");
     broker.round_trip("localhost:9092");
     assert_eq!(broker.stop().0, 0);
 }
 
-fn producer<'c>(broker: &'c Container, image: &str, number: u64, records: u64) -> Beside<'c> {
+fn producer<'c>(broker: &'c Container, image: &str, number: u64, records: u64) -> Sidecar<'c> {
     let (topic, records) = (format!("load-{number}"), records.to_string());
     let (size, throughput) = (RECORD_BYTES.to_string(), (BYTES_PER_SECOND / RECORD_BYTES / PRODUCERS).to_string());
-    broker.beside(
+    broker.run_sidecar(
         image,
         &[],
         &[

@@ -7,10 +7,10 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod cluster;
-mod conventions;
 mod dapr;
+mod drop_in;
 mod environment;
-mod foreign;
+mod foreign_arch;
 mod go_suite;
 mod layout;
 mod limits;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// Timeout for any wait, on a machine that is busy with other tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 /// Polling interval for container state.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The line that the image prints when it is ready.
 pub(crate) const READY: &str = "Transitioning from RECOVERY to RUNNING";
 
@@ -54,8 +54,8 @@ fn load(path: &str) -> Result<String, String> {
 }
 
 /// Runs podman to completion.
-pub(crate) fn podman(words: &[&str]) -> Output {
-    podman_command().args(words).stdin(Stdio::null()).output().expect("podman is installed")
+pub(crate) fn podman(args: &[&str]) -> Output {
+    podman_command().args(args).stdin(Stdio::null()).output().expect("podman is installed")
 }
 
 /// A podman command with private storage that needs no daemon, systemd or special file system.
@@ -74,7 +74,7 @@ fn text(bytes: &[u8]) -> String {
 
 /// Arguments for `podman run`, other than the image.
 #[derive(Clone, Default)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct ContainerSpec<'a> {
     pub(crate) options: &'a [&'a str],
     pub(crate) environment: &'a [(&'a str, &'a str)],
     /// Overrides the image's default command.
@@ -89,22 +89,22 @@ pub(crate) struct Container {
 
 impl Container {
     /// Starts a container, with only loopback networking unless `--network` is given.
-    pub(crate) fn run(image: &str, wanted: &Wanted<'_>) -> Container {
+    pub(crate) fn run(image: &str, spec: &ContainerSpec<'_>) -> Container {
         static NUMBER: AtomicUsize = AtomicUsize::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("ottla-test-{}-{number}", std::process::id());
         let mut command = podman_command();
         // podman's default ulimits exceed what a nested container may have.
         command.args(["run", "--detach", "--log-driver", "k8s-file", "--name", &name]);
-        if !wanted.options.contains(&"--network") {
+        if !spec.options.contains(&"--network") {
             command.args(["--network", "none"]);
         }
         command.args(["--hostname", "box", "--ulimit", "nofile=4096:4096", "--ulimit", "nproc=4096:4096"]);
-        command.args(wanted.options);
-        for (variable, value) in wanted.environment {
+        command.args(spec.options);
+        for (variable, value) in spec.environment {
             command.arg("--env").arg(format!("{variable}={value}"));
         }
-        command.arg(image).args(wanted.command).stdin(Stdio::null());
+        command.arg(image).args(spec.command).stdin(Stdio::null());
         let started = Instant::now();
         let output = command.output().expect("podman is installed");
         assert!(output.status.success(), "{command:?}: {}", text(&output.stderr));
@@ -127,16 +127,16 @@ impl Container {
             }
             assert!(Instant::now() < deadline, "[timeout] no {awaited:?} within {DEADLINE:?}:\n{out}\n{err}");
             assert!(self.is_running() || self.logs().0.contains(awaited), "it ended:\n{out}\n{err}");
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits for the container to exit and returns its exit code.
-    pub(crate) fn wait_for_end(&self) -> i32 {
+    pub(crate) fn wait_for_exit(&self) -> i32 {
         let deadline = Instant::now() + DEADLINE;
         while self.is_running() {
             assert!(Instant::now() < deadline, "[timeout] still running after {DEADLINE:?}: {:?}", self.logs());
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.inspect("{{.State.ExitCode}}").parse().expect("podman says a number")
     }
@@ -158,9 +158,9 @@ impl Container {
 
     /// Runs a command in the container. Returns the exit code, stdout and stderr.
     pub(crate) fn exec(&self, command: &[&str]) -> (Option<i32>, String, String) {
-        let mut words = vec!["exec", &*self.name];
-        words.extend(command);
-        let output = podman(&words);
+        let mut args = vec!["exec", &*self.name];
+        args.extend(command);
+        let output = podman(&args);
         (output.status.code(), text(&output.stdout), text(&output.stderr))
     }
 
@@ -172,7 +172,7 @@ impl Container {
     }
 
     /// Copies a file into the container like `docker cp`, regardless of the container's user.
-    pub(crate) fn put(&self, path: &str, content: &str) {
+    pub(crate) fn copy_in(&self, path: &str, content: &str) {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         std::io::Write::write_all(&mut file, content.as_bytes()).unwrap();
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
@@ -183,7 +183,7 @@ impl Container {
     }
 
     /// Starts another container of `image` that shares this one's network but not its resource limits.
-    pub(crate) fn beside(&self, image: &str, options: &[&str], command: &[&str]) -> Beside<'_> {
+    pub(crate) fn run_sidecar(&self, image: &str, options: &[&str], command: &[&str]) -> Sidecar<'_> {
         let mut podman = podman_command();
         podman.args([
             "run",
@@ -197,7 +197,7 @@ impl Container {
         ]);
         podman.arg("--network").arg(format!("container:{}", self.name)).args(options).arg(image).args(command);
         podman.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Beside { process: Some(podman.spawn().expect("podman is installed")), broker: self }
+        Sidecar { process: Some(podman.spawn().expect("podman is installed")), broker: self }
     }
 
     /// Produces and consumes a record inside the container, through the broker at `address`.
@@ -213,14 +213,14 @@ impl Container {
     /// Sends SIGTERM. Returns the exit code and the shutdown time.
     pub(crate) fn stop(&self) -> (i32, Duration) {
         let pid = rustix::process::Pid::from_raw(self.pid() as i32).expect("a running container has a process");
-        let asked = Instant::now();
+        let signalled_at = Instant::now();
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
         // Poll the process directly, because podman is slow to notice the exit.
-        while rustix::process::test_kill_process(pid).is_ok() && asked.elapsed() < DEADLINE {
+        while rustix::process::test_kill_process(pid).is_ok() && signalled_at.elapsed() < DEADLINE {
             std::thread::sleep(Duration::from_millis(2));
         }
-        let took = asked.elapsed();
-        (self.wait_for_end(), took)
+        let took = signalled_at.elapsed();
+        (self.wait_for_exit(), took)
     }
 }
 
@@ -235,15 +235,15 @@ impl Network {
     /// Creates a network, or skips the test if podman cannot.
     pub(crate) fn create() -> Option<Network> {
         let name = format!("ottla-test-{}", std::process::id());
-        let made = podman(&["network", "create", "--internal", "--disable-dns", &name]);
-        if !made.status.success() {
-            skip(&format!("podman makes no network: {}", text(&made.stderr)));
+        let created = podman(&["network", "create", "--internal", "--disable-dns", &name]);
+        if !created.status.success() {
+            skip(&format!("podman makes no network: {}", text(&created.stderr)));
             return None;
         }
         let mut network = Network { name, subnet: String::new() };
-        let told = podman(&["network", "inspect", "--format", "{{(index .Subnets 0).Subnet}}", &network.name]);
-        let told = text(&told.stdout);
-        network.subnet = told.rsplit_once('.').unwrap_or_else(|| panic!("no subnet: {told:?}")).0.to_owned();
+        let subnet = podman(&["network", "inspect", "--format", "{{(index .Subnets 0).Subnet}}", &network.name]);
+        let subnet = text(&subnet.stdout);
+        network.subnet = subnet.rsplit_once('.').unwrap_or_else(|| panic!("no subnet: {subnet:?}")).0.to_owned();
         Some(network)
     }
 
@@ -260,14 +260,14 @@ impl Drop for Network {
 }
 
 /// A program that runs next to a broker and is stopped when the test ends.
-pub(crate) struct Beside<'c> {
+pub(crate) struct Sidecar<'c> {
     process: Option<Child>,
     broker: &'c Container,
 }
 
-impl Beside<'_> {
+impl Sidecar<'_> {
     /// Waits for a successful exit and returns stdout.
-    pub(crate) fn wait(mut self, within: Duration) -> String {
+    pub(crate) fn wait(mut self, timeout: Duration) -> String {
         let mut process = self.process.take().expect("it is waited for once");
         let id = process.id();
         let (out, err) = (process.stdout.take().expect("it is a pipe"), process.stderr.take().expect("it is a pipe"));
@@ -278,16 +278,16 @@ impl Beside<'_> {
                 text
             })
         });
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + timeout;
         let status = loop {
             if let Some(status) = process.try_wait().expect("it is our process") {
                 break status;
             }
             if Instant::now() >= deadline {
                 let _ = process.kill();
-                panic!("process {id} beside the broker is not done after {within:?}: {:?}", self.broker.logs());
+                panic!("process {id} beside the broker is not done after {timeout:?}: {:?}", self.broker.logs());
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         };
         let (out, err) = (out.join().expect("it reads"), err.join().expect("it reads"));
         assert!(status.success(), "{status}\n{out}\n{err}\n{:?}", self.broker.logs());
@@ -295,7 +295,7 @@ impl Beside<'_> {
     }
 }
 
-impl Drop for Beside<'_> {
+impl Drop for Sidecar<'_> {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();

@@ -1,29 +1,29 @@
 //! SASL and TLS configurations that are commonly used with Kafka images.
 
-use crate::podman::{Container, READY, Wanted, image};
+use crate::podman::{Container, ContainerSpec, READY, image};
 
 /// Client properties for `SASL_SSL`.
-fn client(user: &str, password: &str, mechanism: &str, authority: &str) -> String {
+fn client_properties(user: &str, password: &str, mechanism: &str, ca_path: &str) -> String {
     format!(
         "security.protocol=SASL_SSL\nsasl.mechanism={mechanism}\nsasl.username={user}\nsasl.password={password}\n\
-         ssl.ca.location={authority}\n"
+         ssl.ca.location={ca_path}\n"
     )
 }
 
 #[test]
-fn one_variable_makes_it_safe() {
+fn ottla_users_variable_enables_sasl_ssl() {
     let Some(image) = image() else { return };
     let environment = [("OTTLA_USERS", "alice:her-secret")];
-    let container = Container::run(image, &Wanted { environment: &environment, ..Wanted::default() });
+    let container = Container::run(image, &ContainerSpec { environment: &environment, ..ContainerSpec::default() });
     container.wait_for(READY);
-    let authority = "/var/lib/kafka/data/certificates/ca.pem";
-    container.put("/tmp/right", &client("alice", "her-secret", "SCRAM-SHA-512", authority));
-    container.put("/tmp/wrong", &client("alice", "another", "SCRAM-SHA-512", authority));
+    let ca_path = "/var/lib/kafka/data/certificates/ca.pem";
+    container.copy_in("/tmp/right", &client_properties("alice", "her-secret", "SCRAM-SHA-512", ca_path));
+    container.copy_in("/tmp/wrong", &client_properties("alice", "another", "SCRAM-SHA-512", ca_path));
     assert!(
         container.sh("OTTLA_CLIENT_CONFIG=/tmp/right ottla topic create made && ottla healthcheck").contains("made")
     );
-    for stranger in ["OTTLA_CLIENT_CONFIG=/tmp/wrong ottla topic list", "ottla topic list"] {
-        assert_ne!(container.exec(&["sh", "-c", stranger]).0, Some(0), "{stranger}");
+    for unauthenticated in ["OTTLA_CLIENT_CONFIG=/tmp/wrong ottla topic list", "ottla topic list"] {
+        assert_ne!(container.exec(&["sh", "-c", unauthenticated]).0, Some(0), "{unauthenticated}");
     }
     let (out, err) = container.logs();
     assert!(!out.contains("her-secret") && !err.contains("her-secret"), "{err}");
@@ -31,7 +31,7 @@ fn one_variable_makes_it_safe() {
 
 /// The Testcontainers module for Node.js with `withSaslSslListener`, whose start script creates the user.
 #[test]
-fn node_with_a_password() {
+fn testcontainers_node_sasl_ssl_listener_works() {
     let Some(image) = image() else { return };
     let environment = [
         (
@@ -64,9 +64,9 @@ fn node_with_a_password() {
         "echo 'Waiting for script...'; while [ ! -f /testcontainers_start.sh ]; do sleep 0.1; done; /testcontainers_start.sh",
     ];
     let options = &["--entrypoint", "sh"];
-    let container = Container::run(image, &Wanted { options, environment: &environment, command: &command });
+    let container = Container::run(image, &ContainerSpec { options, environment: &environment, command: &command });
     container.sh("ottla cert server localhost --dir /tmp/certs --password serverKeystorePassword");
-    container.put(
+    container.copy_in(
         "/testcontainers_start.sh",
         "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=BROKER://box:9092,PLAINTEXT://localhost:32768,SECURE://localhost:9096\n\
          echo 'kafka-storage format --ignore-formatted -t \"4L6g3nShT-eMCtK--X86sw\" -c /etc/kafka/kafka.properties \
@@ -74,7 +74,8 @@ fn node_with_a_password() {
          /etc/confluent/docker/run \n",
     );
     container.wait_for(READY);
-    container.put("/tmp/client", &client("app-user", "userPassword", "SCRAM-SHA-512", "/tmp/certs/ca.crt"));
-    let made = container.sh("OTTLA_CLIENT_CONFIG=/tmp/client ottla topic create made -b localhost:9096");
-    assert!(made.contains("made"), "{made}");
+    container
+        .copy_in("/tmp/client", &client_properties("app-user", "userPassword", "SCRAM-SHA-512", "/tmp/certs/ca.crt"));
+    let created = container.sh("OTTLA_CLIENT_CONFIG=/tmp/client ottla topic create made -b localhost:9096");
+    assert!(created.contains("made"), "{created}");
 }

@@ -2,28 +2,28 @@
 //! script that it copies into the running container, and the log line that it waits for. Port 32768 stands in for the
 //! randomly mapped port.
 
-use crate::podman::{Container, Wanted, image};
+use crate::podman::{Container, ContainerSpec, image};
 
-struct Module {
+struct TestcontainersModule {
     environment: Vec<(&'static str, &'static str)>,
     options: &'static [&'static str],
     command: &'static [&'static str],
     /// The script's path and content.
     script: Option<(&'static str, &'static str)>,
-    awaited: &'static str,
+    ready_line: &'static str,
     /// The broker's address within the container's network.
-    inside: &'static str,
+    internal_address: &'static str,
 }
 
-fn start(module: &Module) -> Option<Container> {
-    let wanted = Wanted { options: module.options, environment: &module.environment, command: module.command };
-    let container = Container::run(image()?, &wanted);
+fn start(module: &TestcontainersModule) -> Option<Container> {
+    let spec = ContainerSpec { options: module.options, environment: &module.environment, command: module.command };
+    let container = Container::run(image()?, &spec);
     if let Some((path, content)) = module.script {
-        container.put(path, content);
+        container.copy_in(path, content);
     }
-    let out = container.wait_for(module.awaited);
-    assert_eq!(out.matches(module.awaited).count(), 1, "{out}");
-    container.round_trip(module.inside);
+    let out = container.wait_for(module.ready_line);
+    assert_eq!(out.matches(module.ready_line).count(), 1, "{out}");
+    container.round_trip(module.internal_address);
     Some(container)
 }
 
@@ -41,7 +41,7 @@ fn with_one_replica(rest: &[(&'static str, &'static str)]) -> Vec<(&'static str,
 }
 
 /// The environment of modules that start a combined broker and controller.
-fn kraft(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
+fn kraft_environment(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("KAFKA_LISTENERS", listeners),
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
@@ -55,7 +55,7 @@ fn kraft(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
 }
 
 /// The environment of modules that also start ZooKeeper.
-fn zookeeper() -> Vec<(&'static str, &'static str)> {
+fn zookeeper_environment() -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("KAFKA_LISTENERS", "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"),
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
@@ -69,15 +69,15 @@ fn zookeeper() -> Vec<(&'static str, &'static str)> {
 const RECOVERED: &str = "Transitioning from RECOVERY to RUNNING";
 
 #[test]
-fn java_apache() {
-    let mut environment = kraft("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094,TC-0://kafka:19092");
+fn java_apache_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094,TC-0://kafka:19092");
     environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
     environment.retain(|(variable, _)| *variable != "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP");
     environment.push((
         "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
         "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,TC-0:PLAINTEXT",
     ));
-    start(&Module {
+    start(&TestcontainersModule {
         environment,
         options: &["--add-host", "kafka:127.0.0.1"],
         command: &[
@@ -90,16 +90,16 @@ fn java_apache() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093,TC-0://kafka:19092\n\
              /etc/kafka/docker/run \n",
         )),
-        awaited: RECOVERED,
-        inside: "kafka:19092",
+        ready_line: RECOVERED,
+        internal_address: "kafka:19092",
     });
 }
 
 #[test]
-fn java_confluent() {
-    let mut environment = kraft("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094");
+fn java_confluent_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094");
     environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
-    start(&Module {
+    start(&TestcontainersModule {
         environment,
         options: &["--add-host", "box:127.0.0.1"],
         command: &[
@@ -112,15 +112,15 @@ fn java_confluent() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093\n\
              /etc/confluent/docker/run \n",
         )),
-        awaited: RECOVERED,
-        inside: "box:9093",
+        ready_line: RECOVERED,
+        internal_address: "box:9093",
     });
 }
 
 #[test]
-fn java_confluent_of_old() {
-    let module = Module {
-        environment: zookeeper(),
+fn java_legacy_confluent_module_starts() {
+    let module = TestcontainersModule {
+        environment: zookeeper_environment(),
         options: &["--add-host", "box:127.0.0.1"],
         command: &[
             "sh",
@@ -132,8 +132,8 @@ fn java_confluent_of_old() {
              echo '' > /etc/confluent/docker/ensure \n/etc/confluent/docker/run \n",
         ],
         script: None,
-        awaited: "[KafkaServer id=1] started",
-        inside: "localhost:9092",
+        ready_line: "[KafkaServer id=1] started",
+        internal_address: "localhost:9092",
     };
     let Some(container) = start(&module) else { return };
     let added = "advertised.listeners=[PLAINTEXT://localhost:32768,BROKER://box:9092]";
@@ -147,21 +147,21 @@ fn advertise(container: &Container, bootstrap: &str, added: &str) {
     let (code, out, err) = container.exec(&command);
     assert_eq!(code, Some(0), "{out}{err}");
     // Only clients of the updated listener get the new address.
-    let told = |bootstrap: &str| container.sh(&format!("ottla cluster -o json -b {bootstrap}"));
-    assert!(told("localhost:9093").contains("32768"), "{}", told("localhost:9093"));
-    assert!(told("localhost:9092").contains("9092"), "{}", told("localhost:9092"));
+    let describe_cluster = |bootstrap: &str| container.sh(&format!("ottla cluster -o json -b {bootstrap}"));
+    assert!(describe_cluster("localhost:9093").contains("32768"), "{}", describe_cluster("localhost:9093"));
+    assert!(describe_cluster("localhost:9092").contains("9092"), "{}", describe_cluster("localhost:9092"));
 }
 
 #[test]
-fn go() {
-    let mut environment = kraft("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
+fn go_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
     environment.push((
         "KAFKA_REST_BOOTSTRAP_SERVERS",
         "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094",
     ));
     // Set by the `WithClusterID` option. The script still formats with another ID and ignores the resulting error.
     environment.push(("CLUSTER_ID", "test-cluster"));
-    start(&Module {
+    start(&TestcontainersModule {
         environment,
         options: &["--entrypoint", "sh", "--add-host", "box:127.0.0.1"],
         command: &[
@@ -178,15 +178,15 @@ fn go() {
              echo '' > /etc/confluent/docker/ensure\n\
              /etc/confluent/docker/configure\n/etc/confluent/docker/launch",
         )),
-        awaited: RECOVERED,
-        inside: "box:9092",
+        ready_line: RECOVERED,
+        internal_address: "box:9092",
     });
 }
 
 #[test]
-fn python() {
-    start(&Module {
-        environment: zookeeper().into_iter().filter(|(name, _)| !name.contains("ZOOKEEPER")).collect(),
+fn python_module_starts() {
+    start(&TestcontainersModule {
+        environment: zookeeper_environment().into_iter().filter(|(name, _)| !name.contains("ZOOKEEPER")).collect(),
         options: &["--add-host", "box:127.0.0.1"],
         command: &["sh", "-c", "while [ ! -f /tc-start.sh ]; do sleep 0.1; done; sh /tc-start.sh"],
         script: Some((
@@ -198,17 +198,17 @@ fn python() {
              export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://$(hostname -i):9092\n\
              . /etc/confluent/docker/bash-config\n/etc/confluent/docker/configure\n/etc/confluent/docker/launch",
         )),
-        awaited: "[KafkaServer id=1] started",
-        inside: "localhost:9092",
+        ready_line: "[KafkaServer id=1] started",
+        internal_address: "localhost:9092",
     });
 }
 
 #[test]
-fn python_kraft() {
-    let mut environment = kraft("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
+fn python_kraft_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
     // 16 random bytes in standard padded base64.
     environment.push(("CLUSTER_ID", "+9/Ax6o1SkSd+2Hn/2Zq3A=="));
-    start(&Module {
+    start(&TestcontainersModule {
         environment,
         options: &["--add-host", "box:127.0.0.1"],
         command: &["sh", "-c", "while [ ! -f /tc-start.sh ]; do sleep 0.1; done; sh /tc-start.sh"],
@@ -219,17 +219,17 @@ fn python_kraft() {
              export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://$(hostname -i):9092\n\
              . /etc/confluent/docker/bash-config\n/etc/confluent/docker/configure\n/etc/confluent/docker/launch",
         )),
-        awaited: "Kafka Server started",
-        inside: "localhost:9092",
+        ready_line: "Kafka Server started",
+        internal_address: "localhost:9092",
     });
 }
 
 #[test]
-fn node() {
-    let mut environment = kraft("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
+fn nodejs_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
     environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
     environment.push(("KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE", "false"));
-    let module = Module {
+    let module = TestcontainersModule {
         environment,
         options: &["--entrypoint", "sh", "--add-host", "box:127.0.0.1"],
         command: &[
@@ -241,8 +241,8 @@ fn node() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=BROKER://box:9092,PLAINTEXT://localhost:32768\n\
              /etc/confluent/docker/run \n",
         )),
-        awaited: RECOVERED,
-        inside: "box:9092",
+        ready_line: RECOVERED,
+        internal_address: "box:9092",
     };
     let Some(container) = start(&module) else { return };
     // The module detects the listening port from inside the container in one of these ways. 0x2385 is 9093.
@@ -256,28 +256,28 @@ fn node() {
 }
 
 #[test]
-fn dotnet() {
-    let mut environment = kraft("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
+fn dotnet_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
     environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
     for run in ["/etc/kafka/docker/run", "/etc/confluent/docker/run"] {
         let script = format!(
             "#!/bin/bash\n\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://127.0.0.1:9093,\nexec {run}\n"
         );
-        start(&Module {
+        start(&TestcontainersModule {
             environment: environment.clone(),
             options: &["--entrypoint", "[\"/bin/sh\",\"-c\"]"],
             command: &["while [ ! -f /testcontainers.sh ]; do sleep 0.1; done; /testcontainers.sh"],
             script: Some(("/testcontainers.sh", script.leak())),
-            awaited: RECOVERED,
-            inside: "127.0.0.1:9093",
+            ready_line: RECOVERED,
+            internal_address: "127.0.0.1:9093",
         });
     }
 }
 
 #[test]
-fn dotnet_with_a_zookeeper() {
-    start(&Module {
-        environment: zookeeper(),
+fn dotnet_zookeeper_module_starts() {
+    start(&TestcontainersModule {
+        environment: zookeeper_environment(),
         options: &["--entrypoint", "[\"/bin/sh\",\"-c\"]"],
         command: &["while [ ! -f /testcontainers.sh ]; do sleep 0.1; done; /testcontainers.sh"],
         script: Some((
@@ -288,16 +288,16 @@ fn dotnet_with_a_zookeeper() {
              export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://127.0.0.1:9092,\n\
              echo '' > /etc/confluent/docker/ensure\nexec /etc/confluent/docker/run\n",
         )),
-        awaited: "[KafkaServer id=1] started",
-        inside: "127.0.0.1:9092",
+        ready_line: "[KafkaServer id=1] started",
+        internal_address: "127.0.0.1:9092",
     });
 }
 
 #[test]
-fn rust_apache() {
-    let mut environment = kraft("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
+fn rust_apache_module_starts() {
+    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
     environment.push(("CLUSTER_ID", "5L6g3nShT-eMCtK--X86sw"));
-    let module = Module {
+    let module = TestcontainersModule {
         environment,
         options: &["--entrypoint", "bash"],
         command: &[
@@ -306,24 +306,24 @@ fn rust_apache() {
              chmod 755 /opt/kafka/testcontainers_start.sh && /opt/kafka/testcontainers_start.sh",
         ],
         script: None,
-        awaited: "Kafka Server started",
-        inside: "localhost:9093",
+        ready_line: "Kafka Server started",
+        internal_address: "localhost:9093",
     };
-    let wanted = Wanted { options: module.options, environment: &module.environment, command: module.command };
+    let spec = ContainerSpec { options: module.options, environment: &module.environment, command: module.command };
     let Some(image) = image() else { return };
-    let container = Container::run(image, &wanted);
+    let container = Container::run(image, &spec);
     // The script is written from inside, as the container's user.
     container.sh(
         "printf '#!/usr/bin/env bash\\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:32768,BROKER://localhost:9093\\n\
          /etc/kafka/docker/run \\n' > /opt/kafka/testcontainers_start.sh",
     );
-    container.wait_for(module.awaited);
-    container.round_trip(module.inside);
+    container.wait_for(module.ready_line);
+    container.round_trip(module.internal_address);
 }
 
 #[test]
-fn rust_confluent() {
-    let module = Module {
+fn rust_confluent_module_starts() {
+    let module = TestcontainersModule {
         environment: vec![
             ("KAFKA_ZOOKEEPER_CONNECT", "localhost:2181"),
             ("KAFKA_LISTENERS", "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"),
@@ -344,8 +344,8 @@ fn rust_confluent() {
              . /etc/confluent/docker/bash-config &&\n/etc/confluent/docker/configure &&\n/etc/confluent/docker/launch",
         ],
         script: None,
-        awaited: "Creating new log file",
-        inside: "localhost:9092",
+        ready_line: "Creating new log file",
+        internal_address: "localhost:9092",
     };
     let Some(container) = start(&module) else { return };
     container.wait_for("Checking need to trigger auto leader balancing");

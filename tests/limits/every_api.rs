@@ -8,7 +8,7 @@ use protocol::field::Kind;
 use protocol::messages::{ALL, ApiVersionsRequest};
 use protocol::wire::Encoder;
 
-use crate::limited::{AUTHORIZER, Client, Limited, MIB, all_ok};
+use crate::limited_broker::{AUTHORIZER_SETTINGS, BlockingClient, LimitedBroker, MIB, all_ok};
 
 /// The name of the topic and the group that exist, and the value of every string.
 const NAME: &str = "existing";
@@ -81,16 +81,16 @@ impl Generator {
             Kind::Primitive(other) => panic!("no generator for {other}"),
             Kind::Array(item) => {
                 let (is_long, is_after_long_text) = (self.is_next(0), std::mem::take(&mut self.is_after_long_text));
-                let mut one = Encoder::new();
-                self.value(item, &mut one);
-                let one = one.into_bytes();
+                let mut item_bytes = Encoder::new();
+                self.value(item, &mut item_bytes);
+                let item_bytes = item_bytes.into_bytes();
                 let count = match (is_long, is_after_long_text) {
-                    (true, _) => (LIST_BYTES / one.len()).min(LIST_ITEMS_MAX),
+                    (true, _) => (LIST_BYTES / item_bytes.len()).min(LIST_ITEMS_MAX),
                     (_, true) => ITEMS_AFTER_LONG_TEXT,
                     _ => 1,
                 };
                 self.length(out, count, true);
-                out.slice(&one.repeat(count));
+                out.slice(&item_bytes.repeat(count));
             }
             Kind::Struct(info) => {
                 let version = self.version;
@@ -138,27 +138,27 @@ fn version_of(api: &ApiInfo, newest: i16) -> i16 {
 
 #[test]
 fn every_api_stays_within_the_limit_with_amplified_input() {
-    let broker = Limited::start(&AUTHORIZER);
+    let broker = LimitedBroker::start(&AUTHORIZER_SETTINGS);
     let mut client = broker.connect();
-    let (mut answered, mut refused) = (0, 0);
+    let (mut responded, mut rejected) = (0, 0);
     for advertised in client.send(&ApiVersionsRequest::default(), 0).api_keys {
         let api = ALL.iter().find(|api| api.key == advertised.api_key).unwrap();
         // An earlier request may have deleted the topic and the group.
-        client.create(NAME, 2, &[]);
+        client.create_topic(NAME, 2, &[]);
         assert!(all_ok(&client.commit(NAME, NAME, 0..1, &"m".repeat(1024))));
         let version = version_of(api, advertised.max_version);
         for kind in [Amplified::List, Amplified::Text, Amplified::Bytes] {
-            for (amplified, frame) in (0..).map(kind).map_while(|one| Some((one, frame(api, version, one)?))) {
-                let mut other = Client::connect(&broker.process.address);
+            for (amplified, frame) in (0..).map(kind).map_while(|target| Some((target, frame(api, version, target)?))) {
+                let mut other = BlockingClient::connect(&broker.process.address);
                 // The broker may close the connection before it has read everything.
                 let _ = other.0.write_all(&frame);
-                let is_answered = other.read_frame().is_some();
-                *if is_answered { &mut answered } else { &mut refused } += 1;
-                broker.check(&format!("{} v{version} {amplified:?}, answered: {is_answered}", api.name));
+                let has_response = other.read_frame().is_some();
+                *if has_response { &mut responded } else { &mut rejected } += 1;
+                broker.assert_within_limit(&format!("{} v{version} {amplified:?}, answered: {has_response}", api.name));
             }
         }
         assert_eq!(client.send(&ApiVersionsRequest::default(), 0).api_keys[0].api_key, 0, "after {}", api.name);
     }
-    assert!(answered > 100 && refused > 0, "{answered} answered, {refused} refused");
+    assert!(responded > 100 && rejected > 0, "{responded} answered, {rejected} refused");
     broker.process.await_line(&["lists more items than fit in memory", "ottla.memory.limit"]);
 }

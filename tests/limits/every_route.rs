@@ -6,11 +6,11 @@ use protocol::messages::CreateTopicsRequest;
 use serde_json::{Value, json};
 
 use crate::http_client::{exchange, send};
-use crate::limited::{AUTHORIZER, Limited, all_ok, in_parallel, new_topic};
+use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel, new_topic};
 use crate::routes;
 
 /// Routes that the manual names only by their method.
-const MORE: [&str; 4] =
+const EXTRA_ROUTES: [&str; 4] =
     ["http POST /api/acls:", "http DELETE /api/acls:", "http PUT /api/quotas:", "http DELETE /api/users/*:"];
 const BODY_BYTES: usize = 900_000;
 
@@ -34,14 +34,14 @@ fn bodies() -> Vec<String> {
 
 #[test]
 fn every_route_stays_within_the_limit_with_amplified_input() {
-    let broker = Limited::start(&AUTHORIZER);
+    let broker = LimitedBroker::start(&AUTHORIZER_SETTINGS);
     let mut all = routes::lines(&broker.process);
-    all.extend(MORE.map(str::to_owned));
+    all.extend(EXTRA_ROUTES.map(str::to_owned));
     // Call the DELETE routes last.
     all.sort_by_key(|route| route.contains("DELETE"));
 
     let mut client = broker.connect();
-    assert_eq!(client.create("t", 2000, &[]), ErrorCode::NONE);
+    assert_eq!(client.create_topic("t", 2000, &[]), ErrorCode::NONE);
     let topics = (0..2000).map(|index| new_topic(&format!("topic-{index}"), 1)).collect();
     client.send(&CreateTopicsRequest { topics, ..Default::default() }, 7);
     assert!(all_ok(&client.commit("t", "t", 0..2000, &"m".repeat(1000))));
@@ -70,10 +70,10 @@ fn every_route_stays_within_the_limit_with_amplified_input() {
             "GET" | "DELETE" => in_parallel(4, || call(&existing, "")),
             _ => bodies.iter().for_each(|body| in_parallel(2, || call(&existing, body))),
         }
-        broker.check(line);
+        broker.assert_within_limit(line);
     }
     for path in ["/metrics", "/public_metrics", "/api/groups?lag=true", "/readyz"] {
         in_parallel(2, || assert!(!broker.get(path).is_empty()));
-        broker.check(path);
+        broker.assert_within_limit(path);
     }
 }

@@ -9,21 +9,21 @@ use protocol::messages::metadata::MetadataRequestTopic;
 use protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use protocol::messages::*;
 
-use crate::limited::{Limited, all_ok, in_parallel, new_topic};
+use crate::limited_broker::{LimitedBroker, all_ok, in_parallel, new_topic};
 
-const TOPIC: i8 = 2;
+const TOPIC_RESOURCE: i8 = 2;
 
 #[test]
 fn six_thousand_topics_are_created_and_described_in_one_request_each() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let names: Vec<String> = (0..6000).map(|index| format!("topic-{index}")).collect();
     let topics = names.iter().map(|name| new_topic(name, 1)).collect();
     let created = broker.connect().send(&CreateTopicsRequest { topics, ..Default::default() }, 7).topics;
     assert_eq!(created.iter().filter(|topic| topic.error_code == ErrorCode::NONE).count(), names.len());
-    broker.check("CreateTopics");
+    broker.assert_within_limit("CreateTopics");
 
     let resource = |name: &String| DescribeConfigsResource {
-        resource_type: TOPIC,
+        resource_type: TOPIC_RESOURCE,
         resource_name: name.clone(),
         configuration_keys: None,
     };
@@ -32,34 +32,34 @@ fn six_thousand_topics_are_created_and_described_in_one_request_each() {
     let results = broker.connect().send(&request, 4).results;
     assert!(results.iter().map(|result| &result.resource_name).eq(&names));
     assert!(results[0].configs.len() > 30 && results.iter().all(|result| result.configs == results[0].configs));
-    broker.check("DescribeConfigs");
+    broker.assert_within_limit("DescribeConfigs");
 
     in_parallel(20, || {
         let all = broker.connect().send(&MetadataRequest { topics: None, ..Default::default() }, 12);
         assert_eq!(all.topics.len(), names.len());
     });
-    broker.check("Metadata");
+    broker.assert_within_limit("Metadata");
 }
 
 #[test]
-fn metadata_for_a_million_names_is_answered() {
-    let broker = Limited::start(&[]);
+fn metadata_request_for_a_million_topics_succeeds() {
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("name-0999999", 3, &[]);
+    client.create_topic("name-0999999", 3, &[]);
     let topic = |index| MetadataRequestTopic { name: Some(format!("name-{index:07}")), ..Default::default() };
     let topics = Some((0..1_000_000).map(topic).collect());
     let response = client.send(&MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() }, 8);
     assert_eq!((response.brokers.len(), response.topics.len()), (1, 1_000_000));
     assert_eq!(response.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(response.topics[999_999].partitions.len(), 3);
-    broker.check("Metadata");
+    broker.assert_within_limit("Metadata");
 }
 
 #[test]
 fn offset_fetch_may_name_one_partition_many_times() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 1, &[]);
+    client.create_topic("t", 1, &[]);
     let metadata = "m".repeat(4096);
     assert!(all_ok(&client.commit("g", "t", 0..1, &metadata)));
     let topic =
@@ -70,13 +70,18 @@ fn offset_fetch_may_name_one_partition_many_times() {
     let [group] = &response.groups[..] else { panic!("{} groups", response.groups.len()) };
     let [topic] = &group.topics[..] else { panic!("{} topics", group.topics.len()) };
     assert_eq!(topic.partitions.len(), 100_000);
-    assert!(topic.partitions.iter().all(|one| one.committed_offset == 7 && one.metadata.as_ref() == Some(&metadata)));
-    broker.check("OffsetFetch");
+    assert!(
+        topic
+            .partitions
+            .iter()
+            .all(|partition| partition.committed_offset == 7 && partition.metadata.as_ref() == Some(&metadata))
+    );
+    broker.assert_within_limit("OffsetFetch");
 }
 
 #[test]
 fn clients_that_do_not_read_their_responses_hold_no_memory() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     let protocols = vec![JoinGroupRequestProtocol { name: "p".into(), metadata: vec![1; 900_000].into() }];
     let join = JoinGroupRequest {
@@ -102,5 +107,5 @@ fn clients_that_do_not_read_their_responses_hold_no_memory() {
         assert!(u32::from_be_bytes(length) > 9_000_000);
     }
     assert_eq!(client.send(&describe, 5).groups[9].members[0].member_metadata.len(), 900_000);
-    broker.check("DescribeGroups");
+    broker.assert_within_limit("DescribeGroups");
 }

@@ -15,7 +15,7 @@ mod routes;
 mod every_api;
 mod every_route;
 mod large_requests;
-mod limited;
+mod limited_broker;
 mod records;
 mod stalls;
 mod state;

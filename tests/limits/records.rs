@@ -9,10 +9,10 @@ use protocol::records::{BatchBuilder, Codec, Header};
 use serde_json::{Value, json};
 
 use crate::http_client::send;
-use crate::limited::{AUTHORIZER, Limited, MIB, all_ok, in_parallel};
+use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, MIB, all_ok, in_parallel};
 
 /// A batch of `count` records totaling 60 MiB, with timestamps from 1000. Each value refers to schema ID 1.
-fn expanding(codec: Codec, count: usize) -> Bytes {
+fn highly_compressed_batch(codec: Codec, count: usize) -> Bytes {
     let mut value = vec![b'a'; 60 * MIB / count];
     value[..5].copy_from_slice(&[0, 0, 0, 0, 1]);
     let mut batch = BatchBuilder::new(0).codec(codec, None);
@@ -20,17 +20,17 @@ fn expanding(codec: Codec, count: usize) -> Bytes {
     batch.build().freeze()
 }
 
-fn messages(broker: &Limited, query: &str) -> String {
+fn messages(broker: &LimitedBroker, query: &str) -> String {
     broker.get(&format!("/api/topics/t/messages?{query}"))
 }
 
 #[test]
 fn lookups_by_timestamp_stream_the_batch() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 3, &[]);
+    client.create_topic("t", 3, &[]);
     for (partition, codec) in (0..).zip([Codec::Gzip, Codec::Lz4, Codec::Zstd]) {
-        assert!(all_ok(&client.produce("t", partition..partition + 1, &expanding(codec, 60))));
+        assert!(all_ok(&client.produce("t", partition..partition + 1, &highly_compressed_batch(codec, 60))));
     }
     let partitions =
         (0..3).map(|partition_index| ListOffsetsPartition { partition_index, timestamp: 1058, ..Default::default() });
@@ -38,37 +38,37 @@ fn lookups_by_timestamp_stream_the_batch() {
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
     in_parallel(8, || {
         let found = broker.connect().send(&request, 7).topics.remove(0).partitions;
-        assert!(found.iter().all(|one| (one.offset, one.timestamp) == (58, 1058)), "{found:?}");
+        assert!(found.iter().all(|partition| (partition.offset, partition.timestamp) == (58, 1058)), "{found:?}");
     });
-    broker.check("ListOffsets");
+    broker.assert_within_limit("ListOffsets");
 }
 
 #[test]
 fn the_console_downloads_and_searches_large_records_whole() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 2, &[]);
-    assert!(all_ok(&client.produce("t", 0..1, &expanding(Codec::Zstd, 1))));
-    assert!(all_ok(&client.produce("t", 1..2, &expanding(Codec::Zstd, 60))));
+    client.create_topic("t", 2, &[]);
+    assert!(all_ok(&client.produce("t", 0..1, &highly_compressed_batch(Codec::Zstd, 1))));
+    assert!(all_ok(&client.produce("t", 1..2, &highly_compressed_batch(Codec::Zstd, 60))));
     in_parallel(2, || {
         let line: Value =
             serde_json::from_str(&messages(&broker, "from=oldest&partition=0&format=jsonl&as=text")).unwrap();
         assert_eq!((line["value"]["text"].as_str().unwrap().len(), &line["value"]["cut"]), (60 * MIB, &json!(false)));
     });
-    broker.check("one record of 60 MiB");
+    broker.assert_within_limit("one record of 60 MiB");
     assert_eq!(messages(&broker, "from=newest&partition=1&format=jsonl&as=text&limit=40").lines().count(), 40);
     assert!(messages(&broker, "from=oldest&partition=1&format=csv&limit=8").len() > 16 * MIB);
-    broker.check("60 records of 1 MiB");
+    broker.assert_within_limit("60 records of 1 MiB");
     assert!(messages(&broker, "from=oldest&contains=b").contains(r#""scanned":61"#));
     assert!(messages(&broker, "from=oldest&filter=key").contains("too large for a filter"));
-    broker.check("searches");
+    broker.assert_within_limit("searches");
 }
 
 #[test]
-fn a_record_with_400_000_headers_is_cut_on_a_page_and_whole_in_a_download() {
-    let broker = Limited::start(&[]);
+fn record_with_400_000_headers_is_truncated_on_page_and_complete_in_download() {
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 1, &[]);
+    client.create_topic("t", 1, &[]);
     let mut batch = BatchBuilder::new(0);
     batch.append(1, None, Some(b"v"), &vec![Header { key: b"", value: Some(b"") }; 400_000]);
     assert!(all_ok(&client.produce("t", 0..1, &batch.build().freeze())));
@@ -83,29 +83,33 @@ fn a_record_with_400_000_headers_is_cut_on_a_page_and_whole_in_a_download() {
     );
     assert_eq!(messages(&broker, "format=jsonl").matches("\"name\"").count(), 400_000);
     assert_eq!(messages(&broker, "format=csv").matches("\"name\"").count(), 400_000);
-    broker.check("headers");
+    broker.assert_within_limit("headers");
 }
 
 #[test]
 fn schema_validation_reads_a_large_batch_from_a_spill_file() {
-    let broker = Limited::start(&[]);
-    broker.connect().create("t", 1, &[("confluent.value.schema.validation", "true")]);
-    let batch = expanding(Codec::Zstd, 1);
+    let broker = LimitedBroker::start(&[]);
+    broker.connect().create_topic("t", 1, &[("confluent.value.schema.validation", "true")]);
+    let batch = highly_compressed_batch(Codec::Zstd, 1);
     assert_eq!(broker.connect().produce("t", 0..1, &batch), [ErrorCode::INVALID_RECORD]);
     assert_eq!(
         send(&broker.registry_address(), "POST", "/subjects/t-value/versions", r#"{"schema":"\"bytes\""}"#).status,
         200
     );
     in_parallel(4, || assert!(all_ok(&broker.connect().produce("t", 0..1, &batch))));
-    broker.check("validation");
+    broker.assert_within_limit("validation");
 }
 
 #[test]
 fn compaction_rewrites_a_large_batch_within_the_limit() {
-    let broker = Limited::start(&["log.cleaner.backoff.ms=50"]);
+    let broker = LimitedBroker::start(&["log.cleaner.backoff.ms=50"]);
     let mut client = broker.connect();
-    client.create("t", 1, &[("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")]);
-    assert!(all_ok(&client.produce("t", 0..1, &expanding(Codec::Zstd, 60))));
+    client.create_topic(
+        "t",
+        1,
+        &[("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")],
+    );
+    assert!(all_ok(&client.produce("t", 0..1, &highly_compressed_batch(Codec::Zstd, 60))));
     // The first replaces key 0, and the others roll the segment.
     let deadline = std::time::Instant::now() + crate::broker_process::DEADLINE;
     for time in 2000.. {
@@ -118,13 +122,13 @@ fn compaction_rewrites_a_large_batch_within_the_limit() {
         assert!(std::time::Instant::now() < deadline, "[timeout] the log is not compacted");
     }
     assert_eq!(messages(&broker, "from=oldest&limit=100").matches(&format!(r#""bytes":{MIB},"#)).count(), 59);
-    broker.check("compaction");
+    broker.assert_within_limit("compaction");
 }
 
 #[test]
-fn the_console_writes_by_a_schema_with_many_patterns() {
-    let broker = Limited::start(&[]);
-    broker.connect().create("t", 1, &[]);
+fn console_produces_with_a_schema_of_many_patterns() {
+    let broker = LimitedBroker::start(&[]);
+    broker.connect().create_topic("t", 1, &[]);
     let property =
         |index| (format!("p{index}"), json!({ "type": "string", "pattern": format!("^[a-z]{{1,900}}{index}$") }));
     let schema = json!({ "type": "object", "properties": Value::Object((0..3000).map(property).collect()) });
@@ -138,14 +142,14 @@ fn the_console_writes_by_a_schema_with_many_patterns() {
     assert_eq!(write(20).status, 200);
     let all = write(3000);
     assert!(all.status == 200 || all.body.contains("validation is too expensive"), "{}", all.body);
-    broker.check("patterns");
+    broker.assert_within_limit("patterns");
 }
 
 #[test]
 fn the_console_decodes_only_with_schemas_that_the_user_may_read() {
-    let broker = Limited::start(&[AUTHORIZER[0], "allow.everyone.if.no.acl.found=true"]);
+    let broker = LimitedBroker::start(&[AUTHORIZER_SETTINGS[0], "allow.everyone.if.no.acl.found=true"]);
     let mut client = broker.connect();
-    client.create("t", 1, &[]);
+    client.create_topic("t", 1, &[]);
     let schema = json!({ "type": "record", "name": "r", "fields": [{ "name": "secret_field", "type": "int" }] });
     let body = json!({ "schema": schema.to_string() }).to_string();
     assert_eq!(send(&broker.registry_address(), "POST", "/subjects/private-value/versions", &body).status, 200);

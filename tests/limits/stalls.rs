@@ -11,9 +11,9 @@ use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::{ApiVersionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ProduceRequest};
 use protocol::records::BatchBuilder;
 
-use crate::limited::{Limited, MIB, all_ok, in_parallel, new_topic, produce_request};
+use crate::limited_broker::{LimitedBroker, MIB, all_ok, in_parallel, new_topic, produce_request};
 
-const NOT_STALLED: Duration = Duration::from_secs(5);
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
 fn batch(bytes: usize) -> Bytes {
     let mut batch = BatchBuilder::new(0);
@@ -23,9 +23,9 @@ fn batch(bytes: usize) -> Bytes {
 
 #[test]
 fn connections_that_stop_inside_a_request_delay_no_produce() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 30, &[]);
+    client.create_topic("t", 30, &[]);
     let large = encode_request(&produce_request("t", 0..30, &batch(1_000_000)), 9, 1, None).concat();
     let small = encode_request(&produce_request("t", 0..1, &batch(1_000_000)), 9, 1, None).concat();
     let mut stalled = Vec::new();
@@ -44,38 +44,38 @@ fn connections_that_stop_inside_a_request_delay_no_produce() {
     };
     let slowest = (0..20).map(produce).max().unwrap();
     eprintln!("the slowest produce took {slowest:?}");
-    assert!(slowest < NOT_STALLED, "{slowest:?}");
+    assert!(slowest < RESPONSE_TIME_MAX, "{slowest:?}");
 
     for (mut other, rest) in stalled {
         other.0.write_all(rest).unwrap();
         let partitions = other.read::<ProduceRequest>(9).responses.remove(0).partition_responses;
         assert!(partitions.iter().all(|partition| !partition.error_code.is_error()), "a slow request is not lost");
     }
-    broker.check("stalled requests");
+    broker.assert_within_limit("stalled requests");
 }
 
 #[test]
 fn large_describe_configs_requests_delay_no_small_request() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     client.send(&CreateTopicsRequest { topics: vec![new_topic("t", 1)], ..Default::default() }, 7);
     let resource = DescribeConfigsResource { resource_type: 2, resource_name: "t".into(), configuration_keys: None };
     let large = DescribeConfigsRequest { resources: vec![resource; 500], include_synonyms: true, ..Default::default() };
     let is_done = AtomicBool::new(false);
-    let (mut slowest, begun) = (Duration::ZERO, Instant::now());
+    let (mut slowest, started) = (Duration::ZERO, Instant::now());
     std::thread::scope(|scope| {
         scope.spawn(|| {
             // More clients than the broker has worker threads.
             in_parallel(6, || assert_eq!(broker.connect().send(&large, 4).results.len(), 500));
             is_done.store(true, Ordering::Relaxed);
         });
-        while !is_done.load(Ordering::Relaxed) && begun.elapsed() < Duration::from_secs(300) {
+        while !is_done.load(Ordering::Relaxed) && started.elapsed() < Duration::from_secs(300) {
             let start = Instant::now();
             client.send(&ApiVersionsRequest::default(), 0);
             slowest = slowest.max(start.elapsed());
         }
     });
-    eprintln!("the slowest ApiVersions took {slowest:?} of {:?}", begun.elapsed());
-    assert!(slowest < begun.elapsed() / 4, "{slowest:?} of {:?}", begun.elapsed());
-    broker.check("DescribeConfigs");
+    eprintln!("the slowest ApiVersions took {slowest:?} of {:?}", started.elapsed());
+    assert!(slowest < started.elapsed() / 4, "{slowest:?} of {:?}", started.elapsed());
+    broker.assert_within_limit("DescribeConfigs");
 }

@@ -12,16 +12,21 @@ use protocol::records::BatchBuilder;
 
 use crate::broker_process::BrokerProcess;
 use crate::http_client::{get, send};
-use crate::limited::{AUTHORIZER, Limited, all_ok, in_parallel};
+use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel};
 
 /// Adds state until the broker refuses with `code`. Returns how often it was accepted.
 #[track_caller]
-fn fill(broker: &Limited, kind: &str, code: ErrorCode, mut add: impl FnMut(usize) -> Vec<ErrorCode>) -> usize {
-    let refused = (0..5000).find_map(|round| Some((round, add(round).into_iter().find(|code| code.is_error())?)));
-    let (accepted, refusal) = refused.expect("nothing was refused");
-    assert_eq!(refusal, code, "{kind}");
+fn fill_until_rejected(
+    broker: &LimitedBroker,
+    kind: &str,
+    code: ErrorCode,
+    mut add: impl FnMut(usize) -> Vec<ErrorCode>,
+) -> usize {
+    let rejected = (0..5000).find_map(|round| Some((round, add(round).into_iter().find(|code| code.is_error())?)));
+    let (accepted, rejection) = rejected.expect("nothing was refused");
+    assert_eq!(rejection, code, "{kind}");
     broker.process.await_line(&["no memory for more", kind, "ottla.memory.limit"]);
-    broker.check(&format!("{accepted} rounds of {kind}"));
+    broker.assert_within_limit(&format!("{accepted} rounds of {kind}"));
     accepted
 }
 
@@ -57,30 +62,30 @@ fn users(range: std::ops::Range<usize>) -> AlterUserScramCredentialsRequest {
 
 #[test]
 fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 200, &[]);
+    client.create_topic("t", 200, &[]);
     let metadata = "m".repeat(4096);
     let commit = |round| client.commit(&format!("g{}", round / 5), "t", part(round), &metadata);
     fn part(round: usize) -> std::ops::Range<i32> {
         (round % 5) as i32 * 40..(round % 5 + 1) as i32 * 40
     }
-    let groups = fill(&broker, "offsets", ErrorCode::POLICY_VIOLATION, commit) / 5;
+    let groups = fill_until_rejected(&broker, "offsets", ErrorCode::POLICY_VIOLATION, commit) / 5;
     assert!(groups >= 10, "{groups} groups");
     assert!(all_ok(&client.commit("g0", "t", 0..200, &metadata)), "existing offsets can be replaced");
-    assert_eq!(client.create("other", 10, &[]), ErrorCode::NONE, "other kinds of state have room");
+    assert_eq!(client.create_topic("other", 10, &[]), ErrorCode::NONE, "other kinds of state have room");
 
     let group = |index| OffsetFetchRequestGroup { group_id: format!("g{index}"), topics: None, ..Default::default() };
     let fetch_all = OffsetFetchRequest { groups: (0..groups).map(group).collect(), ..Default::default() };
-    let is_whole = |broker: &Limited| {
+    let assert_complete = |broker: &LimitedBroker| {
         let fetched = broker.connect().send(&fetch_all, 9).groups;
         assert!(fetched.len() == groups && fetched.iter().all(|group| group.topics[0].partitions.len() == 200));
     };
-    in_parallel(8, || is_whole(&broker));
-    broker.check("OffsetFetch of everything");
+    in_parallel(8, || assert_complete(&broker));
+    broker.assert_within_limit("OffsetFetch of everything");
 
-    let broker = Limited::watch(broker.process.restart_with(&["ottla.memory.limit=32MiB"]));
-    is_whole(&broker);
+    let broker = LimitedBroker::watch(broker.process.restart_with(&["ottla.memory.limit=32MiB"]));
+    assert_complete(&broker);
     let mut client = broker.connect();
     assert!(all_ok(&client.commit("g1", "t", 0..200, &metadata)));
     assert_eq!(client.commit("new", "t", 0..1, ""), [ErrorCode::POLICY_VIOLATION]);
@@ -91,7 +96,7 @@ fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
 
 #[test]
 fn group_members_are_limited_by_bytes() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     let join = |round: usize, member_id: String| JoinGroupRequest {
         group_id: format!("g{round}"),
@@ -104,13 +109,13 @@ fn group_members_are_limited_by_bytes() {
     };
     let first = client.send(&join(9999, String::new()), 3).member_id;
     let add = |round| vec![client.send(&join(round, String::new()), 3).error_code];
-    assert!(fill(&broker, "group members", ErrorCode::GROUP_MAX_SIZE_REACHED, add) >= 10);
+    assert!(fill_until_rejected(&broker, "group members", ErrorCode::GROUP_MAX_SIZE_REACHED, add) >= 10);
     assert_eq!(client.send(&join(9999, first), 3).error_code, ErrorCode::NONE, "a member can rejoin");
 }
 
 #[test]
 fn subscriptions_of_the_consumer_protocol_are_limited_by_bytes() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     let add = |round| {
         let join = ConsumerGroupHeartbeatRequest {
@@ -123,12 +128,12 @@ fn subscriptions_of_the_consumer_protocol_are_limited_by_bytes() {
         };
         vec![client.send(&join, 1).error_code]
     };
-    assert!(fill(&broker, "group members", ErrorCode::GROUP_MAX_SIZE_REACHED, add) >= 10);
+    assert!(fill_until_rejected(&broker, "group members", ErrorCode::GROUP_MAX_SIZE_REACHED, add) >= 10);
 }
 
 #[test]
 fn transactional_ids_are_limited_by_bytes() {
-    let broker = Limited::start(&["transaction.state.log.num.partitions=2"]);
+    let broker = LimitedBroker::start(&["transaction.state.log.num.partitions=2"]);
     let mut client = broker.connect();
     client.send(&FindCoordinatorRequest { key: "id".into(), key_type: 1, ..Default::default() }, 3);
     let add = |round| {
@@ -136,26 +141,26 @@ fn transactional_ids_are_limited_by_bytes() {
         let init = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 1000, ..Default::default() };
         vec![client.send(&init, 4).error_code]
     };
-    let ids = fill(&broker, "transactional ids", ErrorCode::POLICY_VIOLATION, add);
+    let ids = fill_until_rejected(&broker, "transactional ids", ErrorCode::POLICY_VIOLATION, add);
     in_parallel(8, || {
         assert_eq!(broker.connect().send(&ListTransactionsRequest::default(), 0).transaction_states.len(), ids);
     });
-    broker.check("ListTransactions");
+    broker.assert_within_limit("ListTransactions");
 }
 
 #[test]
 fn partitions_are_limited_so_that_all_of_them_can_be_used() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    let topics = fill(&broker, "partitions", ErrorCode::POLICY_VIOLATION, |round| {
-        vec![client.create(&format!("t{round}"), 500, &[])]
+    let topics = fill_until_rejected(&broker, "partitions", ErrorCode::POLICY_VIOLATION, |round| {
+        vec![client.create_topic(&format!("t{round}"), 500, &[])]
     });
     assert!(topics >= 12, "{topics} topics of 500 partitions");
     for topic in 0..topics {
         assert!(all_ok(&client.produce(&format!("t{topic}"), 0..500, &batch(1, 0))));
     }
     assert!(all_ok(&client.commit("g", "t0", 0..500, "")), "the offsets topic is still created");
-    broker.check("a record in each partition");
+    broker.assert_within_limit("a record in each partition");
     client.send(
         &DeleteTopicsRequest {
             topic_names: vec!["t0".into(), "t1".into(), "t2".into(), "t3".into()],
@@ -163,27 +168,27 @@ fn partitions_are_limited_so_that_all_of_them_can_be_used() {
         },
         5,
     );
-    assert_eq!(client.create("new", 500, &[]), ErrorCode::NONE, "deleting makes room");
+    assert_eq!(client.create_topic("new", 500, &[]), ErrorCode::NONE, "deleting makes room");
 }
 
 #[test]
 fn one_request_cannot_place_millions_of_partitions() {
-    let broker = Limited::start(&[]);
-    let topics = (0..200).map(|index| crate::limited::new_topic(&format!("t{index}"), 10_000)).collect();
+    let broker = LimitedBroker::start(&[]);
+    let topics = (0..200).map(|index| crate::limited_broker::new_topic(&format!("t{index}"), 10_000)).collect();
     let created = broker.connect().send(&CreateTopicsRequest { topics, ..Default::default() }, 7).topics;
     assert!(created.iter().all(|topic| topic.error_code == ErrorCode::POLICY_VIOLATION));
     assert!(created.iter().any(|topic| topic.error_message.as_ref().unwrap().contains("ottla.memory.limit")));
-    broker.check("CreateTopics");
+    broker.assert_within_limit("CreateTopics");
 }
 
 #[test]
 fn acls_are_limited_by_bytes() {
-    let broker = Limited::start(&AUTHORIZER);
+    let broker = LimitedBroker::start(&AUTHORIZER_SETTINGS);
     let mut client = broker.connect();
     let results = client.send(&acls(0..100_000), 3).results;
     let created = results.iter().filter(|result| result.error_code == ErrorCode::NONE).count();
     assert!(created > 20_000 && results[99_999].error_code == ErrorCode::POLICY_VIOLATION, "{created} ACLs");
-    broker.check("CreateAcls");
+    broker.assert_within_limit("CreateAcls");
     let all = DescribeAclsRequest {
         resource_type_filter: 1,
         pattern_type_filter: 1,
@@ -192,28 +197,28 @@ fn acls_are_limited_by_bytes() {
         ..Default::default()
     };
     in_parallel(4, || assert_eq!(broker.connect().send(&all, 3).resources.len(), created));
-    broker.check("DescribeAcls");
+    broker.assert_within_limit("DescribeAcls");
     in_parallel(4, || assert_eq!(broker.get("/api/acls").matches("principal").count(), created));
-    broker.check("the console's list of ACLs");
+    broker.assert_within_limit("the console's list of ACLs");
 }
 
 #[test]
 fn users_are_limited_by_bytes() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     let add = |round: usize| {
         let results = client.send(&users(round * 5000..(round + 1) * 5000), 0).results;
         results.iter().map(|result| result.error_code).collect()
     };
-    assert!(fill(&broker, "users", ErrorCode::POLICY_VIOLATION, add) >= 2);
+    assert!(fill_until_rejected(&broker, "users", ErrorCode::POLICY_VIOLATION, add) >= 2);
     assert_eq!(client.send(&users(0..1), 0).results[0].error_code, ErrorCode::NONE, "a password can be changed");
     in_parallel(4, || assert!(broker.get("/api/users").matches("user-").count() >= 10_000));
-    broker.check("the console's list of users");
+    broker.assert_within_limit("the console's list of users");
 }
 
 #[test]
 fn without_a_limit_the_documented_numbers_of_users_and_acls_are_accepted() {
-    let broker = Limited::watch(BrokerProcess::start(&AUTHORIZER));
+    let broker = LimitedBroker::watch(BrokerProcess::start(&AUTHORIZER_SETTINGS));
     let mut client = broker.connect();
     assert!(client.send(&acls(0..100_000), 3).results.iter().all(|result| result.error_code == ErrorCode::NONE));
     assert!(client.send(&users(0..100_000), 0).results.iter().all(|result| result.error_code == ErrorCode::NONE));
@@ -221,21 +226,21 @@ fn without_a_limit_the_documented_numbers_of_users_and_acls_are_accepted() {
 
 #[test]
 fn producer_ids_are_limited_and_known_producers_continue() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 100, &[]);
-    client.create("quiet", 1, &[]);
+    client.create_topic("t", 100, &[]);
+    client.create_topic("quiet", 1, &[]);
     let add = |round| client.produce("t", 0..100, &batch(round as i64, 0));
-    assert!(fill(&broker, "idempotent producers", ErrorCode::THROTTLING_QUOTA_EXCEEDED, add) > 100);
+    assert!(fill_until_rejected(&broker, "idempotent producers", ErrorCode::THROTTLING_QUOTA_EXCEEDED, add) > 100);
     assert!(all_ok(&client.produce("t", 0..100, &batch(0, 1))));
     assert!(all_ok(&client.produce("quiet", 0..1, &batch(9999, 0))));
 }
 
 #[test]
 fn fetch_sessions_and_long_polls_are_limited_by_bytes() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
-    client.create("t", 1000, &[]);
+    client.create_topic("t", 1000, &[]);
     let partitions =
         (0..1000).map(|partition| FetchPartition { partition, partition_max_bytes: 1000, ..Default::default() });
     let topics = vec![FetchTopic { topic: "t".into(), partitions: partitions.collect(), ..Default::default() }];
@@ -247,29 +252,29 @@ fn fetch_sessions_and_long_polls_are_limited_by_bytes() {
     let mut waiting: Vec<_> = (0..40).map(|_| broker.connect()).collect();
     waiting.iter_mut().for_each(|client| (0..2).for_each(|_| client.write(&long_poll, 12)));
     assert_eq!(client.send(&fetch, 12).responses[0].partitions.len(), 1000);
-    broker.check("Fetch");
+    broker.assert_within_limit("Fetch");
 }
 
 #[test]
 fn schemas_are_limited_by_bytes() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let address = broker.registry_address();
     let register = |round: usize| {
         let schema = format!(r#"{{"type":"record","name":"r{round}","doc":"{}","fields":[]}}"#, "d".repeat(500_000));
         let body = serde_json::json!({ "schema": schema }).to_string();
         send(&address, "POST", &format!("/subjects/s{round}/versions"), &body)
     };
-    let (accepted, refused) = (0..100).map(register).enumerate().find(|(_, answer)| answer.status != 200).unwrap();
-    assert!(accepted >= 10 && refused.body.contains("ottla.memory.limit"), "{accepted}: {}", refused.body);
+    let (accepted, rejected) = (0..100).map(register).enumerate().find(|(_, response)| response.status != 200).unwrap();
+    assert!(accepted >= 10 && rejected.body.contains("ottla.memory.limit"), "{accepted}: {}", rejected.body);
     broker.process.await_line(&["no memory for more schemas", "ottla.memory.limit"]);
     assert_eq!(register(0).status, 200, "a schema that exists is found");
     in_parallel(4, || assert!(get(&address, "/schemas").status < 500));
-    broker.check("schemas");
+    broker.assert_within_limit("schemas");
 }
 
 #[test]
 fn schemas_that_are_produced_directly_count_against_the_same_budget() {
-    let broker = Limited::start(&[]);
+    let broker = LimitedBroker::start(&[]);
     let address = broker.registry_address();
     assert_eq!(send(&address, "POST", "/subjects/first/versions", r#"{"schema":"\"int\""}"#).status, 200);
     let record = |round: usize, has_value: bool| {
@@ -283,7 +288,7 @@ fn schemas_that_are_produced_directly_count_against_the_same_budget() {
     };
     let mut client = broker.connect();
     let add = |round| client.produce("_schemas", 0..1, &record(round, true));
-    let accepted = fill(&broker, "schemas", ErrorCode::POLICY_VIOLATION, add);
+    let accepted = fill_until_rejected(&broker, "schemas", ErrorCode::POLICY_VIOLATION, add);
     assert!((10..64).contains(&accepted), "{accepted}");
     assert_eq!(get(&address, "/subjects/s0/versions").body, "[1]");
     assert!(all_ok(&client.produce("_schemas", 0..1, &record(0, false))), "a tombstone is accepted");

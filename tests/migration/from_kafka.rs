@@ -12,14 +12,14 @@ use protocol::Uuid;
 use protocol::records::{Batch, BatchBuilder, ControlType, Header, Record, batches};
 use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits};
 
-use crate::KAFKAS;
+use crate::KAFKA_TOPICS;
 use crate::broker_process::OTTLA;
-use crate::kafka::Printed;
-use crate::places::tree;
+use crate::files::all_paths;
+use crate::kafka::ClientOutput;
 
 /// The broker refuses to start on a Kafka data directory and leaves it unchanged.
-pub(crate) fn refuses_to_serve(data: &Path) {
-    let before = tree(data);
+pub(crate) fn assert_startup_rejects_kafka_directory(data: &Path) {
+    let before = all_paths(data);
     let output = Command::new(OTTLA)
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "node.id=1"])
         .args(["--set", &format!("log.dirs={}", data.display())])
@@ -28,36 +28,36 @@ pub(crate) fn refuses_to_serve(data: &Path) {
     let log = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{log}");
     assert!(log.contains("docs/migration.md") && log.contains("log.dirs"), "{log}");
-    assert_eq!(tree(data), before);
+    assert_eq!(all_paths(data), before);
 }
 
 /// Checks that every log in a Kafka data directory yields the records that Kafka's consumer read.
-pub(crate) fn assert_read(data: &Path, was_clean: bool, expected: &Printed) {
+pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &ClientOutput) {
     let dir = LogDir::open(Arc::new(OsDisk), data, SharedLimits::default()).unwrap();
     assert_eq!(dir.was_clean(), was_clean);
     let found = dir.partitions().unwrap();
     // Aborted transactions must be recoverable from the log alone, without the transaction indexes.
-    let theirs = if was_clean { Vec::new() } else { take_indexes(data) };
-    for topic in KAFKAS {
-        let place = found.iter().find(|found| *found.partition.topic == *topic).unwrap();
+    let kafka_indexes = if was_clean { Vec::new() } else { take_indexes(data) };
+    for topic in KAFKA_TOPICS {
+        let stored = found.iter().find(|found| *found.partition.topic == *topic).unwrap();
         let config = LogConfig {
             retention_ms: None,
             timestamp_after_max_ms: None,
             producer_id_expiration_ms: i64::MAX as u64,
             ..LogConfig::default()
         };
-        let log = dir.open_log(&place.partition, place.topic_id.unwrap(), config).unwrap();
+        let log = dir.open_log(&stored.partition, stored.topic_id.unwrap(), config).unwrap();
         assert_log(topic, &log, expected);
         log.close().unwrap();
     }
-    for (index, content) in &theirs {
+    for (index, content) in &kafka_indexes {
         assert!(fs::read(index).unwrap() == *content, "{} is not as Kafka wrote it", index.display());
     }
     // Also read Kafka's internal topics.
-    for place in found.iter().filter(|found| !KAFKAS.contains(&&*found.partition.topic)) {
-        let id = place.topic_id.unwrap_or(Uuid::ZERO);
-        if place.topic_id.is_some() {
-            let log = dir.open_log(&place.partition, id, LogConfig::default()).unwrap();
+    for stored in found.iter().filter(|found| !KAFKA_TOPICS.contains(&&*found.partition.topic)) {
+        let id = stored.topic_id.unwrap_or(Uuid::ZERO);
+        if stored.topic_id.is_some() {
+            let log = dir.open_log(&stored.partition, id, LogConfig::default()).unwrap();
             read(&log);
         }
     }
@@ -66,7 +66,7 @@ pub(crate) fn assert_read(data: &Path, was_clean: bool, expected: &Printed) {
 /// Deletes the transaction indexes. Returns the contents of those from uncompacted logs, which can be rebuilt exactly.
 fn take_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut taken = Vec::new();
-    for topic in KAFKAS {
+    for topic in KAFKA_TOPICS {
         for entry in fs::read_dir(data.join(format!("{topic}-0"))).unwrap() {
             let index = entry.unwrap().path();
             if index.extension().is_some_and(|suffix| suffix == "txnindex") {
@@ -81,9 +81,9 @@ fn take_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     taken
 }
 
-fn assert_log(topic: &str, log: &PartitionLog, expected: &Printed) {
+fn assert_log(topic: &str, log: &PartitionLog, expected: &ClientOutput) {
     let of_isolation = |isolation, kind| -> Vec<&str> {
-        let lines = expected.of(kind, topic).into_iter();
+        let lines = expected.lines_for(kind, topic).into_iter();
         lines.filter_map(|line| line.strip_prefix(isolation)).collect()
     };
     let uncommitted = |kind| of_isolation("read_uncommitted ", kind);
@@ -92,31 +92,31 @@ fn assert_log(topic: &str, log: &PartitionLog, expected: &Printed) {
     assert_eq!(uncommitted("range"), [format!("{} {}", log.log_start_offset(), log.log_end_offset())]);
     let bytes = read(log);
     let all: Vec<Batch<'_>> = batches(&bytes).map(Result::unwrap).collect();
-    let lines: Vec<String> = all.iter().filter(|batch| !batch.is_control()).flat_map(shown).collect();
+    let lines: Vec<String> = all.iter().filter(|batch| !batch.is_control()).flat_map(format_records).collect();
     assert_eq!(lines, uncommitted("record"), "{topic}");
     for line in uncommitted("time") {
-        let (asked, place) = line.split_once(' ').unwrap();
-        let found = log.offset_for_timestamp(asked.parse().unwrap()).unwrap();
+        let (timestamp_text, expected_result) = line.split_once(' ').unwrap();
+        let found = log.offset_for_timestamp(timestamp_text.parse().unwrap()).unwrap();
         let found = found.map_or("none".to_owned(), |(offset, timestamp)| format!("{offset}@{timestamp}"));
-        assert_eq!(found, place, "{topic} at {asked}");
+        assert_eq!(found, expected_result, "{topic} at {timestamp_text}");
     }
     let ends: Vec<ControlType> = all.iter().filter_map(Batch::control_type).collect();
     if topic == "k-transactions" {
         assert_eq!(ends, [ControlType::Commit, ControlType::Abort].repeat(4));
-        let committed = expected.of("record", topic).len() - lines.len();
+        let committed = expected.lines_for("record", topic).len() - lines.len();
         assert_eq!(committed * 2, lines.len(), "half of it was committed");
     }
     if topic == "k-compacted" {
         assert!(all.windows(2).any(|pair| pair[0].next_offset() < pair[1].base_offset()), "Kafka compacted it");
         assert!(all.iter().any(Batch::has_delete_horizon) && !ends.is_empty());
     }
-    assert_producers_are_known(log, &all);
+    assert_producer_state_restored(log, &all);
 }
 
 /// Checks that resending each producer's last batch is detected as a duplicate.
-fn assert_producers_are_known(log: &PartitionLog, all: &[Batch<'_>]) {
-    let is_last = |(place, batch): &(usize, &Batch<'_>)| {
-        let later = &all[place + 1..];
+fn assert_producer_state_restored(log: &PartitionLog, all: &[Batch<'_>]) {
+    let is_last = |(index, batch): &(usize, &Batch<'_>)| {
+        let later = &all[index + 1..];
         batch.has_producer_id()
             && !batch.is_transactional()
             && batch.record_count() > 0
@@ -125,15 +125,15 @@ fn assert_producers_are_known(log: &PartitionLog, all: &[Batch<'_>]) {
     let last: Vec<&Batch<'_>> = all.iter().enumerate().filter(is_last).map(|(_, batch)| batch).collect();
     for batch in &last {
         let count = batch.last_offset() - batch.base_offset() + 1;
-        let sent = again(batch.producer_id(), batch.producer_epoch(), batch.base_sequence(), count);
-        let answer = log.append_as_leader(sent, 1, AppendOrigin::Client, 0).unwrap();
-        assert_eq!((answer.duplicate, answer.base_offset), (true, batch.base_offset()));
+        let sent = producer_batch(batch.producer_id(), batch.producer_epoch(), batch.base_sequence(), count);
+        let appended = log.append_as_leader(sent, 1, AppendOrigin::Client, 0).unwrap();
+        assert_eq!((appended.duplicate, appended.base_offset), (true, batch.base_offset()));
     }
     if let Some(batch) = last.last() {
-        let next = again(batch.producer_id(), batch.producer_epoch(), batch.last_sequence() + 1, 1);
+        let next = producer_batch(batch.producer_id(), batch.producer_epoch(), batch.last_sequence() + 1, 1);
         let end = log.log_end_offset();
-        let answer = log.append_as_leader(next, 1, AppendOrigin::Client, 0).unwrap();
-        assert_eq!((answer.duplicate, answer.base_offset), (false, end));
+        let appended = log.append_as_leader(next, 1, AppendOrigin::Client, 0).unwrap();
+        assert_eq!((appended.duplicate, appended.base_offset), (false, end));
     }
 }
 
@@ -147,17 +147,17 @@ fn committed(log: &PartitionLog) -> Vec<String> {
         let Some(last) = all.last() else { break };
         let mut ahead = log.aborted_transactions(offset, last.next_offset()).unwrap();
         ahead.sort_by_key(|txn| Reverse(txn.first_offset));
-        let mut void = BTreeSet::new();
+        let mut aborted_producers = BTreeSet::new();
         for batch in &all {
             while let Some(txn) = ahead.pop_if(|txn| txn.first_offset <= batch.last_offset()) {
-                void.insert(txn.producer_id);
+                aborted_producers.insert(txn.producer_id);
             }
             if batch.control_type() == Some(ControlType::Abort) {
-                void.remove(&batch.producer_id());
+                aborted_producers.remove(&batch.producer_id());
             }
-            let is_void = batch.is_transactional() && void.contains(&batch.producer_id());
-            if !batch.is_control() && !is_void {
-                lines.extend(shown(batch));
+            let is_aborted = batch.is_transactional() && aborted_producers.contains(&batch.producer_id());
+            if !batch.is_control() && !is_aborted {
+                lines.extend(format_records(batch));
             }
         }
         offset = last.next_offset();
@@ -165,7 +165,7 @@ fn committed(log: &PartitionLog) -> Vec<String> {
     lines
 }
 
-fn again(producer_id: i64, epoch: i16, sequence: i32, count: i64) -> bytes::Bytes {
+fn producer_batch(producer_id: i64, epoch: i16, sequence: i32, count: i64) -> bytes::Bytes {
     let mut builder = BatchBuilder::new(0).producer(producer_id, epoch, sequence);
     (0..count).for_each(|_| builder.append(0, None, None, &[]));
     builder.build().freeze()
@@ -192,7 +192,7 @@ fn read(log: &PartitionLog) -> Vec<u8> {
 }
 
 /// Formats a batch's records as `Clients.java` does.
-fn shown(batch: &Batch<'_>) -> Vec<String> {
+fn format_records(batch: &Batch<'_>) -> Vec<String> {
     let show = |record: Record<'_>| {
         let show = |header: Header<'_>| format!("{}={}", String::from_utf8_lossy(header.key), hex(header.value));
         let headers: Vec<String> = record.headers.iter().map(show).collect();

@@ -17,24 +17,24 @@ const SETTINGS: &[&str] = &[
     "auto.create.topics.enable=false",
 ];
 
-fn target() -> PathBuf {
+fn target_dir() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
 }
 
 /// A locally available Kafka release.
-pub(crate) struct Release {
+pub(crate) struct KafkaRelease {
     jars: PathBuf,
     xtask: PathBuf,
 }
 
-impl Release {
+impl KafkaRelease {
     /// Returns `None` and prints a message if the release is missing. Panics instead if `CI` is set.
-    pub(crate) fn find() -> Option<Release> {
+    pub(crate) fn find() -> Option<KafkaRelease> {
         let release = env::var("KAFKA_VERSION").unwrap_or_else(|_| RELEASE.to_owned());
-        let (jars, xtask) = (target().join("oracle").join(release), target().join("debug/xtask"));
+        let (jars, xtask) = (target_dir().join("oracle").join(release), target_dir().join("debug/xtask"));
         if jars.join(".complete").exists() && xtask.exists() {
-            return Some(Release { jars, xtask });
+            return Some(KafkaRelease { jars, xtask });
         }
         assert!(env::var_os("CI").is_none(), "needs `cargo xtask oracle fetch`");
         eprintln!("skipped: `cargo xtask oracle fetch` brings Apache Kafka");
@@ -51,51 +51,51 @@ impl Release {
     }
 
     /// Runs `Clients.java` commands in one process and returns their output.
-    pub(crate) fn clients(&self, commands: &[Vec<String>]) -> Printed {
+    pub(crate) fn run_clients(&self, commands: &[Vec<String>]) -> ClientOutput {
         let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/migration/Clients.java");
         let mut java = self.java();
         java.arg(program).args(commands.join(&",".to_owned()));
         let output = java.output().expect("a JDK runs the clients");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
-        Printed(text)
+        ClientOutput(text)
     }
 }
 
 /// A command of `Clients.java`.
-pub(crate) fn command(words: &[&str]) -> Vec<String> {
-    words.iter().map(|word| (*word).to_owned()).collect()
+pub(crate) fn command(args: &[&str]) -> Vec<String> {
+    args.iter().map(|word| (*word).to_owned()).collect()
 }
 
 /// The output of `Clients.java`.
-pub(crate) struct Printed(pub(crate) String);
+pub(crate) struct ClientOutput(pub(crate) String);
 
-impl Printed {
+impl ClientOutput {
     /// Returns the lines that start with `kind` and `topic`, in order and without that prefix.
-    pub(crate) fn of(&self, kind: &str, topic: &str) -> Vec<&str> {
+    pub(crate) fn lines_for(&self, kind: &str, topic: &str) -> Vec<&str> {
         let start = format!("{kind} {topic} ");
         self.0.lines().filter_map(|line| line.strip_prefix(&start)).collect()
     }
 }
 
 /// A Kafka broker, stopped on drop.
-pub(crate) struct Kafka<'r> {
-    release: &'r Release,
+pub(crate) struct KafkaBroker<'r> {
+    release: &'r KafkaRelease,
     dir: TempDir,
     pub(crate) address: String,
 }
 
-impl Kafka<'_> {
-    pub(crate) fn start(release: &Release) -> Kafka<'_> {
-        let mut kafka = Kafka { release, dir: tempfile::tempdir().unwrap(), address: String::new() };
+impl KafkaBroker<'_> {
+    pub(crate) fn start(release: &KafkaRelease) -> KafkaBroker<'_> {
+        let mut kafka = KafkaBroker { release, dir: tempfile::tempdir().unwrap(), address: String::new() };
         kafka.restart();
         kafka
     }
 
     pub(crate) fn restart(&mut self) {
         let dir = self.dir.path().to_str().unwrap().to_owned();
-        let words = [&["start", &dir, "--heap", "384m"], SETTINGS].concat();
-        self.address = self.oracle(&words).trim().to_owned();
+        let args = [&["start", &dir, "--heap", "384m"], SETTINGS].concat();
+        self.address = self.oracle(&args).trim().to_owned();
     }
 
     pub(crate) fn stop(&self) {
@@ -109,23 +109,23 @@ impl Kafka<'_> {
         self.stop();
     }
 
-    pub(crate) fn data(&self) -> PathBuf {
+    pub(crate) fn data_dir(&self) -> PathBuf {
         self.dir.path().join("1/data")
     }
 
     /// The broker's log since startup.
-    pub(crate) fn complaints(&self) -> String {
+    pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.dir.path().join("1/out.log")).unwrap()
     }
 
-    fn oracle(&self, words: &[&str]) -> String {
-        let output = Command::new(&self.release.xtask).arg("oracle").args(words).output().unwrap();
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+    fn oracle(&self, args: &[&str]) -> String {
+        let output = Command::new(&self.release.xtask).arg("oracle").args(args).output().unwrap();
+        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     }
 }
 
-impl Drop for Kafka<'_> {
+impl Drop for KafkaBroker<'_> {
     fn drop(&mut self) {
         let _ = Command::new(&self.release.xtask).args(["oracle", "stop"]).arg(self.dir.path()).output();
     }

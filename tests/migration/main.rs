@@ -8,24 +8,24 @@
 #[allow(dead_code, reason = "other tests use the rest of it")]
 #[path = "../system/broker_process.rs"]
 mod broker_process;
+mod files;
 mod from_kafka;
 mod kafka;
-mod mirror;
-mod places;
+mod mirror_maker;
 mod to_kafka;
 
 use std::path::Path;
 use std::time::Instant;
 
 use broker_process::BrokerProcess;
-use kafka::{Kafka, Printed, Release, command};
-use mirror::Mirror;
-use places::copy;
+use files::copy;
+use kafka::{ClientOutput, KafkaBroker, KafkaRelease, command};
+use mirror_maker::MirrorMaker;
 
 /// Topics that Kafka's clients fill on Kafka.
-const KAFKAS: [&str; 3] = ["k-codecs", "k-compacted", "k-transactions"];
+const KAFKA_TOPICS: [&str; 3] = ["k-codecs", "k-compacted", "k-transactions"];
 /// Topics that Kafka's clients fill on Ottla.
-const OURS: [&str; 2] = ["o-codecs", "o-compacted"];
+const OTTLA_TOPICS: [&str; 2] = ["o-codecs", "o-compacted"];
 
 const SETTINGS: [&str; 4] = [
     "log.cleaner.backoff.ms=20",
@@ -35,87 +35,87 @@ const SETTINGS: [&str; 4] = [
 ];
 
 /// Builds a command for several topics.
-fn about(words: &[&str], topics: &[&str]) -> Vec<String> {
-    command(&[words, topics].concat())
+fn command_for_topics(args: &[&str], topics: &[&str]) -> Vec<String> {
+    command(&[args, topics].concat())
 }
 
 #[test]
-fn logs_are_read_in_both_directions_after_any_end() {
-    let Some(release) = Release::find() else { return };
-    let begun = Instant::now();
-    let phase = |name: &str| eprintln!("{name} after {:.1?}", begun.elapsed());
-    let (mut kafka, mut ottla) = (Kafka::start(&release), BrokerProcess::start(&SETTINGS));
-    let (their_data, our_data) = (kafka.data(), ottla.data_dir());
-    let printed = release.clients(&[
-        command(&["fill", &kafka.address, "k-", their_data.to_str().unwrap(), "transactions"]),
-        command(&["fill", &ottla.address, "o-", our_data.to_str().unwrap()]),
-        about(&["read", &kafka.address], &KAFKAS),
-        about(&["read", &ottla.address], &OURS),
+fn kafka_and_ottla_read_each_others_logs_after_stop_or_kill() {
+    let Some(release) = KafkaRelease::find() else { return };
+    let started = Instant::now();
+    let phase = |name: &str| eprintln!("{name} after {:.1?}", started.elapsed());
+    let (mut kafka, mut ottla) = (KafkaBroker::start(&release), BrokerProcess::start(&SETTINGS));
+    let (kafka_data, ottla_data) = (kafka.data_dir(), ottla.data_dir());
+    let expected = release.run_clients(&[
+        command(&["fill", &kafka.address, "k-", kafka_data.to_str().unwrap(), "transactions"]),
+        command(&["fill", &ottla.address, "o-", ottla_data.to_str().unwrap()]),
+        command_for_topics(&["read", &kafka.address], &KAFKA_TOPICS),
+        command_for_topics(&["read", &ottla.address], &OTTLA_TOPICS),
     ]);
     phase("filled");
     // Mirroring also creates Ottla's topics on Kafka, whose logs are replaced below.
-    mirror_both(&release, &kafka.address, &ottla.address, &printed);
+    mirror_both(&release, &kafka.address, &ottla.address, &expected);
     phase("mirrored");
 
     // Kill both brokers and restart Kafka with Ottla's logs.
     let (killed, stopped) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     kafka.kill();
     ottla.crash();
-    keep(&their_data, &our_data, killed.path());
-    OURS.iter().for_each(|topic| to_kafka::take_over(&killed.path().join("ottla"), &their_data, topic));
+    snapshot_data_dirs(&kafka_data, &ottla_data, killed.path());
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::replace_kafka_log(&killed.path().join("ottla"), &kafka_data, topic));
     kafka.restart();
-    let found = release.clients(&[about(&["read", &kafka.address], &OURS)]);
-    to_kafka::assert_content(&kafka.complaints());
-    OURS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &printed));
+    let found = release.run_clients(&[command_for_topics(&["read", &kafka.address], &OTTLA_TOPICS)]);
+    to_kafka::assert_no_log_warnings(&kafka.log());
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &expected));
     phase("killed and read");
 
     // Stop both brokers cleanly and restart Kafka with Ottla's logs and group offsets.
     kafka.stop();
     let mut ottla = ottla.restart();
     assert_eq!(ottla.stop().code(), Some(0));
-    keep(&their_data, &our_data, stopped.path());
-    for topic in OURS.into_iter().chain(["__consumer_offsets"]) {
-        to_kafka::take_over(&stopped.path().join("ottla"), &their_data, topic);
-        to_kafka::forget_producers(&their_data, topic);
+    snapshot_data_dirs(&kafka_data, &ottla_data, stopped.path());
+    for topic in OTTLA_TOPICS.into_iter().chain(["__consumer_offsets"]) {
+        to_kafka::replace_kafka_log(&stopped.path().join("ottla"), &kafka_data, topic);
+        to_kafka::delete_producer_snapshots(&kafka_data, topic);
     }
     kafka.restart();
-    let ours = [killed.path().join("ottla"), stopped.path().join("ottla")];
+    let ottla_data_dirs = [killed.path().join("ottla"), stopped.path().join("ottla")];
     let mut commands = vec![
-        about(&["read", &kafka.address], &OURS),
+        command_for_topics(&["read", &kafka.address], &OTTLA_TOPICS),
         command(&["committed", &kafka.address, "readers"]),
-        about(&["append", &kafka.address], &OURS),
+        command_for_topics(&["append", &kafka.address], &OTTLA_TOPICS),
     ];
-    commands.extend(ours.iter().flat_map(|dir| to_kafka::dumps(dir)));
-    let found = release.clients(&commands);
-    to_kafka::assert_content(&kafka.complaints());
-    OURS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &printed));
-    OURS.iter().for_each(|topic| to_kafka::assert_appended(topic, &found));
-    assert!(found.of("committed", "readers").contains(&"o-codecs-0 40 half"));
-    to_kafka::assert_clean(&found, &ours);
+    commands.extend(ottla_data_dirs.iter().flat_map(|dir| to_kafka::dump_commands(dir)));
+    let found = release.run_clients(&commands);
+    to_kafka::assert_no_log_warnings(&kafka.log());
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &expected));
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_appended(topic, &found));
+    assert!(found.lines_for("committed", "readers").contains(&"o-codecs-0 40 half"));
+    to_kafka::assert_dumps_clean(&found, &ottla_data_dirs);
     phase("stopped and read");
 
     for (ended, was_clean) in [(&killed, false), (&stopped, true)] {
-        from_kafka::refuses_to_serve(&ended.path().join("kafka"));
-        from_kafka::assert_read(&ended.path().join("kafka"), was_clean, &printed);
+        from_kafka::assert_startup_rejects_kafka_directory(&ended.path().join("kafka"));
+        from_kafka::assert_logs_readable(&ended.path().join("kafka"), was_clean, &expected);
     }
 }
 
-fn mirror_both(release: &Release, kafka: &str, ottla: &str, printed: &Printed) {
-    let mirror = Mirror::start(release, kafka, ottla);
-    let copied = release.clients(&[
-        about(&["await-copy", kafka, ottla], &KAFKAS),
-        about(&["await-copy", ottla, kafka], &OURS),
-        about(&["read", ottla], &KAFKAS),
-        about(&["read", kafka], &OURS),
+fn mirror_both(release: &KafkaRelease, kafka: &str, ottla: &str, expected: &ClientOutput) {
+    let mirror = MirrorMaker::start(release, kafka, ottla);
+    let copied = release.run_clients(&[
+        command_for_topics(&["await-copy", kafka, ottla], &KAFKA_TOPICS),
+        command_for_topics(&["await-copy", ottla, kafka], &OTTLA_TOPICS),
+        command_for_topics(&["read", ottla], &KAFKA_TOPICS),
+        command_for_topics(&["read", kafka], &OTTLA_TOPICS),
         command(&["committed", ottla, "readers"]),
     ]);
     assert!(!mirror.log().contains("ERROR"), "{}", mirror.log());
-    mirror::assert_copied(&KAFKAS, &copied, printed);
-    mirror::assert_copied(&OURS, &copied, printed);
+    mirror_maker::assert_copied(&KAFKA_TOPICS, &copied, expected);
+    mirror_maker::assert_copied(&OTTLA_TOPICS, &copied, expected);
 }
 
 /// Snapshots both data directories.
-fn keep(kafkas: &Path, ours: &Path, to: &Path) {
-    copy(kafkas, &to.join("kafka"));
-    copy(ours, &to.join("ottla"));
+fn snapshot_data_dirs(kafka_data: &Path, ottla_data: &Path, to: &Path) {
+    copy(kafka_data, &to.join("kafka"));
+    copy(ottla_data, &to.join("ottla"));
 }

@@ -3,28 +3,28 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::kafka::{Printed, command};
-use crate::places::{copy, files};
+use crate::files::{copy, files_with_suffix};
+use crate::kafka::{ClientOutput, command};
 
 /// Replaces Kafka's log of a topic with Ottla's, keeping Kafka's topic ID.
-pub(crate) fn take_over(ours: &Path, kafkas: &Path, topic: &str) {
+pub(crate) fn replace_kafka_log(ottla_data: &Path, kafka_data: &Path, topic: &str) {
     let name = format!("{topic}-0");
-    let metadata = fs::read(kafkas.join(&name).join("partition.metadata")).unwrap();
-    fs::remove_dir_all(kafkas.join(&name)).unwrap();
-    copy(&ours.join(&name), &kafkas.join(&name));
-    fs::write(kafkas.join(&name).join("partition.metadata"), metadata).unwrap();
+    let metadata = fs::read(kafka_data.join(&name).join("partition.metadata")).unwrap();
+    fs::remove_dir_all(kafka_data.join(&name)).unwrap();
+    copy(&ottla_data.join(&name), &kafka_data.join(&name));
+    fs::write(kafka_data.join(&name).join("partition.metadata"), metadata).unwrap();
 }
 
 /// Deletes the producer snapshots. Both clusters allocate producer IDs from 0, so new producers could be mistaken for
 /// old ones.
-pub(crate) fn forget_producers(kafkas: &Path, topic: &str) {
-    for snapshot in files(&kafkas.join(format!("{topic}-0")), ".snapshot") {
+pub(crate) fn delete_producer_snapshots(kafka_data: &Path, topic: &str) {
+    for snapshot in files_with_suffix(&kafka_data.join(format!("{topic}-0")), ".snapshot") {
         fs::remove_file(snapshot).unwrap();
     }
 }
 
 /// Asserts that Kafka logged no warning or error about Ottla's logs.
-pub(crate) fn assert_content(complaints: &str) {
+pub(crate) fn assert_no_log_warnings(log: &str) {
     let about_logs = |line: &&str| {
         let levels = line.contains("WARN") || line.contains("ERROR") || line.contains("FATAL");
         levels
@@ -32,14 +32,14 @@ pub(crate) fn assert_content(complaints: &str) {
                 .iter()
                 .any(|word| line.contains(word))
     };
-    let found: Vec<&str> = complaints.lines().filter(about_logs).collect();
+    let found: Vec<&str> = log.lines().filter(about_logs).collect();
     assert!(found.is_empty(), "{found:#?}");
 }
 
 /// Asserts that Kafka's consumer read the same data from Kafka as from Ottla.
-pub(crate) fn assert_same(topic: &str, on_kafka: &Printed, on_ottla: &Printed) {
+pub(crate) fn assert_same(topic: &str, on_kafka: &ClientOutput, on_ottla: &ClientOutput) {
     for kind in ["record", "range", "time"] {
-        let (found, expected) = (on_kafka.of(kind, topic), on_ottla.of(kind, topic));
+        let (found, expected) = (on_kafka.lines_for(kind, topic), on_ottla.lines_for(kind, topic));
         assert!(!expected.is_empty());
         for (found, expected) in found.iter().zip(&expected) {
             assert_eq!(found, expected, "{topic}");
@@ -49,17 +49,17 @@ pub(crate) fn assert_same(topic: &str, on_kafka: &Printed, on_ottla: &Printed) {
 }
 
 /// Asserts that all records of new producers were appended and none was dropped as a duplicate.
-pub(crate) fn assert_appended(topic: &str, found: &Printed) {
-    let range = found.of("range", topic)[0];
+pub(crate) fn assert_appended(topic: &str, found: &ClientOutput) {
+    let range = found.lines_for("range", topic)[0];
     let end: i64 = range.rsplit(' ').next().unwrap().parse().unwrap();
-    let offsets: Vec<i64> = found.of("appended", topic).iter().map(|offset| offset.parse().unwrap()).collect();
+    let offsets: Vec<i64> = found.lines_for("appended", topic).iter().map(|offset| offset.parse().unwrap()).collect();
     assert_eq!(offsets, (end..end + 15).collect::<Vec<i64>>(), "{topic}");
 }
 
 /// Returns `DumpLogSegments` commands that cover every file under a directory.
-pub(crate) fn dumps(dir: &Path) -> Vec<Vec<String>> {
+pub(crate) fn dump_commands(dir: &Path) -> Vec<Vec<String>> {
     let joined = |suffixes: &[&str], only: &str| {
-        let all = suffixes.iter().flat_map(|suffix| files(dir, suffix));
+        let all = suffixes.iter().flat_map(|suffix| files_with_suffix(dir, suffix));
         let names = all.filter(|path| is_segment(path) && path.to_string_lossy().contains(only));
         names.map(|path| path.to_str().unwrap().to_owned()).collect::<Vec<_>>().join(",")
     };
@@ -78,14 +78,14 @@ fn is_segment(path: &Path) -> bool {
 }
 
 /// Asserts that every dump produced output and none reported corruption.
-pub(crate) fn assert_clean(found: &Printed, dirs: &[PathBuf]) {
+pub(crate) fn assert_dumps_clean(found: &ClientOutput, dirs: &[PathBuf]) {
     let text = &found.0;
     for word in ["isvalid: false", "invalid bytes", "Mismatches", "Found", "rror"] {
         let lines: Vec<&str> = text.lines().filter(|line| line.contains(word)).collect();
         assert!(lines.is_empty(), "{lines:#?}");
     }
     let count = |suffix: &str| -> usize {
-        dirs.iter().map(|dir| files(dir, suffix).iter().filter(|path| is_segment(path)).count()).sum()
+        dirs.iter().map(|dir| files_with_suffix(dir, suffix).iter().filter(|path| is_segment(path)).count()).sum()
     };
     assert_eq!(text.matches("passed sanity check").count(), count(".index") + count(".timeindex"));
     for dir in dirs {

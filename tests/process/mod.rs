@@ -20,10 +20,10 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Starts a broker on an empty directory, with `words` as its first arguments.
-    pub(crate) fn start(words: &[&str]) -> Broker {
+    /// Starts a broker on an empty directory, with `args` as its first arguments.
+    pub(crate) fn start(args: &[&str]) -> Broker {
         let directory = tempfile::tempdir().unwrap();
-        let (process, [address, registry]) = start_process(&directory, "127.0.0.1:0", words);
+        let (process, [address, registry]) = start_process(&directory, "127.0.0.1:0", args);
         Broker { process, address, registry, directory }
     }
 
@@ -36,9 +36,9 @@ impl Broker {
 }
 
 /// Returns the process and the addresses of its Kafka listener and Schema Registry.
-fn start_process(directory: &TempDir, listen: &str, words: &[&str]) -> (Child, [String; 2]) {
+fn start_process(directory: &TempDir, listen: &str, args: &[&str]) -> (Child, [String; 2]) {
     let mut process = ottla()
-        .args(words)
+        .args(args)
         .args(["--set", "ottla.http.listener=none", "--set", "ottla.registry.listener=127.0.0.1:0"])
         .args(["--set", &format!("listeners=PLAINTEXT://{listen}"), "--set", "num.partitions=1"])
         .args(["--set", &format!("log.dirs={}", directory.path().display())])
@@ -46,7 +46,8 @@ fn start_process(directory: &TempDir, listen: &str, words: &[&str]) -> (Child, [
         .spawn()
         .unwrap();
     let log = BufReader::new(process.stderr.take().unwrap());
-    let addresses = listeners(log).unwrap_or_else(|log| panic!("the broker does not say where it listens:\n{log}"));
+    let addresses =
+        parse_addresses(log).unwrap_or_else(|log| panic!("the broker does not say where it listens:\n{log}"));
     (process, addresses)
 }
 
@@ -74,7 +75,7 @@ pub(crate) fn interrupt(process: &Child) {
 }
 
 /// Parses the listen addresses from the log, then keeps draining it so that the broker never blocks.
-fn listeners(mut log: impl BufRead + Send + 'static) -> Result<[String; 2], String> {
+fn parse_addresses(mut log: impl BufRead + Send + 'static) -> Result<[String; 2], String> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
         let mut seen = String::new();

@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::broker_process::{BrokerProcess, OTTLA};
 
 #[test]
-fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
+fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     let mut broker = BrokerProcess::start(&[]);
     assert_eq!(broker.stop().code(), Some(0));
     let data = broker.data_dir();
@@ -26,8 +26,8 @@ fn a_newer_format_is_refused_with_the_cure_and_left_alone() {
     let log = String::from_utf8(output.stderr).unwrap();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert_eq!(errors.len(), 1, "{log}");
-    for words in ["is in format 3", "supports formats up to 2", "Start the release that wrote it or a later one"] {
-        assert!(errors[0].contains(words), "{}", errors[0]);
+    for fragment in ["is in format 3", "supports formats up to 2", "Start the release that wrote it or a later one"] {
+        assert!(errors[0].contains(fragment), "{}", errors[0]);
     }
     assert_eq!(files(&data), before);
 

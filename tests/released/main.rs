@@ -25,6 +25,6 @@ mod programs;
 #[path = "../cluster/supervisor.rs"]
 #[allow(dead_code, reason = "shared with other tests")]
 mod supervisor;
-#[path = "../system/transactional.rs"]
+#[path = "../system/transactional_producer.rs"]
 #[allow(dead_code, reason = "shared with other tests")]
-mod transactional;
+mod transactional_producer;

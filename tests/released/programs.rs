@@ -15,96 +15,102 @@ use std::fs;
 use std::path::Path;
 
 /// Prefixes of the words that express a restriction.
-const LIMITS: [&str; 5] = ["default-only", "from=", "needs=", "one-of=", "to="];
+const RESTRICTION_PREFIXES: [&str; 5] = ["default-only", "from=", "needs=", "one-of=", "to="];
 
 /// Interface names with their attribute words.
 #[derive(Default)]
-struct Offers(BTreeMap<String, BTreeSet<String>>);
+struct Interfaces(BTreeMap<String, BTreeSet<String>>);
 
-impl Offers {
-    fn read(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Offers {
-        let mut offers = Offers::default();
+impl Interfaces {
+    fn parse(lines: impl IntoIterator<Item = impl AsRef<str>>) -> Interfaces {
+        let mut interfaces = Interfaces::default();
         for line in lines {
-            let (name, words) = line.as_ref().split_once(':').unwrap_or_else(|| panic!("no name: {}", line.as_ref()));
-            offers.0.entry(name.to_owned()).or_default().extend(words.split_whitespace().map(str::to_owned));
+            let (name, attributes) =
+                line.as_ref().split_once(':').unwrap_or_else(|| panic!("no name: {}", line.as_ref()));
+            interfaces.0.entry(name.to_owned()).or_default().extend(attributes.split_whitespace().map(str::to_owned));
         }
-        offers
+        interfaces
     }
 
     fn line(&self, name: &str) -> String {
-        let words = self.0.get(name).into_iter().flatten();
-        words.fold(format!("{name}:"), |line, word| format!("{line} {word}"))
+        let attributes = self.0.get(name).into_iter().flatten();
+        attributes.fold(format!("{name}:"), |line, attribute| format!("{line} {attribute}"))
     }
 
-    /// Returns each released interface that `today` breaks, with a description of the change.
-    fn broken(&self, today: &Offers) -> BTreeMap<&str, String> {
-        let of_name = |(name, released): (&'_ String, _)| match today.0.get(name) {
+    /// Returns each released interface that `current` breaks, with a description of the change.
+    fn broken(&self, current: &Interfaces) -> BTreeMap<&str, String> {
+        let of_name = |(name, released): (&'_ String, _)| match current.0.get(name) {
             None => Some("is gone".to_owned()),
-            Some(words) if holds(released, words) => None,
-            Some(_) => Some(format!("is now\n    {}", today.line(name))),
+            Some(attributes) if is_compatible(released, attributes) => None,
+            Some(_) => Some(format!("is now\n    {}", current.line(name))),
         };
-        self.0.iter().filter_map(|offer| Some((offer.0.as_str(), of_name(offer)?))).collect()
+        self.0.iter().filter_map(|interface| Some((interface.0.as_str(), of_name(interface)?))).collect()
     }
 }
 
-fn is_limit(word: &str) -> bool {
-    LIMITS.iter().any(|limit| word.starts_with(limit))
+fn is_restriction(attribute: &str) -> bool {
+    RESTRICTION_PREFIXES.iter().any(|limit| attribute.starts_with(limit))
 }
 
-fn holds(released: &BTreeSet<String>, today: &BTreeSet<String>) -> bool {
-    let is_kept = |word: &String| is_limit(word) || today.contains(word);
-    let is_no_narrower = |limit: &String| !is_limit(limit) || released.iter().any(|known| includes(limit, known));
-    released.iter().all(is_kept) && today.iter().all(is_no_narrower)
+fn is_compatible(released: &BTreeSet<String>, current: &BTreeSet<String>) -> bool {
+    let is_kept = |attribute: &String| is_restriction(attribute) || current.contains(attribute);
+    let is_no_narrower = |limit: &String| {
+        !is_restriction(limit) || released.iter().any(|released_limit| includes(limit, released_limit))
+    };
+    released.iter().all(is_kept) && current.iter().all(is_no_narrower)
 }
 
-/// Whether `limit` permits everything that `known` permitted.
-fn includes(limit: &str, known: &str) -> bool {
-    let number = |text: &str| text.parse::<i128>().unwrap_or_else(|_| panic!("no number in {limit} or {known}"));
-    match (limit.split_once('='), known.split_once('=')) {
-        (Some(("from", limit)), Some(("from", known))) => number(limit) <= number(known),
-        (Some(("to", limit)), Some(("to", known))) => number(limit) >= number(known),
-        (Some(("one-of", limit)), Some(("one-of", known))) => {
-            known.split(',').all(|known| limit.split(',').any(|possible| possible == known))
+/// Whether `limit` permits everything that `released_limit` permitted.
+fn includes(limit: &str, released_limit: &str) -> bool {
+    let number =
+        |text: &str| text.parse::<i128>().unwrap_or_else(|_| panic!("no number in {limit} or {released_limit}"));
+    match (limit.split_once('='), released_limit.split_once('=')) {
+        (Some(("from", limit)), Some(("from", released_limit))) => number(limit) <= number(released_limit),
+        (Some(("to", limit)), Some(("to", released_limit))) => number(limit) >= number(released_limit),
+        (Some(("one-of", limit)), Some(("one-of", released_limit))) => {
+            released_limit.split(',').all(|released_limit| limit.split(',').any(|possible| possible == released_limit))
         }
-        _ => limit == known,
+        _ => limit == released_limit,
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_release_offers_is_there() {
+async fn released_interfaces_are_still_present() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/programs.txt");
-    let released = Offers::read(fs::read_to_string(&path).unwrap_or_default().lines());
+    let released = Interfaces::parse(fs::read_to_string(&path).unwrap_or_default().lines());
     let mut lines = cli::command_lines();
     lines.extend(settings::lines());
     lines.extend(image::lines());
     lines.extend(chart::lines());
     lines.extend(broker::lines().await);
-    let today = Offers::read(lines);
+    let current = Interfaces::parse(lines);
 
-    let broken = released.broken(&today);
+    let broken = released.broken(&current);
     if std::env::var_os("UPDATE").is_some() {
-        let names: BTreeSet<&String> = released.0.keys().chain(today.0.keys()).collect();
+        let names: BTreeSet<&String> = released.0.keys().chain(current.0.keys()).collect();
         let line =
-            |name: &&String| if broken.contains_key(name.as_str()) { released.line(name) } else { today.line(name) };
+            |name: &&String| if broken.contains_key(name.as_str()) { released.line(name) } else { current.line(name) };
         fs::write(&path, names.iter().map(|name| line(name) + "\n").collect::<String>()).unwrap();
     }
-    let told: String = broken.iter().map(|(name, fate)| format!("  {}\n  {fate}\n", released.line(name))).collect();
-    assert!(broken.is_empty(), "the last release promised what this tree does not keep:\n{told}");
+    let report: String =
+        broken.iter().map(|(name, change)| format!("  {}\n  {change}\n", released.line(name))).collect();
+    assert!(broken.is_empty(), "the last release promised what this tree does not keep:\n{report}");
 }
 
 #[test]
-fn more_is_free_and_less_is_not() {
-    let check = |released: &str, today: &str| Offers::read([released]).broken(&Offers::read([today])).is_empty();
-    for (released, today) in [
+fn additions_are_compatible_and_removals_are_breaking() {
+    let check =
+        |released: &str, current: &str| Interfaces::parse([released]).broken(&Interfaces::parse([current])).is_empty();
+    for (released, current) in [
         ("a: int default=1", "a: int default=1 dynamic"),
         ("a: from=1 to=5", "a: from=0 to=6"),
         ("a: from=1 to=5", "a:"),
         ("a: one-of=x,y", "a: one-of=y,z,x"),
         ("a: needs=x default-only", "a:"),
     ] {
-        assert!(check(released, today), "{today} has all of {released}");
+        assert!(check(released, current), "{current} has all of {released}");
     }
-    for (released, today) in [
+    for (released, current) in [
         ("a:", "b:"),
         ("a: int default=1", "a: int default=2"),
         ("a: int", "a:"),
@@ -115,6 +121,6 @@ fn more_is_free_and_less_is_not() {
         ("a: needs=x", "a: needs=x needs=y"),
         ("a:", "a: default-only"),
     ] {
-        assert!(!check(released, today), "{today} lacks something of {released}");
+        assert!(!check(released, current), "{current} lacks something of {released}");
     }
 }

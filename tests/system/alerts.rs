@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::broker_process::BrokerProcess;
-use crate::metrics::{Samples, scrape, used};
-use crate::series::spelled_out;
+use crate::metric_coverage::expand_braces;
+use crate::metrics::{Samples, generate_activity, scrape};
 
 /// Extracts the broker's metric names from `text`.
-fn names(text: &str) -> BTreeSet<String> {
+fn metric_names(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let ours = |word: &&str| ["kafka_", "ottla_", "process_"].iter().any(|prefix| word.starts_with(prefix));
-    text.split(|c: char| !is_name(c)).filter(ours).map(str::to_owned).collect()
+    let is_broker_metric = |word: &&str| ["kafka_", "ottla_", "process_"].iter().any(|prefix| word.starts_with(prefix));
+    text.split(|c: char| !is_name(c)).filter(is_broker_metric).map(str::to_owned).collect()
 }
 
 fn exposed(samples: &Samples) -> BTreeSet<String> {
@@ -27,11 +27,11 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     // A SASL_SSL listener adds the certificate metrics.
     let listeners = "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
     let broker = BrokerProcess::start(&[listeners, "ottla.users=alice:a-secret", "authorizer.class.name="]);
-    let _used = used(&broker).await;
+    let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));
     let rules = read("rules.yaml");
     let wanted: BTreeSet<String> =
-        rules.lines().filter(|line| line.trim_start().starts_with("expr:")).flat_map(names).collect();
+        rules.lines().filter(|line| line.trim_start().starts_with("expr:")).flat_map(metric_names).collect();
     assert!(wanted.len() >= 15, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "alerts ask for {missing:?}");
@@ -39,7 +39,7 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     let dashboard: serde_json::Value = serde_json::from_str(&read("dashboard.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     let targets = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
-    let wanted: BTreeSet<String> = targets.flat_map(|target| names(target["expr"].as_str().unwrap())).collect();
+    let wanted: BTreeSet<String> = targets.flat_map(|target| metric_names(target["expr"].as_str().unwrap())).collect();
     assert!(wanted.len() >= 25, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "the dashboard asks for {missing:?}");
@@ -47,9 +47,9 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
 
 /// Metric names that users' existing rules and dashboards rely on.
 #[tokio::test]
-async fn the_names_that_people_have_already_are_exposed() {
+async fn well_known_kafka_metric_names_are_exposed() {
     let broker = BrokerProcess::start(&[]);
-    let _used = used(&broker).await;
+    let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));
     for name in [
         "kafka_brokers",
@@ -80,7 +80,7 @@ async fn the_names_that_people_have_already_are_exposed() {
 
 /// Metrics used by the dashboards and rules of Strimzi, Confluent's monitoring stacks and Grafana's Kafka library.
 /// `COMPAT.md` lists the ones that do not apply to Ottla.
-const ASKED_FOR: &str = "\
+const THIRD_PARTY_DASHBOARD_METRICS: &str = "\
     kafka_cluster_partition_{atminisr,replicascount,underminisr,underreplicated} \
     kafka_controller_controllerstats_uncleanleaderelections{_total,persec} \
     kafka_controller_kafkacontroller_{activebrokercount,activecontrollercount,fencedbrokercount,globalpartitioncount} \
@@ -110,9 +110,9 @@ const ASKED_FOR: &str = "\
 #[tokio::test]
 async fn every_query_of_common_dashboards_finds_its_series() {
     let broker = BrokerProcess::start(&[]);
-    let _used = used(&broker).await;
+    let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));
-    let wanted: BTreeSet<String> = ASKED_FOR.split_whitespace().flat_map(spelled_out).collect();
+    let wanted: BTreeSet<String> = THIRD_PARTY_DASHBOARD_METRICS.split_whitespace().flat_map(expand_braces).collect();
     assert!(wanted.len() > 90, "{}", wanted.len());
     // For summaries, the dashboards use the quantiles.
     let missing: Vec<_> = wanted.difference(&exposed).collect();

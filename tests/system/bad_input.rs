@@ -20,10 +20,10 @@ fn send(broker: &BrokerProcess, bytes: &[u8]) -> (String, Vec<u8>) {
     let mut stream = connect(broker);
     let client = stream.local_addr().unwrap().to_string();
     stream.write_all(bytes).unwrap();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // A connection reset also counts as a close.
-    let _ = stream.read_to_end(&mut answer);
-    (client, answer)
+    let _ = stream.read_to_end(&mut response);
+    (client, response)
 }
 
 fn assert_serves(broker: &BrokerProcess) {
@@ -39,20 +39,20 @@ fn frame(body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn strangers_are_told_what_this_port_speaks() {
+fn http_and_tls_on_plaintext_kafka_port_are_diagnosed() {
     let broker = BrokerProcess::start(&[]);
-    let (client, answer) = send(&broker, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    assert!(answer.starts_with(b"HTTP/1.1 400 "), "{}", String::from_utf8_lossy(&answer));
+    let (client, response) = send(&broker, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    assert!(response.starts_with(b"HTTP/1.1 400 "), "{}", String::from_utf8_lossy(&response));
     broker.await_line(&["WARN", &client, "HTTP"]);
 
-    let (client, answer) = send(&broker, b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03");
-    assert_eq!(answer, b"");
+    let (client, response) = send(&broker, b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03");
+    assert_eq!(response, b"");
     broker.await_line(&["WARN", &client, "TLS", "security.protocol=PLAINTEXT"]);
     assert_serves(&broker);
 }
 
 #[test]
-fn who_has_not_logged_in_writes_no_line_of_his_own() {
+fn unauthenticated_client_cannot_inject_log_lines() {
     let broker = BrokerProcess::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:her-secret"]);
     // SaslHandshake v1, for a mechanism with a line break in its name.
     send(&broker, &frame(b"\0\x11\0\x01\0\0\0\x07\xff\xff\0\x03A\nB"));
@@ -62,10 +62,10 @@ fn who_has_not_logged_in_writes_no_line_of_his_own() {
 }
 
 #[test]
-fn frames_that_make_no_sense_end_their_connection_only() {
+fn malformed_frame_closes_only_its_connection() {
     let broker = BrokerProcess::start(&["socket.request.max.bytes=1000000"]);
     let mut bystander = connect(&broker);
-    for (bytes, words) in [
+    for (bytes, fragments) in [
         (b"\xff\xff\xff\xff\0\0\0\0".to_vec(), &["negative request size"][..]),
         (b"\x01\0\0\0\0\0\0\0".to_vec(), &["larger than socket.request.max.bytes", "limit=1000000"]),
         (frame(b""), &["request header"]),
@@ -74,10 +74,10 @@ fn frames_that_make_no_sense_end_their_connection_only() {
         (frame(b"\0\0\0\x63\0\0\0\x01\xff\xff"), &["api=\"Produce\"", "version=99"]),
         (frame(b"\0\x03\0\x01\0\0\0\x01\xff\xff\x7f\xff\xff\xff"), &["api=\"Metadata\"", "malformed request"]),
     ] {
-        let (client, answer) = send(&broker, &bytes);
-        assert_eq!(answer, b"", "{bytes:?}");
+        let (client, response) = send(&broker, &bytes);
+        assert_eq!(response, b"", "{bytes:?}");
         let line = broker.await_line(&[&client, "connection closed"]);
-        assert!(words.iter().all(|word| line.contains(word)), "{bytes:?}: {line}");
+        assert!(fragments.iter().all(|fragment| line.contains(fragment)), "{bytes:?}: {line}");
     }
     let (client, _) = {
         let mut stream = connect(&broker);
@@ -91,7 +91,7 @@ fn frames_that_make_no_sense_end_their_connection_only() {
 }
 
 #[test]
-fn an_api_versions_of_the_future_is_answered_in_version_0() {
+fn unsupported_api_versions_request_gets_v0_response() {
     let broker = BrokerProcess::start(&[]);
     let mut stream = connect(&broker);
     stream.write_all(&frame(b"\0\x12\x7f\0\0\0\0\x07\xff\xff\0\0\0\0")).unwrap();
@@ -101,7 +101,7 @@ fn an_api_versions_of_the_future_is_answered_in_version_0() {
 }
 
 #[test]
-fn announced_bytes_that_never_come_cost_nothing() {
+fn announced_frame_size_is_not_preallocated() {
     let broker = BrokerProcess::start(&[]);
     assert_serves(&broker);
     let before = broker.resident_bytes();
@@ -120,7 +120,7 @@ fn announced_bytes_that_never_come_cost_nothing() {
 }
 
 #[test]
-fn requests_in_one_go_are_answered_in_order() {
+fn pipelined_requests_get_responses_in_order() {
     let broker = BrokerProcess::start(&[]);
     let mut stream = connect(&broker);
     let mut requests = Vec::new();
@@ -140,7 +140,7 @@ fn requests_in_one_go_are_answered_in_order() {
 }
 
 #[test]
-fn idle_connections_are_closed_when_they_are_told_to() {
+fn idle_connection_is_closed_after_connections_max_idle_ms() {
     let broker = BrokerProcess::start(&["connections.max.idle.ms=200"]);
     let mut stream = connect(&broker);
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -149,7 +149,7 @@ fn idle_connections_are_closed_when_they_are_told_to() {
 }
 
 #[test]
-fn more_connections_than_allowed_are_refused() {
+fn connections_above_max_connections_are_refused() {
     let broker = BrokerProcess::start(&["max.connections=2"]);
     let (mut first, mut second) = (connect(&broker), connect(&broker));
     for stream in [&mut first, &mut second] {

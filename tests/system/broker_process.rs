@@ -29,7 +29,7 @@ pub(crate) struct BrokerProcess {
     /// The log output so far.
     log: Arc<Mutex<String>>,
     /// The thread that reads the log until the process exits.
-    follower: Option<JoinHandle<()>>,
+    log_reader: Option<JoinHandle<()>>,
     directory: Arc<TempDir>,
     /// The program and leading arguments, kept for restarts.
     program: Vec<OsString>,
@@ -41,23 +41,23 @@ pub(crate) struct BrokerProcess {
 impl BrokerProcess {
     /// Starts a broker on an empty directory, with additional `key=value` settings.
     pub(crate) fn start(settings: &[&str]) -> BrokerProcess {
-        BrokerProcess::start_as(Command::new(OTTLA), settings)
+        BrokerProcess::start_with_command(Command::new(OTTLA), settings)
     }
 
     /// Like `start`, using `command`.
-    pub(crate) fn start_as(command: Command, settings: &[&str]) -> BrokerProcess {
+    pub(crate) fn start_with_command(command: Command, settings: &[&str]) -> BrokerProcess {
         let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
         let settings = settings.iter().map(|setting| setting.to_string()).collect();
         BrokerProcess::spawn(command, directory, settings)
     }
 
     /// Starts a broker in `directory` through `command`, to which the broker's arguments are appended.
-    pub(crate) fn start_through(command: Command, directory: Arc<TempDir>) -> BrokerProcess {
+    pub(crate) fn start_in_directory(command: Command, directory: Arc<TempDir>) -> BrokerProcess {
         BrokerProcess::spawn(command, directory, Vec::new())
     }
 
     fn spawn(mut command: Command, directory: Arc<TempDir>, settings: Vec<String>) -> BrokerProcess {
-        let begun = Instant::now();
+        let started = Instant::now();
         let program = iter::once(command.get_program()).chain(command.get_args()).map(OsString::from).collect();
         command.args(["--set", "listeners=PLAINTEXT://127.0.0.1:0"]);
         command.args(["--set", "ottla.http.listener=127.0.0.1:0"]);
@@ -71,11 +71,11 @@ impl BrokerProcess {
         }
         let mut process = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().expect("the broker starts");
         let log = Arc::<Mutex<String>>::default();
-        let (ready, follower) = follow(process.stderr.take().expect("it is piped"), Arc::clone(&log));
+        let (ready, log_reader) = spawn_log_reader(process.stderr.take().expect("it is piped"), Arc::clone(&log));
         match ready.recv_timeout(DEADLINE) {
             Ok(address) => {
-                let (follower, ready_after) = (Some(follower), begun.elapsed());
-                BrokerProcess { process, address, log, follower, directory, program, settings, ready_after }
+                let (log_reader, ready_after) = (Some(log_reader), started.elapsed());
+                BrokerProcess { process, address, log, log_reader, directory, program, settings, ready_after }
             }
             Err(error) => {
                 let _ = process.kill();
@@ -101,8 +101,8 @@ impl BrokerProcess {
 
     /// Like `restart`, with additional settings.
     #[allow(dead_code, reason = "tests of several brokers use it")]
-    pub(crate) fn restart_with(mut self, more: &[&str]) -> BrokerProcess {
-        self.settings.extend(more.iter().map(|setting| setting.to_string()));
+    pub(crate) fn restart_with(mut self, extra_settings: &[&str]) -> BrokerProcess {
+        self.settings.extend(extra_settings.iter().map(|setting| setting.to_string()));
         self.restart()
     }
 
@@ -115,15 +115,15 @@ impl BrokerProcess {
         self.log.lock().expect("nobody panicked").clone()
     }
 
-    /// Waits for a log line that contains all of `words`, and returns it.
-    pub(crate) fn await_line(&self, words: &[&str]) -> String {
-        let begun = Instant::now();
+    /// Waits for a log line that contains all of `fragments`, and returns it.
+    pub(crate) fn await_line(&self, fragments: &[&str]) -> String {
+        let started = Instant::now();
         loop {
             let log = self.log();
-            if let Some(line) = log.lines().find(|line| words.iter().all(|word| line.contains(word))) {
+            if let Some(line) = log.lines().find(|line| fragments.iter().all(|fragment| line.contains(fragment))) {
                 return line.to_string();
             }
-            assert!(begun.elapsed() < DEADLINE, "[timeout] no line with {words:?} in:\n{log}");
+            assert!(started.elapsed() < DEADLINE, "[timeout] no line with {fragments:?} in:\n{log}");
             std::thread::yield_now();
         }
     }
@@ -136,7 +136,7 @@ impl BrokerProcess {
     }
 
     /// The process ID.
-    pub(crate) fn id(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.process.id()
     }
 
@@ -151,7 +151,7 @@ impl BrokerProcess {
     }
 
     fn status_bytes(&self, key: &str) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.id())).expect("it runs");
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix(key)).expect("Linux says so");
         let kib: u64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
         kib * 1024
@@ -160,12 +160,12 @@ impl BrokerProcess {
     /// Sends SIGTERM and waits for the exit.
     pub(crate) fn stop(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             if let Some(status) = self.process.try_wait().expect("it is our child") {
                 return status;
             }
-            assert!(begun.elapsed() < DEADLINE, "[timeout] it does not stop:\n{}", self.log());
+            assert!(started.elapsed() < DEADLINE, "[timeout] it does not stop:\n{}", self.log());
             std::thread::yield_now();
         }
     }
@@ -190,14 +190,14 @@ impl BrokerProcess {
     }
 
     fn finish_log(&mut self) {
-        if let Some(follower) = self.follower.take() {
-            follower.join().expect("it only reads");
+        if let Some(log_reader) = self.log_reader.take() {
+            log_reader.join().expect("it only reads");
         }
     }
 
     fn signal(&self, signal: Signal) {
-        let id = i32::try_from(self.id()).ok().and_then(Pid::from_raw).expect("a process id");
-        kill_process(id, signal).expect("it runs");
+        let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw).expect("a process id");
+        kill_process(pid, signal).expect("it runs");
     }
 }
 
@@ -216,9 +216,12 @@ impl Drop for BrokerProcess {
 }
 
 /// Collects the log on a thread and sends the listen address when it appears.
-fn follow(stderr: impl std::io::Read + Send + 'static, log: Arc<Mutex<String>>) -> (Receiver<String>, JoinHandle<()>) {
+fn spawn_log_reader(
+    stderr: impl std::io::Read + Send + 'static,
+    log: Arc<Mutex<String>>,
+) -> (Receiver<String>, JoinHandle<()>) {
     let (sender, receiver) = mpsc::channel();
-    let follower = std::thread::spawn(move || {
+    let log_reader = std::thread::spawn(move || {
         for line in BufReader::new(stderr).lines().map_while(Result::ok) {
             if let Some((_, rest)) = line.split_once("listeners=[")
                 && let Some(address) = rest.split([',', ']']).next()
@@ -231,5 +234,5 @@ fn follow(stderr: impl std::io::Read + Send + 'static, log: Arc<Mutex<String>>) 
             log.push('\n');
         }
     });
-    (receiver, follower)
+    (receiver, log_reader)
 }

@@ -37,16 +37,16 @@ async fn alter(cluster: &Cluster, name: &str, settings: &[(&str, Option<&str>)])
 
 async fn list(cluster: &Cluster) -> Vec<String> {
     let request = ListConfigResourcesRequest { resource_types: vec![CLIENT_METRICS] };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    answer.config_resources.into_iter().map(|resource| resource.resource_name).collect()
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    response.config_resources.into_iter().map(|resource| resource.resource_name).collect()
 }
 
-async fn described(cluster: &Cluster, name: &str) -> Vec<(String, String, i8)> {
+async fn describe_subscription(cluster: &Cluster, name: &str) -> Vec<(String, String, i8)> {
     let resource =
         DescribeConfigsResource { resource_type: CLIENT_METRICS, resource_name: name.into(), configuration_keys: None };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let mut answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    let configs = answer.results.remove(0).configs.into_iter();
+    let mut response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    let configs = response.results.remove(0).configs.into_iter();
     configs.map(|row| (row.name, row.value.unwrap_or_default(), row.config_source)).collect()
 }
 
@@ -55,17 +55,17 @@ async fn connect(broker: &BrokerProcess, client_id: &str) -> Connection {
 }
 
 /// Requests the subscriptions, even if the broker does not advertise the API.
-async fn ask(connection: &Connection, client_instance_id: Uuid) -> GetTelemetrySubscriptionsResponse {
+async fn get_subscriptions(connection: &Connection, client_instance_id: Uuid) -> GetTelemetrySubscriptionsResponse {
     connection.send_version(&GetTelemetrySubscriptionsRequest { client_instance_id }, 0).await.unwrap()
 }
 
 /// Whether the broker advertises the telemetry APIs to a new connection.
-async fn is_offered(broker: &BrokerProcess) -> bool {
+async fn is_advertised(broker: &BrokerProcess) -> bool {
     let connection = connect(broker, "newcomer").await;
-    let (ask, push) =
+    let (subscriptions_version, push) =
         (connection.version_of::<GetTelemetrySubscriptionsRequest>(), connection.version_of::<PushTelemetryRequest>());
-    assert_eq!(ask, push);
-    ask.is_some()
+    assert_eq!(subscriptions_version, push);
+    subscriptions_version.is_some()
 }
 
 async fn push(connection: &Connection, push: &PushTelemetryRequest) -> ErrorCode {
@@ -100,10 +100,14 @@ fn payload(metric: &str, value: f64) -> Vec<u8> {
     field(1, &field(2, &counter(metric, &[], value)))
 }
 
-fn of(granted: &GetTelemetrySubscriptionsResponse, codec: Codec, metrics: &[u8]) -> PushTelemetryRequest {
+fn push_request(
+    subscription: &GetTelemetrySubscriptionsResponse,
+    codec: Codec,
+    metrics: &[u8],
+) -> PushTelemetryRequest {
     PushTelemetryRequest {
-        client_instance_id: granted.client_instance_id,
-        subscription_id: granted.subscription_id,
+        client_instance_id: subscription.client_instance_id,
+        subscription_id: subscription.subscription_id,
         compression_type: codec as i8,
         metrics: compress(codec, None, metrics).into(),
         ..Default::default()
@@ -111,102 +115,113 @@ fn of(granted: &GetTelemetrySubscriptionsResponse, codec: Codec, metrics: &[u8])
 }
 
 /// Retries the subscription request until it is no longer throttled.
-async fn ask_in_time(connection: &Connection, id: Uuid) -> GetTelemetrySubscriptionsResponse {
-    let begun = Instant::now();
+async fn get_subscriptions_unthrottled(connection: &Connection, id: Uuid) -> GetTelemetrySubscriptionsResponse {
+    let started = Instant::now();
     loop {
-        let granted = ask(connection, id).await;
-        if granted.error_code != ErrorCode::THROTTLING_QUOTA_EXCEEDED {
-            return granted;
+        let subscription = get_subscriptions(connection, id).await;
+        if subscription.error_code != ErrorCode::THROTTLING_QUOTA_EXCEEDED {
+            return subscription;
         }
-        assert!(begun.elapsed() < DEADLINE, "[timeout] still too early");
+        assert!(started.elapsed() < DEADLINE, "[timeout] still too early");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 #[tokio::test]
-async fn what_a_client_pushes_is_told_while_it_lasts() {
+async fn pushed_client_metrics_are_exported_while_client_is_connected() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     let connection = connect(&broker, "orders").await;
-    let nothing = ask(&connection, Uuid::ZERO).await;
-    assert_eq!((nothing.error_code, nothing.push_interval_ms), (ErrorCode::NONE, 300_000));
-    assert!(nothing.requested_metrics.is_empty() && !nothing.client_instance_id.is_zero());
-    assert_eq!(nothing.accepted_compression_types, [4, 3, 1, 2]);
-    assert!(nothing.delta_temporality);
-    assert_eq!(nothing.telemetry_max_bytes, 1_048_576);
-    assert_eq!(ask(&connection, nothing.client_instance_id).await.error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+    let unsubscribed = get_subscriptions(&connection, Uuid::ZERO).await;
+    assert_eq!((unsubscribed.error_code, unsubscribed.push_interval_ms), (ErrorCode::NONE, 300_000));
+    assert!(unsubscribed.requested_metrics.is_empty() && !unsubscribed.client_instance_id.is_zero());
+    assert_eq!(unsubscribed.accepted_compression_types, [4, 3, 1, 2]);
+    assert!(unsubscribed.delta_temporality);
+    assert_eq!(unsubscribed.telemetry_max_bytes, 1_048_576);
+    assert_eq!(
+        get_subscriptions(&connection, unsubscribed.client_instance_id).await.error_code,
+        ErrorCode::THROTTLING_QUOTA_EXCEEDED
+    );
 
     let settings = [("metrics", "org.apache.kafka.producer."), ("interval.ms", "100"), ("match", "client_id=ord.*")];
     let settings = settings.map(|(key, value)| (key, Some(value)));
     assert_eq!(alter(&cluster, "producers", &settings).await, ErrorCode::NONE);
-    let id = nothing.client_instance_id;
-    let granted = ask(&connection, id).await;
+    let id = unsubscribed.client_instance_id;
+    let subscription = get_subscriptions(&connection, id).await;
     assert_eq!(
-        (granted.push_interval_ms, &*granted.requested_metrics),
+        (subscription.push_interval_ms, &*subscription.requested_metrics),
         (100, &["org.apache.kafka.producer.".to_owned()][..])
     );
-    assert_eq!(granted.client_instance_id, id);
-    assert_ne!(granted.subscription_id, nothing.subscription_id);
-    assert!(ask(&connect(&broker, "others").await, Uuid::ZERO).await.requested_metrics.is_empty());
+    assert_eq!(subscription.client_instance_id, id);
+    assert_ne!(subscription.subscription_id, unsubscribed.subscription_id);
+    assert!(get_subscriptions(&connect(&broker, "others").await, Uuid::ZERO).await.requested_metrics.is_empty());
 
     let mut expected = 0.0;
     for codec in Codec::ALL {
-        let granted = ask_in_time(&connection, id).await;
-        assert_eq!(push(&connection, &of(&granted, codec, &payload(COUNTER, 5.0))).await, ErrorCode::NONE, "{codec:?}");
+        let subscription = get_subscriptions_unthrottled(&connection, id).await;
+        assert_eq!(
+            push(&connection, &push_request(&subscription, codec, &payload(COUNTER, 5.0))).await,
+            ErrorCode::NONE,
+            "{codec:?}"
+        );
         expected += 5.0;
     }
     let sample = format!("ottla_client_producer_record_send_total{{client_id=\"orders\",client_instance_id=\"{id}\"}}");
-    let told = scrape(&broker);
-    assert_eq!(told.value(&sample), expected);
-    assert_eq!(told.value("ottla_telemetry_series"), 1.0);
-    assert_eq!(told.value("ottla_telemetry_clients"), 1.0);
-    assert!(told.value("ottla_memory_used_bytes{budget=\"client_metrics\"}") > 100.0);
+    let samples = scrape(&broker);
+    assert_eq!(samples.value(&sample), expected);
+    assert_eq!(samples.value("ottla_telemetry_series"), 1.0);
+    assert_eq!(samples.value("ottla_telemetry_clients"), 1.0);
+    assert!(samples.value("ottla_memory_used_bytes{budget=\"client_metrics\"}") > 100.0);
 
-    let begun = Instant::now();
+    let started = Instant::now();
     while scrape(&broker).value("kafka_server_client_metrics_instance_count") != 1.0 {
         assert!(
-            begun.elapsed() < DEADLINE,
+            started.elapsed() < DEADLINE,
             "[timeout] the others' connection is gone, and so should be what is known of them"
         );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
-    let good_bye = PushTelemetryRequest { terminating: true, ..of(&granted, Codec::Zstd, &payload(COUNTER, 1.0)) };
-    assert_eq!(push(&connection, &good_bye).await, ErrorCode::NONE);
-    assert_eq!(push(&connection, &good_bye).await, ErrorCode::INVALID_REQUEST);
+    let terminating =
+        PushTelemetryRequest { terminating: true, ..push_request(&subscription, Codec::Zstd, &payload(COUNTER, 1.0)) };
+    assert_eq!(push(&connection, &terminating).await, ErrorCode::NONE);
+    assert_eq!(push(&connection, &terminating).await, ErrorCode::INVALID_REQUEST);
     assert_eq!(scrape(&broker).value(&sample), expected + 1.0, "the last push is still told");
 
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     assert_eq!(list(&cluster).await, ["producers"]);
-    assert!(described(&cluster, "producers").await.contains(&("interval.ms".into(), "100".into(), 7)));
-    assert_eq!(ask(&connect(&broker, "orders").await, id).await.subscription_id, granted.subscription_id);
+    assert!(describe_subscription(&cluster, "producers").await.contains(&("interval.ms".into(), "100".into(), 7)));
+    assert_eq!(
+        get_subscriptions(&connect(&broker, "orders").await, id).await.subscription_id,
+        subscription.subscription_id
+    );
     let settings = settings.map(|(key, _)| (key, None));
     assert_eq!(alter(&cluster, "producers", &settings).await, ErrorCode::NONE);
     assert_eq!(list(&cluster).await, Vec::<String>::new(), "without settings there is no subscription");
 }
 
 #[tokio::test]
-async fn clients_hear_of_it_only_while_somebody_subscribes() {
+async fn telemetry_apis_are_advertised_only_with_a_subscription() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    assert!(!is_offered(&broker).await);
+    assert!(!is_advertised(&broker).await);
     assert_eq!(alter(&cluster, "one", &[("metrics", Some("*"))]).await, ErrorCode::NONE);
     assert_eq!(alter(&cluster, "two", &[("interval.ms", Some("1000"))]).await, ErrorCode::NONE);
-    assert!(is_offered(&broker).await);
+    assert!(is_advertised(&broker).await);
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    assert!(is_offered(&broker).await);
+    assert!(is_advertised(&broker).await);
     assert_eq!(alter(&cluster, "one", &[("metrics", None)]).await, ErrorCode::NONE);
-    assert!(is_offered(&broker).await, "the other one is left");
+    assert!(is_advertised(&broker).await, "the other one is left");
     assert_eq!(alter(&cluster, "two", &[("interval.ms", None)]).await, ErrorCode::NONE);
-    assert!(!is_offered(&broker).await);
+    assert!(!is_advertised(&broker).await);
 }
 
 #[tokio::test]
-async fn what_cannot_be_taken_is_refused_and_counted() {
+async fn invalid_telemetry_is_rejected_and_counted() {
     let broker = BrokerProcess::start(&["telemetry.max.bytes=2000", "ottla.metrics.clients.bytes=4000"]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     for (key, value, error) in [
@@ -220,8 +235,8 @@ async fn what_cannot_be_taken_is_refused_and_counted() {
     assert_eq!(alter(&cluster, "m", &[("metrics", Some("*")), ("interval.ms", Some("100"))]).await, ErrorCode::NONE);
 
     let connection = connect(&broker, "c").await;
-    let granted = ask(&connection, Uuid::ZERO).await;
-    assert_eq!(granted.telemetry_max_bytes, 2000);
+    let subscription = get_subscriptions(&connection, Uuid::ZERO).await;
+    assert_eq!(subscription.telemetry_max_bytes, 2000);
     let bomb = vec![0; 32 << 20];
     let too_long = vec![0; 2001];
     for (codec, metrics, error) in [
@@ -230,43 +245,46 @@ async fn what_cannot_be_taken_is_refused_and_counted() {
         (Codec::None, &b"no such thing".to_vec(), ErrorCode::INVALID_RECORD),
         (Codec::None, &Vec::new(), ErrorCode::NONE),
     ] {
-        let granted = ask_in_time(&connection, granted.client_instance_id).await;
-        assert_eq!(push(&connection, &of(&granted, codec, metrics)).await, error);
+        let subscription = get_subscriptions_unthrottled(&connection, subscription.client_instance_id).await;
+        assert_eq!(push(&connection, &push_request(&subscription, codec, metrics)).await, error);
     }
     // With a one-hour interval, the second push is certain to be too early.
     assert_eq!(alter(&cluster, "m", &[("interval.ms", Some("3600000"))]).await, ErrorCode::NONE);
-    let granted = ask_in_time(&connection, granted.client_instance_id).await;
-    let stale = PushTelemetryRequest { subscription_id: 1, ..of(&granted, Codec::None, &[]) };
+    let subscription = get_subscriptions_unthrottled(&connection, subscription.client_instance_id).await;
+    let stale = PushTelemetryRequest { subscription_id: 1, ..push_request(&subscription, Codec::None, &[]) };
     assert_eq!(push(&connection, &stale).await, ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
     assert_eq!(push(&connection, &stale).await, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
     assert_eq!(alter(&cluster, "m", &[("interval.ms", Some("100"))]).await, ErrorCode::NONE);
-    let granted = ask_in_time(&connection, granted.client_instance_id).await;
-    let strange = PushTelemetryRequest { compression_type: 9, ..of(&granted, Codec::None, &[]) };
-    assert_eq!(push(&connection, &strange).await, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
-    let nobody = PushTelemetryRequest { client_instance_id: Uuid::ZERO, ..strange };
-    assert_eq!(push(&connection, &nobody).await, ErrorCode::INVALID_REQUEST);
+    let subscription = get_subscriptions_unthrottled(&connection, subscription.client_instance_id).await;
+    let unknown_codec = PushTelemetryRequest { compression_type: 9, ..push_request(&subscription, Codec::None, &[]) };
+    assert_eq!(push(&connection, &unknown_codec).await, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+    let zero_instance_id = PushTelemetryRequest { client_instance_id: Uuid::ZERO, ..unknown_codec };
+    assert_eq!(push(&connection, &zero_instance_id).await, ErrorCode::INVALID_REQUEST);
 
     // With more clients than the limit allows, the oldest are evicted.
     let mut connections = Vec::new();
     for number in 0..20 {
         let connection = connect(&broker, &format!("client-{number}")).await;
-        let granted = ask(&connection, Uuid::ZERO).await;
-        assert_eq!(push(&connection, &of(&granted, Codec::Lz4, &payload(COUNTER, 1.0))).await, ErrorCode::NONE);
+        let subscription = get_subscriptions(&connection, Uuid::ZERO).await;
+        assert_eq!(
+            push(&connection, &push_request(&subscription, Codec::Lz4, &payload(COUNTER, 1.0))).await,
+            ErrorCode::NONE
+        );
         connections.push(connection);
     }
-    let told = scrape(&broker);
-    let series = told.value("ottla_telemetry_series");
+    let samples = scrape(&broker);
+    let series = samples.value("ottla_telemetry_series");
     assert!((1.0..20.0).contains(&series), "{series}");
-    assert_eq!(told.value("ottla_telemetry_dropped_total{reason=\"evicted\"}"), 20.0 - series);
-    assert!(told.value("ottla_memory_used_bytes{budget=\"client_metrics\"}") <= 4000.0);
-    assert_eq!(told.value("ottla_memory_budget_bytes{budget=\"client_metrics\"}"), 4000.0);
-    assert_eq!(told.value("kafka_server_client_metrics_unknown_subscription_request_count"), 1.0);
-    assert!(told.value("kafka_server_client_metrics_throttle_count") >= 1.0);
-    assert_eq!(told.value("kafka_server_client_metrics_instance_count"), 21.0);
+    assert_eq!(samples.value("ottla_telemetry_dropped_total{reason=\"evicted\"}"), 20.0 - series);
+    assert!(samples.value("ottla_memory_used_bytes{budget=\"client_metrics\"}") <= 4000.0);
+    assert_eq!(samples.value("ottla_memory_budget_bytes{budget=\"client_metrics\"}"), 4000.0);
+    assert_eq!(samples.value("kafka_server_client_metrics_unknown_subscription_request_count"), 1.0);
+    assert!(samples.value("kafka_server_client_metrics_throttle_count") >= 1.0);
+    assert_eq!(samples.value("kafka_server_client_metrics_instance_count"), 21.0);
 }
 
 #[tokio::test]
-async fn what_is_kept_takes_no_more_memory_than_it_says() {
+async fn stored_client_metrics_stay_within_memory_budget() {
     const BUDGET: u64 = 4 << 20;
     let broker = BrokerProcess::start(&[&format!("ottla.metrics.clients.bytes={BUDGET}")]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
@@ -282,18 +300,21 @@ async fn what_is_kept_takes_no_more_memory_than_it_says() {
     let mut before = 0;
     for client in 0..150 {
         let connection = connect(&broker, &format!("client-{client}")).await;
-        let granted = ask(&connection, Uuid::ZERO).await;
-        assert_eq!(push(&connection, &of(&granted, Codec::Zstd, &metrics(client))).await, ErrorCode::NONE);
+        let subscription = get_subscriptions(&connection, Uuid::ZERO).await;
+        assert_eq!(
+            push(&connection, &push_request(&subscription, Codec::Zstd, &metrics(client))).await,
+            ErrorCode::NONE
+        );
         if client == 0 {
             before = broker.anonymous_bytes();
         }
     }
-    let told = scrape(&broker);
-    let used = told.value("ottla_memory_used_bytes{budget=\"client_metrics\"}");
+    let samples = scrape(&broker);
+    let used = samples.value("ottla_memory_used_bytes{budget=\"client_metrics\"}");
     assert!(used > BUDGET as f64 * 0.9 && used <= BUDGET as f64, "{used}");
-    assert!(told.value("ottla_telemetry_dropped_total{reason=\"evicted\"}") > 0.0);
+    assert!(samples.value("ottla_telemetry_dropped_total{reason=\"evicted\"}") > 0.0);
     let grown = broker.anonymous_bytes().saturating_sub(before);
-    let (series, clients) = (told.value("ottla_telemetry_series"), told.value("ottla_telemetry_clients"));
+    let (series, clients) = (samples.value("ottla_telemetry_series"), samples.value("ottla_telemetry_clients"));
     println!("{series} series of {clients} clients count as {used} bytes; the process grew by {grown}");
     // Allow for the memory of connections, requests and the scrape.
     assert!(grown <= BUDGET * 2 + (6 << 20), "{grown}");

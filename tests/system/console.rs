@@ -5,44 +5,44 @@ use protocol::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::broker_process::BrokerProcess;
-use crate::http_client::{Answer, send};
-use crate::restart::create;
-use crate::transactional::{Transactional, Understanding, committed_become};
+use crate::http_client::{HttpResponse, send};
+use crate::restart::create_topic;
+use crate::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
 
 /// Longer than any test.
-const LONG_MS: i32 = 600_000;
+const LONG_TIMEOUT_MS: i32 = 600_000;
 
 /// Calls an API route.
-fn api(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Answer {
+fn api(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> HttpResponse {
     send(&broker.http_address(), method, &format!("/api/{path}"), body)
 }
 
 /// Calls a route and parses its JSON response or error.
-fn told(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Value {
+fn api_json(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Value {
     serde_json::from_str(&api(broker, method, path, body).body).unwrap()
 }
 
 #[tokio::test]
-async fn records_of_transactions_are_told_as_what_became_of_them() {
+async fn console_shows_transaction_outcome_of_records() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
-    let mut producer = Transactional::init(&cluster, "a", Understanding::New, LONG_MS).await;
+    create_topic(&cluster, "t", 1, &[]).await;
+    let mut producer = RawTransactionalProducer::init(&cluster, "a", TransactionProtocol::V2, LONG_TIMEOUT_MS).await;
     for (value, is_committed) in [("kept", true), ("void", false)] {
         assert_eq!(producer.send("t", 0, &[value]).await, ErrorCode::NONE);
         assert_eq!(producer.end(is_committed).await, ErrorCode::NONE);
     }
-    committed_become(&cluster, "t", 0, &["kept"]).await;
+    await_committed_values(&cluster, "t", 0, &["kept"]).await;
     assert_eq!(producer.send("t", 0, &["open"]).await, ErrorCode::NONE);
 
     let read = |query: &str| {
         let lines = api(&broker, "GET", &format!("topics/t/messages?from=oldest&format=jsonl{query}"), "").body;
-        let one = |line: &str| {
+        let describe = |line: &str| {
             let message: Value = serde_json::from_str(line).unwrap();
             let marker = message["marker"].as_str().map(str::to_owned);
             marker.unwrap_or_else(|| format!("{} {}", message["value"]["text"], message["transaction"]))
         };
-        lines.lines().map(one).collect::<Vec<_>>()
+        lines.lines().map(describe).collect::<Vec<_>>()
     };
     assert_eq!(read(""), ["\"kept\" \"committed\""]);
     let all = ["\"kept\" \"committed\"", "commit", "\"void\" \"aborted\"", "abort", "\"open\" \"pending\""];
@@ -50,23 +50,23 @@ async fn records_of_transactions_are_told_as_what_became_of_them() {
 }
 
 #[test]
-fn a_topic_is_changed_and_purged() {
+fn console_alters_and_purges_a_topic() {
     let broker = BrokerProcess::start(&[]);
-    let change = |method, path, body: Value| told(&broker, method, path, &body.to_string());
+    let change = |method, path, body: Value| api_json(&broker, method, path, &body.to_string());
     change("POST", "topics", json!({ "name": "t", "partitions": 1, "settings": { "retention.ms": "1000000" } }));
-    let setting = |of: &Value, name: &str| {
-        let found = of["settings"].as_array().unwrap().iter().find(|one| one["name"] == name).unwrap();
+    let setting = |topic_json: &Value, name: &str| {
+        let found = topic_json["settings"].as_array().unwrap().iter().find(|entry| entry["name"] == name).unwrap();
         json!([found["value"], found["default"], found["source"]])
     };
-    let topic = told(&broker, "GET", "topics/t", "");
+    let topic = api_json(&broker, "GET", "topics/t", "");
     assert_eq!(setting(&topic, "retention.ms"), json!(["1000000", "604800000", "topic"]));
     let changed =
         change("PATCH", "topics/t/settings", json!({ "retention.ms": null, "cleanup.policy": "compact,delete" }));
     assert_eq!(setting(&changed, "retention.ms"), json!(["604800000", "604800000", "default"]));
     assert_eq!(setting(&changed, "cleanup.policy"), json!(["compact,delete", "delete", "topic"]));
-    let refused = change("PATCH", "topics/t/settings", json!({ "cleanup.policy": null, "retention.ms": "soon" }));
-    assert_eq!(refused["error"], "INVALID_CONFIG");
-    assert_eq!(setting(&told(&broker, "GET", "topics/t", ""), "cleanup.policy")[2], "topic", "all or none");
+    let rejected = change("PATCH", "topics/t/settings", json!({ "cleanup.policy": null, "retention.ms": "soon" }));
+    assert_eq!(rejected["error"], "INVALID_CONFIG");
+    assert_eq!(setting(&api_json(&broker, "GET", "topics/t", ""), "cleanup.policy")[2], "topic", "all or none");
 
     assert_eq!(change("POST", "topics/t/partitions", json!({ "count": 2 }))["partitions"], 2);
     assert_eq!(change("POST", "topics/t/partitions", json!({ "count": 1 }))["error"], "INVALID_PARTITIONS");
@@ -75,7 +75,7 @@ fn a_topic_is_changed_and_purged() {
         let record = json!({ "key": "k", "value": "v", "headers": headers, "partition": 1 });
         assert_eq!(change("POST", "topics/t/messages", record), json!({ "partition": 1, "offset": offset }));
     }
-    let purge = |query: &str| told(&broker, "DELETE", &format!("topics/t/messages{query}"), "");
+    let purge = |query: &str| api_json(&broker, "DELETE", &format!("topics/t/messages{query}"), "");
     assert_eq!(purge("?partition=1&before=2")["partitions"], json!([{ "partition": 1, "first_offset": 2 }]));
     for wrong in ["?before=2", "?partition=1&befor=2", "?partition=1&before=-1"] {
         assert_eq!(purge(wrong)["error"], "INVALID_REQUEST", "nothing is deleted by mistake: {wrong}");
@@ -96,16 +96,16 @@ fn records(broker: &BrokerProcess, query: &str) -> Vec<Value> {
 #[test]
 fn logical_types_can_be_read_filtered_and_sent_again() {
     let broker = BrokerProcess::start(&[]);
-    let post = |path, body: Value| told(&broker, "POST", path, &body.to_string());
+    let post = |path, body: Value| api_json(&broker, "POST", path, &body.to_string());
     post("topics", json!({ "name": "t", "partitions": 1 }));
-    assert_eq!(told(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": null }));
+    assert_eq!(api_json(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": null }));
     let schema = json!({ "type": "record", "name": "Order", "fields": [
         { "name": "amount", "type": { "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2 } },
         { "name": "day", "type": { "type": "int", "logicalType": "date" } },
     ] });
     let id = post("schemas/subjects/t-value/versions", json!({ "schema": schema.to_string() }))["id"].clone();
     let latest = json!({ "subject": "t-value", "id": id, "version": 1, "type": "AVRO" });
-    assert_eq!(told(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": latest }));
+    assert_eq!(api_json(&broker, "GET", "topics/t/schemas", ""), json!({ "key": null, "value": latest }));
 
     let readable = r#"{"amount":19.90,"day":"1970-01-02"}"#;
     for value in [r#"{"amount":"\u0007Æ","day":1}"#, r#"{"amount":5,"day":0}"#, readable] {
@@ -117,9 +117,9 @@ fn logical_types_can_be_read_filtered_and_sent_again() {
 }
 
 #[test]
-fn a_record_that_cannot_be_decoded_has_the_reason() {
+fn undecodable_record_reports_decode_error() {
     let broker = BrokerProcess::start(&[]);
-    let post = |path, body: Value| told(&broker, "POST", path, &body.to_string());
+    let post = |path, body: Value| api_json(&broker, "POST", path, &body.to_string());
     post("topics", json!({ "name": "t", "partitions": 1 }));
     assert_eq!(post("schemas/subjects/t-value/versions", json!({ "schema": "\"string\"" }))["id"], 1);
     let cases = [
@@ -146,12 +146,12 @@ fn a_record_that_cannot_be_decoded_has_the_reason() {
 #[test]
 fn one_record_is_fetched_whole_by_its_offset() {
     let broker = BrokerProcess::start(&[]);
-    told(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
+    api_json(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
     let large = "x".repeat(100_000);
     for value in ["deleted", &large, "last"] {
-        told(&broker, "POST", "topics/t/messages", &json!({ "value": value }).to_string());
+        api_json(&broker, "POST", "topics/t/messages", &json!({ "value": value }).to_string());
     }
-    told(&broker, "DELETE", "topics/t/messages?partition=0&before=1", "");
+    api_json(&broker, "DELETE", "topics/t/messages?partition=0&before=1", "");
     let found = records(&broker, "partition=0&offset=1");
     assert_eq!((found.len(), &found[0]["value"]["text"]), (1, &json!(large)));
     for offset in [-1, 0, 3, i64::MAX] {
@@ -163,12 +163,12 @@ fn one_record_is_fetched_whole_by_its_offset() {
 #[test]
 fn broker_settings_hide_secrets() {
     let broker = BrokerProcess::start(&["num.partitions=7", "ssl.key.password=hunter2"]);
-    let id = &told(&broker, "GET", "me", "")["node_id"];
+    let id = &api_json(&broker, "GET", "me", "")["node_id"];
     let response = api(&broker, "GET", &format!("brokers/{id}/settings"), "");
     assert!(!response.body.contains("hunter2"));
     let body: Value = serde_json::from_str(&response.body).unwrap();
     let setting = |name: &str| {
-        let found = body["settings"].as_array().unwrap().iter().find(|one| one["name"] == name).unwrap();
+        let found = body["settings"].as_array().unwrap().iter().find(|entry| entry["name"] == name).unwrap();
         json!([found["value"], found["source"], found["sensitive"]])
     };
     assert_eq!(setting("num.partitions"), json!(["7", "static", false]));
@@ -180,8 +180,8 @@ fn broker_settings_hide_secrets() {
 fn a_user_without_cluster_permissions_is_identified_but_cannot_read_broker_settings() {
     let broker =
         BrokerProcess::start(&["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]);
-    let me = told(&broker, "GET", "me", "");
+    let me = api_json(&broker, "GET", "me", "");
     assert_eq!((&me["principal"], &me["can"]["describe_cluster"]), (&json!("User:ANONYMOUS"), &json!(false)), "{me}");
     assert_eq!(api(&broker, "GET", &format!("brokers/{}/settings", me["node_id"]), "").status, 403);
-    assert_eq!(told(&broker, "GET", "groups", "")["complete"], true);
+    assert_eq!(api_json(&broker, "GET", "groups", "")["complete"], true);
 }

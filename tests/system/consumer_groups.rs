@@ -12,7 +12,7 @@ use protocol::messages::offset_fetch::*;
 use protocol::{ErrorCode, Uuid};
 
 use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::restart::create;
+use crate::restart::create_topic;
 
 const GROUP: &str = "workers";
 const FIRST_EPOCH_VERSION: i16 = 9;
@@ -32,10 +32,10 @@ impl Member {
 
     async fn send(&mut self, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
         let request = ConsumerGroupHeartbeatRequest { group_id: GROUP.into(), member_id: self.id.into(), ..request };
-        let answer = self.connection.send(&request).await.unwrap();
-        assert_eq!((answer.error_code, &answer.error_message), (ErrorCode::NONE, &None));
-        self.epoch = answer.member_epoch;
-        answer
+        let response = self.connection.send(&request).await.unwrap();
+        assert_eq!((response.error_code, &response.error_message), (ErrorCode::NONE, &None));
+        self.epoch = response.member_epoch;
+        response
     }
 
     async fn join(&mut self, pattern: &str) -> ConsumerGroupHeartbeatResponse {
@@ -49,7 +49,7 @@ impl Member {
         .await
     }
 
-    async fn beat(&mut self, owned: Option<(Uuid, &[i32])>) -> ConsumerGroupHeartbeatResponse {
+    async fn heartbeat(&mut self, owned: Option<(Uuid, &[i32])>) -> ConsumerGroupHeartbeatResponse {
         let owned = owned
             .map(|(topic_id, partitions)| vec![RequestedTopicPartitions { topic_id, partitions: partitions.to_vec() }]);
         let member_epoch = self.epoch;
@@ -69,8 +69,8 @@ impl Member {
             }],
             ..Default::default()
         };
-        let answer = self.connection.send_version(&request, FIRST_EPOCH_VERSION).await.unwrap();
-        answer.topics[0].partitions[0].error_code
+        let response = self.connection.send_version(&request, FIRST_EPOCH_VERSION).await.unwrap();
+        response.topics[0].partitions[0].error_code
     }
 
     async fn fetch(&self, member_epoch: i32) -> Result<i64, ErrorCode> {
@@ -82,8 +82,8 @@ impl Member {
             topics: Some(vec![topic]),
         };
         let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
-        let answer = self.connection.send_version(&request, FIRST_EPOCH_VERSION).await.unwrap();
-        let group = &answer.groups[0];
+        let response = self.connection.send_version(&request, FIRST_EPOCH_VERSION).await.unwrap();
+        let group = &response.groups[0];
         if group.error_code.is_error() {
             Err(group.error_code)
         } else {
@@ -92,21 +92,21 @@ impl Member {
     }
 }
 
-fn assigned(answer: &ConsumerGroupHeartbeatResponse) -> Vec<i32> {
-    let topics = &answer.assignment.as_ref().expect("it is told").topic_partitions;
+fn assigned(response: &ConsumerGroupHeartbeatResponse) -> Vec<i32> {
+    let topics = &response.assignment.as_ref().expect("it is told").topic_partitions;
     topics.iter().flat_map(|topic| topic.partitions.clone()).collect()
 }
 
-async fn described(connection: &Connection) -> DescribedGroup {
+async fn describe_group(connection: &Connection) -> DescribedGroup {
     let request = ConsumerGroupDescribeRequest { group_ids: vec![GROUP.into()], ..Default::default() };
     connection.send(&request).await.unwrap().groups.remove(0)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_hand_partitions_over_and_survive_a_crash_of_the_broker() {
+async fn members_reconcile_assignments_and_survive_broker_crash() {
     let mut broker = BrokerProcess::start(&["offsets.topic.num.partitions=2"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "work", 4, &[]).await;
+    create_topic(&cluster, "work", 4, &[]).await;
     let topic_id = cluster.topic("work").await.unwrap().id;
     cluster.coordinator(GROUP).await.unwrap();
 
@@ -115,14 +115,14 @@ async fn members_hand_partitions_over_and_survive_a_crash_of_the_broker() {
     assert_eq!((joined.member_epoch, joined.heartbeat_interval_ms, assigned(&joined)), (2, 5_000, vec![0, 1, 2, 3]));
     let mut second = Member::connect(&broker, "second", 0).await;
     assert_eq!(assigned(&second.join("work").await), Vec::<i32>::new());
-    assert_eq!(described(&first.connection).await.group_state, "Reconciling");
-    let kept = assigned(&first.beat(None).await);
+    assert_eq!(describe_group(&first.connection).await.group_state, "Reconciling");
+    let kept = assigned(&first.heartbeat(None).await);
     assert_eq!((first.epoch, kept.len()), (2, 2), "it gives back before it moves on");
-    first.beat(Some((topic_id, &kept))).await;
+    first.heartbeat(Some((topic_id, &kept))).await;
     assert_eq!(first.epoch, 3);
-    assert_eq!(assigned(&second.beat(None).await).len(), 2);
+    assert_eq!(assigned(&second.heartbeat(None).await).len(), 2);
 
-    let group = described(&first.connection).await;
+    let group = describe_group(&first.connection).await;
     assert_eq!((group.group_state.as_str(), group.group_epoch, group.assignment_epoch), ("Stable", 3, 3));
     assert_eq!((group.assignor_name.as_str(), group.members.len()), ("uniform", 2));
     assert!(group.members.iter().all(|member| member.assignment == member.target_assignment));
@@ -141,13 +141,13 @@ async fn members_hand_partitions_over_and_survive_a_crash_of_the_broker() {
     let broker = broker.restart();
     let mut first = Member::connect(&broker, "first", first.epoch).await;
     let mut second = Member::connect(&broker, "second", second.epoch).await;
-    let begun = Instant::now();
-    while described(&first.connection).await.group_state != "Stable" {
-        assert!(begun.elapsed() < DEADLINE);
+    let started = Instant::now();
+    while describe_group(&first.connection).await.group_state != "Stable" {
+        assert!(started.elapsed() < DEADLINE);
     }
     for member in [&mut first, &mut second] {
-        let answer = member.beat(None).await;
-        assert_eq!((answer.member_epoch, answer.assignment), (3, None), "nothing has happened");
+        let response = member.heartbeat(None).await;
+        assert_eq!((response.member_epoch, response.assignment), (3, None), "nothing has happened");
     }
     assert_eq!(first.fetch(3).await, Ok(7));
 
@@ -159,5 +159,5 @@ async fn members_hand_partitions_over_and_survive_a_crash_of_the_broker() {
     let delete = DeleteGroupsRequest { groups_names: vec![GROUP.into()] };
     let deleted = first.connection.send(&delete).await.unwrap();
     assert_eq!(deleted.results[0].error_code, ErrorCode::NONE);
-    assert_eq!(described(&first.connection).await.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(describe_group(&first.connection).await.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
 }

@@ -13,7 +13,7 @@ use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Records;
 
 use crate::broker_process::{BrokerProcess, OTTLA};
-use crate::restart::{create, record, values};
+use crate::restart::{create_topic, read_values, record};
 
 const MIB: usize = 1 << 20;
 
@@ -27,7 +27,7 @@ pub(crate) fn start(settings: &str) -> BrokerProcess {
     let mut command = Command::new("unshare");
     let script = format!("mount -t tmpfs -o size=8m tmpfs '{}' && exec '{OTTLA}' {settings} \"$@\"", data.display());
     command.args(["--user", "--map-root-user", "--mount", "sh", "-c", &script, "sh"]);
-    BrokerProcess::start_through(command, Arc::clone(&directory))
+    BrokerProcess::start_in_directory(command, Arc::clone(&directory))
 }
 
 /// Sends one batch of about `bytes` bytes without retries and returns the error code.
@@ -37,8 +37,8 @@ async fn produce(connection: &Connection, topic: &str, bytes: usize) -> ErrorCod
     let data = PartitionProduceData { index: 0, records: Some(Records::from_chunks(vec![batch.build().freeze()])) };
     let topic = TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: 1, timeout_ms: 1000, topic_data: vec![topic], ..Default::default() };
-    let answer = connection.send_version(&request, 12).await.unwrap();
-    answer.responses[0].partition_responses[0].error_code
+    let response = connection.send_version(&request, 12).await.unwrap();
+    response.responses[0].partition_responses[0].error_code
 }
 
 /// Produces batches of `bytes` bytes until one is rejected. Returns the number accepted.
@@ -54,39 +54,39 @@ pub(crate) async fn fill(connection: &Connection, topic: &str, bytes: usize) -> 
 }
 
 #[tokio::test]
-async fn producers_wait_for_space_and_get_it_back() {
+async fn produce_is_rejected_near_full_disk_and_resumes_after_cleanup() {
     let broker = start("");
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let connection = cluster.any().await.unwrap();
-    create(&cluster, "kept", 1, &[]).await;
-    create(&cluster, "full", 1, &[]).await;
+    create_topic(&cluster, "kept", 1, &[]).await;
+    create_topic(&cluster, "full", 1, &[]).await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     producer.send("kept", 0, &[record("a")]).await.unwrap();
     assert!(fill(&connection, "full", MIB / 2).await > 5);
     // Small batches fill the remaining space down to the reserve.
     fill(&connection, "full", 4096).await;
     broker.await_line(&["ERROR", "nearly full", "delete topics"]);
-    assert_eq!(values(&cluster, "kept", 0).await, ["a"], "reading goes on");
+    assert_eq!(read_values(&cluster, "kept", 0).await, ["a"], "reading goes on");
     // The reserve leaves space for many metadata changes.
     for number in 0..50 {
-        create(&cluster, &format!("more-{number}"), 1, &[]).await;
+        create_topic(&cluster, &format!("more-{number}"), 1, &[]).await;
     }
 
-    let doomed = DeleteTopicState { name: Some("full".into()), ..Default::default() };
-    let request = DeleteTopicsRequest { topics: vec![doomed], timeout_ms: 1000, ..Default::default() };
-    let answer = connection.send(&request).await.unwrap();
-    assert_eq!(answer.responses[0].error_code, ErrorCode::NONE, "deleting goes on");
+    let topic = DeleteTopicState { name: Some("full".into()), ..Default::default() };
+    let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
+    let response = connection.send(&request).await.unwrap();
+    assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "deleting goes on");
     producer.send("kept", 0, &[record("b")]).await.expect("there is space again");
     broker.await_line(&["INFO", "disk space recovered"]);
-    assert_eq!(values(&cluster, "kept", 0).await, ["a", "b"]);
+    assert_eq!(read_values(&cluster, "kept", 0).await, ["a", "b"]);
 }
 
 #[tokio::test]
-async fn without_a_reserve_a_full_disk_is_still_only_an_error_code() {
+async fn full_disk_without_reserve_returns_storage_error() {
     let broker = start("--set ottla.log.reserve.bytes=0");
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let connection = cluster.any().await.unwrap();
-    create(&cluster, "full", 1, &[]).await;
+    create_topic(&cluster, "full", 1, &[]).await;
     let written = fill(&connection, "full", MIB / 2).await;
-    assert_eq!(values(&cluster, "full", 0).await.len(), written, "what was acknowledged can be read");
+    assert_eq!(read_values(&cluster, "full", 0).await.len(), written, "what was acknowledged can be read");
 }

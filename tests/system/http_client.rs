@@ -6,33 +6,33 @@ use std::net::TcpStream;
 use crate::broker_process::DEADLINE;
 
 /// An HTTP response.
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: String,
 }
 
-impl Answer {
-    fn of(bytes: &[u8]) -> Answer {
+impl HttpResponse {
+    fn parse(bytes: &[u8]) -> HttpResponse {
         let text = String::from_utf8(bytes.to_vec()).expect("an answer is text");
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no head in {text:?}"));
         let status = head.split(' ').nth(1).and_then(|word| word.parse().ok()).expect("a status");
         let chunked = head.contains("Transfer-Encoding: chunked");
         let body = if chunked { unchunk(body) } else { body.to_owned() };
-        Answer { status, head: head.to_owned(), body }
+        HttpResponse { status, head: head.to_owned(), body }
     }
 }
 
 fn unchunk(mut body: &str) -> String {
-    let mut whole = String::new();
+    let mut decoded = String::new();
     loop {
         let (size, rest) = body.split_once("\r\n").expect("a size line");
         let size = usize::from_str_radix(size, 16).expect("a size in hex");
         if size == 0 {
             assert_eq!(rest, "\r\n", "nothing behind the last chunk");
-            return whole;
+            return decoded;
         }
-        whole.push_str(&rest[..size]);
+        decoded.push_str(&rest[..size]);
         body = rest[size..].strip_prefix("\r\n").expect("a chunk ends with its line");
     }
 }
@@ -43,24 +43,27 @@ pub(crate) fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
     stream.set_read_timeout(Some(DEADLINE)).expect("an option of an open socket");
     // The server may reject the request and close before all of it is written.
     let _ = stream.write_all(request);
-    let mut answer = Vec::new();
-    let _ = stream.read_to_end(&mut answer);
-    answer
+    let mut response = Vec::new();
+    let _ = stream.read_to_end(&mut response);
+    response
 }
 
-pub(crate) fn get(address: &str, path: &str) -> Answer {
-    Answer::of(&exchange(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes()))
+pub(crate) fn get(address: &str, path: &str) -> HttpResponse {
+    HttpResponse::parse(&exchange(
+        address,
+        format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes(),
+    ))
 }
 
 /// Sends a raw request.
-pub(crate) fn ask(address: &str, request: &str) -> Answer {
-    Answer::of(&exchange(address, request.as_bytes()))
+pub(crate) fn send_raw(address: &str, request: &str) -> HttpResponse {
+    HttpResponse::parse(&exchange(address, request.as_bytes()))
 }
 
 /// Sends a request with a JSON body, like a same-origin page.
-pub(crate) fn send(address: &str, method: &str, path: &str, body: &str) -> Answer {
+pub(crate) fn send(address: &str, method: &str, path: &str, body: &str) -> HttpResponse {
     let length = body.len();
     let head =
         format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json");
-    ask(address, &format!("{head}\r\nContent-Length: {length}\r\n\r\n{body}"))
+    send_raw(address, &format!("{head}\r\nContent-Length: {length}\r\n\r\n{body}"))
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use security::base64;
 
 use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::http_client::{Answer, ask, get, send};
+use crate::http_client::{HttpResponse, get, send, send_raw};
 
 fn registry_address(broker: &BrokerProcess) -> String {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
@@ -15,8 +15,8 @@ fn registry_address(broker: &BrokerProcess) -> String {
 }
 
 /// Sends a request without a body. `line` is its method and path.
-fn request(address: &str, line: &str, headers: &[&str]) -> Answer {
-    ask(address, &format!("{line} HTTP/1.1\r\nConnection: close\r\n{}\r\n\r\n", headers.join("\r\n")))
+fn request(address: &str, line: &str, headers: &[&str]) -> HttpResponse {
+    send_raw(address, &format!("{line} HTTP/1.1\r\nConnection: close\r\n{}\r\n\r\n", headers.join("\r\n")))
 }
 
 fn open(address: &str, bytes: &str) -> TcpStream {
@@ -34,7 +34,7 @@ fn read_status(stream: &mut TcpStream) -> u16 {
 }
 
 #[test]
-fn tails_above_the_limit_are_refused_and_leave_room_for_other_requests() {
+fn live_tails_above_limit_are_rejected_without_blocking_other_requests() {
     const TAIL: &str = "GET /api/topics/t/messages?from=now HTTP/1.1\r\nHost: localhost\r\n\r\n";
     let broker = BrokerProcess::start(&["ottla.memory.limit=64MiB"]);
     let address = broker.http_address();
@@ -70,7 +70,7 @@ fn stalled_uploads_stay_within_their_budget_and_block_no_small_request() {
         let _ = stream.write(&body);
         stream
     };
-    let _crowd: Vec<_> = (0..200).map(upload).collect();
+    let _connections: Vec<_> = (0..200).map(upload).collect();
     let registered = send(&address, "POST", "/subjects/s/versions", r#"{"schema":"\"int\""}"#);
     assert_eq!(registered.status, 200, "{}", registered.body);
     let growth = broker.anonymous_bytes().saturating_sub(before);
@@ -86,7 +86,7 @@ fn pipelined_reads_of_a_large_schema_block_no_small_request() {
     assert_eq!(send(&address, "POST", "/subjects/large/versions", &body).status, 200);
     assert_eq!(get(&address, "/schemas/ids/1").status, 200);
     let reads = "GET /schemas/ids/1 HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(50);
-    let _crowd: Vec<_> = (0..200).map(|_| open(&address, &reads)).collect();
+    let _connections: Vec<_> = (0..200).map(|_| open(&address, &reads)).collect();
     let started = std::time::Instant::now();
     assert_eq!(get(&address, "/subjects").status, 200);
     // Queueing behind the other clients would take 10 s in an unoptimized build.
@@ -94,7 +94,7 @@ fn pipelined_reads_of_a_large_schema_block_no_small_request() {
 }
 
 #[test]
-fn the_registry_refuses_rebound_host_names() {
+fn registry_rejects_dns_rebinding_hosts() {
     let broker = BrokerProcess::start(&["ottla.http.hosts=*.example.org"]);
     let address = registry_address(&broker);
     let status = |headers: &[&str]| request(&address, "GET /subjects", headers).status;
@@ -113,7 +113,7 @@ fn confluents_cors_and_mutability_variables_apply() {
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_ORIGIN", "https://ui.example");
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_METHODS", "GET,POST,PUT");
     command.env("SCHEMA_REGISTRY_MODE_MUTABILITY", "false");
-    let broker = BrokerProcess::start_as(
+    let broker = BrokerProcess::start_with_command(
         command,
         &["ottla.http.login=pages", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=a:b"],
     );
@@ -123,9 +123,9 @@ fn confluents_cors_and_mutability_variables_apply() {
         let method = format!("Access-Control-Request-Method: {method}");
         request(&address, "OPTIONS /config", &[origin, &method, "Access-Control-Request-Headers: content-type"])
     };
-    let answer = preflight("PUT");
-    assert!(answer.status == 200 && answer.head.contains(allowed), "{}", answer.head);
-    assert!(answer.head.contains("Access-Control-Allow-Methods: GET,POST,PUT"), "{}", answer.head);
+    let response = preflight("PUT");
+    assert!(response.status == 200 && response.head.contains(allowed), "{}", response.head);
+    assert!(response.head.contains("Access-Control-Allow-Methods: GET,POST,PUT"), "{}", response.head);
     assert_eq!(preflight("DELETE").status, 403);
     let anonymous = request(&address, "GET /subjects", &[origin]);
     assert!(anonymous.status == 401 && anonymous.head.contains(allowed), "{}", anonymous.head);
@@ -133,22 +133,22 @@ fn confluents_cors_and_mutability_variables_apply() {
     let put = |path: &str, origin: &str, body: &str| {
         let headers = "Authorization: Basic YTpi\r\nContent-Type: application/json\r\nConnection: close";
         let length = body.len();
-        ask(
+        send_raw(
             &address,
             &format!("PUT {path} HTTP/1.1\r\n{origin}\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{body}"),
         )
     };
     assert_eq!(put("/config", origin, r#"{"compatibility":"FULL"}"#).status, 200);
-    let foreign = put("/config", "Origin: https://evil.example", r#"{"compatibility":"NONE"}"#);
-    assert!(foreign.status == 403 && !foreign.head.contains("Access-Control"), "{}", foreign.head);
+    let cross_origin = put("/config", "Origin: https://evil.example", r#"{"compatibility":"NONE"}"#);
+    assert!(cross_origin.status == 403 && !cross_origin.head.contains("Access-Control"), "{}", cross_origin.head);
     for path in ["/mode", "/m%6Fde/s", "/contexts/.c/mode/s"] {
-        let refused = put(path, origin, r#"{"mode":"IMPORT"}"#);
-        assert!(refused.status == 422 && refused.body.contains("42205"), "{path}: {}", refused.body);
+        let rejected = put(path, origin, r#"{"mode":"IMPORT"}"#);
+        assert!(rejected.status == 422 && rejected.body.contains("42205"), "{path}: {}", rejected.body);
     }
 }
 
 #[test]
-fn http_accepts_no_credentials_that_the_kafka_listeners_would_refuse() {
+fn http_rejects_credentials_that_kafka_listeners_reject() {
     let broker = BrokerProcess::start(&[
         "listeners=SASL_PLAINTEXT://127.0.0.1:0",
         "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER",

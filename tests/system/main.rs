@@ -2,37 +2,37 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod access;
 mod alerts;
+mod authorization;
 mod bad_input;
 mod broker_process;
+mod classic_groups;
 mod client_metrics;
 mod compaction;
 mod configuration;
 mod console;
 mod consumer_groups;
-mod costs;
 mod durability;
 mod full_disk;
-mod groups;
-mod http;
+mod group_migration;
 mod http_client;
 mod http_guards;
-mod listening;
-mod logs;
+mod http_health;
+mod kafka_metric_names;
+mod large_fetches;
+mod listeners;
+mod logging;
 mod many_consumers;
-mod mbeans;
+mod metric_coverage;
 mod metrics;
-mod migration;
 mod quotas;
-mod readers;
+mod resource_usage;
 mod restart;
 mod retention;
 mod schema_limits;
-mod schemas;
+mod schema_registry;
 mod security;
-mod series;
 
 mod total_retention;
-mod transactional;
+mod transactional_producer;
 mod transactions;

@@ -12,53 +12,53 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::restart::create;
+use crate::restart::create_topic;
 
 const MEMBERS: usize = 50;
 const PARTITIONS: i32 = 500;
-const INTERVAL: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// Allowance for a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 
 /// The combined state of all members.
 #[derive(Default)]
-struct Watch {
+struct GroupProgress {
     /// Number of partitions that are owned by a member.
-    read: AtomicUsize,
+    owned_partitions: AtomicUsize,
     /// Notified when a member's epoch or assignment changes.
-    moved: Notify,
+    changed: Notify,
     epochs: std::sync::Mutex<BTreeMap<usize, (i32, usize)>>,
-    latest: AtomicI32,
+    latest_epoch: AtomicI32,
     stop: AtomicBool,
 }
 
-impl Watch {
-    fn says(&self, member: usize, epoch: i32, reads: usize) {
+impl GroupProgress {
+    fn report(&self, member: usize, epoch: i32, owned: usize) {
         let mut epochs = self.epochs.lock().unwrap();
-        epochs.insert(member, (epoch, reads));
-        self.latest.fetch_max(epoch, Ordering::Relaxed);
-        self.read.store(epochs.values().map(|(_, reads)| reads).sum(), Ordering::Relaxed);
-        self.moved.notify_waiters();
+        epochs.insert(member, (epoch, owned));
+        self.latest_epoch.fetch_max(epoch, Ordering::Relaxed);
+        self.owned_partitions.store(epochs.values().map(|(_, owned)| owned).sum(), Ordering::Relaxed);
+        self.changed.notify_waiters();
     }
 
     /// Whether `members` members are at the same epoch and share all partitions evenly.
     fn is_settled(&self, members: usize) -> bool {
         let epochs = self.epochs.lock().unwrap();
-        let latest = self.latest.load(Ordering::Relaxed);
+        let latest_epoch = self.latest_epoch.load(Ordering::Relaxed);
         let share = PARTITIONS as usize / members;
         epochs.len() == members
-            && epochs.values().all(|(epoch, reads)| *epoch == latest && (share..=share + 1).contains(reads))
-            && self.read.load(Ordering::Relaxed) == PARTITIONS as usize
+            && epochs.values().all(|(epoch, owned)| *epoch == latest_epoch && (share..=share + 1).contains(owned))
+            && self.owned_partitions.load(Ordering::Relaxed) == PARTITIONS as usize
     }
 
-    async fn settled(&self, members: usize) {
+    async fn await_settled(&self, members: usize) {
         timeout(DEADLINE, async {
             loop {
-                let moved = self.moved.notified();
+                let changed = self.changed.notified();
                 if self.is_settled(members) {
                     return;
                 }
-                moved.await;
+                changed.await;
             }
         })
         .await
@@ -67,11 +67,11 @@ impl Watch {
 }
 
 /// Behaves like a real client: heartbeats at the given interval, and immediately after revoking partitions.
-async fn consume(address: String, member: usize, watch: Arc<Watch>) {
+async fn consume(address: String, member: usize, progress: Arc<GroupProgress>) {
     let connection = Connection::connect(&address, "test").await.unwrap();
-    let (mut epoch, mut reads, mut says_everything) = (0, BTreeMap::<Uuid, Vec<i32>>::new(), true);
-    while !watch.stop.load(Ordering::Relaxed) {
-        let owned = reads.iter().map(|(topic_id, partitions)| RequestedTopicPartitions {
+    let (mut epoch, mut assigned, mut reports_owned) = (0, BTreeMap::<Uuid, Vec<i32>>::new(), true);
+    while !progress.stop.load(Ordering::Relaxed) {
+        let owned = assigned.iter().map(|(topic_id, partitions)| RequestedTopicPartitions {
             topic_id: *topic_id,
             partitions: partitions.clone(),
         });
@@ -81,23 +81,23 @@ async fn consume(address: String, member: usize, watch: Arc<Watch>) {
             member_epoch: epoch,
             rebalance_timeout_ms: if epoch == 0 { 60_000 } else { -1 },
             subscribed_topic_names: (epoch == 0).then(|| vec!["work".into()]),
-            topic_partitions: says_everything.then(|| owned.collect()),
+            topic_partitions: reports_owned.then(|| owned.collect()),
             ..Default::default()
         };
-        let answer = connection.send(&request).await.unwrap();
-        assert_eq!(answer.error_code, ErrorCode::NONE, "{:?}", answer.error_message);
-        epoch = answer.member_epoch;
-        says_everything = false;
-        if let Some(assignment) = answer.assignment {
+        let response = connection.send(&request).await.unwrap();
+        assert_eq!(response.error_code, ErrorCode::NONE, "{:?}", response.error_message);
+        epoch = response.member_epoch;
+        reports_owned = false;
+        if let Some(assignment) = response.assignment {
             let now: BTreeMap<Uuid, Vec<i32>> =
                 assignment.topic_partitions.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
             let keeps = |topic: &Uuid, partition: &i32| now.get(topic).is_some_and(|now| now.contains(partition));
-            says_everything = reads.iter().any(|(topic, before)| before.iter().any(|p| !keeps(topic, p)));
-            reads = now;
+            reports_owned = assigned.iter().any(|(topic, before)| before.iter().any(|p| !keeps(topic, p)));
+            assigned = now;
         }
-        watch.says(member, epoch, reads.values().map(Vec::len).sum());
-        if !says_everything {
-            sleep(Duration::from_millis(answer.heartbeat_interval_ms as u64)).await;
+        progress.report(member, epoch, assigned.values().map(Vec::len).sum());
+        if !reports_owned {
+            sleep(Duration::from_millis(response.heartbeat_interval_ms as u64)).await;
         }
     }
 }
@@ -105,24 +105,24 @@ async fn consume(address: String, member: usize, watch: Arc<Watch>) {
 /// The target is one heartbeat interval plus 200 ms. The time is printed, and a regression shows as whole extra
 /// intervals.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_fifty_settles_within_a_heartbeat_interval() {
-    let interval = format!("group.consumer.heartbeat.interval.ms={}", INTERVAL.as_millis());
+async fn group_of_fifty_stabilizes_within_one_heartbeat_interval() {
+    let interval = format!("group.consumer.heartbeat.interval.ms={}", HEARTBEAT_INTERVAL.as_millis());
     let broker = BrokerProcess::start(&[&interval, "offsets.topic.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "work", PARTITIONS, &[]).await;
+    create_topic(&cluster, "work", PARTITIONS, &[]).await;
     cluster.coordinator("many").await.unwrap();
-    let watch = Arc::new(Watch::default());
-    let start = |member| tokio::spawn(consume(broker.address.clone(), member, Arc::clone(&watch)));
+    let progress = Arc::new(GroupProgress::default());
+    let start = |member| tokio::spawn(consume(broker.address.clone(), member, Arc::clone(&progress)));
     let mut members: Vec<_> = (0..MEMBERS - 1).map(start).collect();
-    watch.settled(MEMBERS - 1).await;
+    progress.await_settled(MEMBERS - 1).await;
 
-    let begun = Instant::now();
+    let started = Instant::now();
     members.push(start(MEMBERS - 1));
-    watch.settled(MEMBERS).await;
-    let took = begun.elapsed();
+    progress.await_settled(MEMBERS).await;
+    let took = started.elapsed();
     println!("{MEMBERS} members and {PARTITIONS} partitions settle {} ms after the last came", took.as_millis());
-    assert!(took < INTERVAL + SLACK, "{took:?}");
-    watch.stop.store(true, Ordering::Relaxed);
+    assert!(took < HEARTBEAT_INTERVAL + SLACK, "{took:?}");
+    progress.stop.store(true, Ordering::Relaxed);
     for member in members {
         member.await.unwrap();
     }

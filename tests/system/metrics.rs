@@ -11,8 +11,8 @@ use protocol::records::Codec;
 
 use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::http_client::get;
-use crate::restart::{create, record};
-use crate::transactional::{Transactional, Understanding};
+use crate::restart::{create_topic, record};
+use crate::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 const MIB: u64 = 1 << 20;
 
@@ -20,7 +20,7 @@ const MIB: u64 = 1 << 20;
 pub(crate) struct Samples(pub(crate) BTreeMap<String, f64>);
 
 impl Samples {
-    pub(crate) fn of(text: &str) -> Samples {
+    pub(crate) fn parse(text: &str) -> Samples {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         Samples(lines.map(sample).collect())
     }
@@ -29,8 +29,8 @@ impl Samples {
         *self.0.get(sample).unwrap_or_else(|| panic!("no {sample}"))
     }
 
-    fn with(&self, start: &str) -> usize {
-        self.0.range(start.to_string()..).take_while(|(name, _)| name.starts_with(start)).count()
+    fn count_with_prefix(&self, prefix: &str) -> usize {
+        self.0.range(prefix.to_string()..).take_while(|(name, _)| name.starts_with(prefix)).count()
     }
 }
 
@@ -40,16 +40,16 @@ fn sample(line: &str) -> (String, f64) {
 }
 
 pub(crate) fn scrape(broker: &BrokerProcess) -> Samples {
-    let answer = get(&broker.http_address(), "/metrics");
-    assert_eq!(answer.status, 200);
-    assert!(answer.head.contains("text/plain; version=0.0.4"), "{}", answer.head);
-    Samples::of(&answer.body)
+    let response = get(&broker.http_address(), "/metrics");
+    assert_eq!(response.status, 200);
+    assert!(response.head.contains("text/plain; version=0.0.4"), "{}", response.head);
+    Samples::parse(&response.body)
 }
 
 /// Produces three records to `work` and consumes two in the group `workers`, which keeps an active member.
-pub(crate) async fn used(broker: &BrokerProcess) -> (Cluster, GroupConsumer) {
+pub(crate) async fn generate_activity(broker: &BrokerProcess) -> (Cluster, GroupConsumer) {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "work", 2, &[]).await;
+    create_topic(&cluster, "work", 2, &[]).await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for value in ["a", "b"] {
         producer.send("work", 0, &[record(value)]).await.unwrap();
@@ -66,9 +66,9 @@ pub(crate) async fn used(broker: &BrokerProcess) -> (Cluster, GroupConsumer) {
 }
 
 #[tokio::test]
-async fn numbers_agree_with_what_happened() {
+async fn metric_values_match_client_activity() {
     let broker = BrokerProcess::start(&["offsets.topic.num.partitions=3"]);
-    let _used = used(&broker).await;
+    let _activity = generate_activity(&broker).await;
     let samples = scrape(&broker);
     for (sample, value) in [
         ("kafka_brokers", 1.0),
@@ -125,22 +125,22 @@ async fn numbers_agree_with_what_happened() {
 }
 
 #[tokio::test]
-async fn transactions_are_counted_however_they_end() {
+async fn transaction_metrics_count_commits_aborts_and_timeouts() {
     let broker = BrokerProcess::start(&[
         "transaction.state.log.num.partitions=3",
         "transaction.abort.timed.out.transaction.cleanup.interval.ms=50",
     ]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "work", 1, &[]).await;
+    create_topic(&cluster, "work", 1, &[]).await;
     for (id, ends) in [("one", Some(true)), ("two", Some(true)), ("three", Some(false)), ("late", None)] {
         let timeout_ms = if ends.is_some() { 60_000 } else { 100 };
-        let mut producer = Transactional::init(&cluster, id, Understanding::New, timeout_ms).await;
+        let mut producer = RawTransactionalProducer::init(&cluster, id, TransactionProtocol::V2, timeout_ms).await;
         assert_eq!(producer.send("work", 0, &["a"]).await, ErrorCode::NONE);
         if let Some(committed) = ends {
             assert_eq!(producer.end(committed).await, ErrorCode::NONE);
         }
     }
-    let mut open = Transactional::init(&cluster, "open", Understanding::Old, 60_000).await;
+    let mut open = RawTransactionalProducer::init(&cluster, "open", TransactionProtocol::V1, 60_000).await;
     assert_eq!(open.send("work", 0, &["a"]).await, ErrorCode::NONE);
     let wanted = [
         ("ottla_transactional_ids", 5.0),
@@ -153,43 +153,45 @@ async fn transactions_are_counted_however_they_end() {
         ("ottla_transaction_marker_retries_total", 0.0),
         ("kafka_coordinator_transaction_transactionmarkerchannelmanager_unknowndestinationqueuesize", 0.0),
     ];
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         let samples = scrape(&broker);
         let Some((name, value)) = wanted.iter().find(|(name, value)| samples.value(name) != *value) else { break };
-        assert!(begun.elapsed() < DEADLINE, "[timeout] {name}: {} instead of {value}", samples.value(name));
+        assert!(started.elapsed() < DEADLINE, "[timeout] {name}: {} instead of {value}", samples.value(name));
     }
     assert!(scrape(&broker).value("kafka_server_transaction_coordinator_metrics_partition_load_time_max") >= 0.0);
 }
 
 #[tokio::test]
-async fn redpandas_names_have_a_page_of_their_own() {
+async fn redpanda_metric_names_are_served_at_public_metrics() {
     let broker = BrokerProcess::start(&[]);
-    let _used = used(&broker).await;
-    let samples = Samples::of(&get(&broker.http_address(), "/public_metrics").body);
+    let _activity = generate_activity(&broker).await;
+    let samples = Samples::parse(&get(&broker.http_address(), "/public_metrics").body);
     let work = "redpanda_namespace=\"kafka\",redpanda_topic=\"work\"";
     assert_eq!(samples.value(&format!("redpanda_kafka_max_offset{{{work},redpanda_partition=\"0\"}}")), 3.0);
     assert_eq!(samples.value(&format!("redpanda_kafka_records_produced_total{{{work}}}")), 3.0);
-    for (what, value) in [("consumers", 1.0), ("topics", 1.0), ("lag_max", 1.0), ("lag_sum", 1.0)] {
-        let sample = format!("redpanda_kafka_consumer_group_{what}{{redpanda_group=\"workers\"}}");
+    for (suffix, value) in [("consumers", 1.0), ("topics", 1.0), ("lag_max", 1.0), ("lag_sum", 1.0)] {
+        let sample = format!("redpanda_kafka_consumer_group_{suffix}{{redpanda_group=\"workers\"}}");
         assert_eq!(samples.value(&sample), value, "{sample}");
     }
     assert_eq!(samples.value(&format!("redpanda_kafka_replicas{{{work}}}")), 1.0);
     let rss = samples.value("redpanda_memory_allocated_memory{shard=\"0\"}");
     assert!((rss - broker.resident_bytes() as f64).abs() < 8e6, "{rss}");
     assert!(samples.value("redpanda_memory_free_memory{shard=\"0\"}") > 0.0);
-    assert!(samples.with("redpanda_cpu_busy_seconds_total{shard=") >= 1);
+    assert!(samples.count_with_prefix("redpanda_cpu_busy_seconds_total{shard=") >= 1);
     let requests = samples.value("redpanda_rpc_request_latency_seconds_count{redpanda_server=\"kafka\"}");
     let produced = samples.value("redpanda_kafka_request_latency_seconds_count{redpanda_request=\"produce\"}");
     assert!(requests > produced && produced == 3.0, "{requests} {produced}");
-    assert!(samples.with("redpanda_kafka_request_latency_seconds_bucket{redpanda_request=\"produce\"") > 5);
-    assert_eq!(samples.with("kafka_"), 0);
+    assert!(
+        samples.count_with_prefix("redpanda_kafka_request_latency_seconds_bucket{redpanda_request=\"produce\"") > 5
+    );
+    assert_eq!(samples.count_with_prefix("kafka_"), 0);
 }
 
 #[tokio::test]
-async fn offsets_are_what_a_consumer_sees() {
+async fn offset_metric_matches_consumed_records() {
     let broker = BrokerProcess::start(&[]);
-    let (cluster, _member) = used(&broker).await;
+    let (cluster, _member) = generate_activity(&broker).await;
     let mut consumer = Consumer::new(&cluster);
     let partition = TopicPartition { topic: "work".into(), partition: 0 };
     consumer.assign(&[partition], StartOffset::Earliest).await.unwrap();
@@ -204,30 +206,34 @@ async fn offsets_are_what_a_consumer_sees() {
 #[tokio::test]
 async fn labels_are_bounded_however_many_partitions_there_are() {
     let broker = BrokerProcess::start(&["ottla.metrics.partitions.max=10", "ottla.metrics.groups.max=0"]);
-    let (cluster, _member) = used(&broker).await;
-    create(&cluster, "wide", 9, &[]).await;
+    let (cluster, _member) = generate_activity(&broker).await;
+    create_topic(&cluster, "wide", 9, &[]).await;
     let samples = scrape(&broker);
-    assert_eq!(samples.with("kafka_topic_partition_current_offset{"), 0, "more than ten partitions");
+    assert_eq!(samples.count_with_prefix("kafka_topic_partition_current_offset{"), 0, "more than ten partitions");
     assert_eq!(samples.value("kafka_server_brokertopicmetrics_messagesin_total{topic=\"work\"}"), 3.0);
     assert_eq!(samples.value("ottla_topic_records{topic=\"work\"}"), 3.0);
     assert_eq!(samples.value("ottla_metrics_cut{family=\"partitions\"}"), 1.0);
     assert_eq!(samples.value("ottla_metrics_cut{family=\"groups\"}"), 1.0);
-    assert_eq!(samples.with("kafka_consumergroup_lag{"), 0);
+    assert_eq!(samples.count_with_prefix("kafka_consumergroup_lag{"), 0);
     assert_eq!(samples.value("kafka_coordinator_group_groupmetadatamanager_numgroups"), 1.0, "counted all the same");
     for topic in 0..12 {
-        create(&cluster, &format!("t{topic}"), 1, &[]).await;
+        create_topic(&cluster, &format!("t{topic}"), 1, &[]).await;
     }
-    assert_eq!(scrape(&broker).with("kafka_server_brokertopicmetrics_messagesin_total{"), 0, "more than ten topics");
+    assert_eq!(
+        scrape(&broker).count_with_prefix("kafka_server_brokertopicmetrics_messagesin_total{"),
+        0,
+        "more than ten topics"
+    );
 }
 
 /// Scrape time is measured separately on the release binary, by `cargo bench --bench node -- scrape`.
 #[tokio::test]
-async fn a_scrape_of_a_thousand_partitions_is_bounded_and_leaves_no_step_in_memory() {
+async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let few = get(&broker.http_address(), "/metrics").body;
     for topic in 0..10 {
-        create(&cluster, &format!("a-topic-with-an-ordinary-name-{topic}"), 100, &[]).await;
+        create_topic(&cluster, &format!("a-topic-with-an-ordinary-name-{topic}"), 100, &[]).await;
     }
     let many = get(&broker.http_address(), "/metrics").body;
     // 16 samples per partition, 21 per topic, and a few for the APIs that created them.
@@ -251,9 +257,9 @@ async fn a_scrape_of_a_thousand_partitions_is_bounded_and_leaves_no_step_in_memo
 
 /// Every family has HELP and TYPE, no family or sample is duplicated, and promtool (if installed) accepts the output.
 #[tokio::test]
-async fn the_text_is_what_prometheus_accepts() {
+async fn exposition_is_valid_prometheus_text() {
     let broker = BrokerProcess::start(&[]);
-    let _used = used(&broker).await;
+    let _activity = generate_activity(&broker).await;
     for path in ["/metrics", "/public_metrics"] {
         let text = get(&broker.http_address(), path).body;
         let (mut helps, mut types, mut samples) = (Vec::new(), Vec::new(), 0);
@@ -269,7 +275,7 @@ async fn the_text_is_what_prometheus_accepts() {
             }
         }
         assert_eq!(helps, types, "{path}");
-        assert_eq!(Samples::of(&text).0.len(), samples, "{path}: a sample is there twice");
+        assert_eq!(Samples::parse(&text).0.len(), samples, "{path}: a sample is there twice");
         let mut unique = types.clone();
         unique.sort();
         unique.dedup();

@@ -19,18 +19,18 @@ use protocol::wire::Records;
 
 use crate::broker_process::BrokerProcess;
 use crate::metrics::scrape;
-use crate::restart::create;
+use crate::restart::create_topic;
 
 /// The default quota windows: ten complete ones and the current one.
 const FULL_WINDOWS_MS: f64 = 10_000.0;
 const ALL_WINDOWS_MS: f64 = 11_000.0;
 /// A Produce and Fetch version that uses topic names.
-const BY_NAME: i16 = 12;
+const TOPIC_NAME_VERSION: i16 = 12;
 const ANY_MATCH: i8 = 2;
 
 type Entity = [(&'static str, Option<&'static str>)];
 
-async fn set(cluster: &Cluster, entity: &Entity, key: &str, limit: f64) {
+async fn set_quota(cluster: &Cluster, entity: &Entity, key: &str, limit: f64) {
     let part = |(kind, name): &(&str, Option<&str>)| RequestedEntityData {
         entity_type: (*kind).into(),
         entity_name: name.map(str::to_owned),
@@ -38,8 +38,8 @@ async fn set(cluster: &Cluster, entity: &Entity, key: &str, limit: f64) {
     let ops = vec![OpData { key: key.into(), value: limit, remove: false }];
     let entries = vec![RequestedEntryData { entity: entity.iter().map(part).collect(), ops }];
     let request = AlterClientQuotasRequest { entries, validate_only: false };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert_eq!(answer.entries[0].error_code, ErrorCode::NONE, "{:?}", answer.entries[0].error_message);
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert_eq!(response.entries[0].error_code, ErrorCode::NONE, "{:?}", response.entries[0].error_message);
 }
 
 async fn connect(broker: &BrokerProcess, client_id: &str) -> Connection {
@@ -55,109 +55,115 @@ fn produce_request(topic: &str, bytes: usize, acks: i16) -> ProduceRequest {
 }
 
 async fn produce(connection: &Connection, topic: &str, bytes: usize) -> ProduceResponse {
-    let answer = connection.send_version(&produce_request(topic, bytes, 1), BY_NAME).await.unwrap();
-    assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
-    answer
+    let response = connection.send_version(&produce_request(topic, bytes, 1), TOPIC_NAME_VERSION).await.unwrap();
+    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    response
 }
 
 async fn fetch(connection: &Connection, topic: &str, offset: i64) -> FetchResponse {
     let partition = FetchPartition { fetch_offset: offset, partition_max_bytes: 1 << 20, ..Default::default() };
     let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
     let request = FetchRequest { min_bytes: 1, max_bytes: 1 << 20, topics: vec![topic], ..Default::default() };
-    connection.send_version(&request, BY_NAME).await.unwrap()
+    connection.send_version(&request, TOPIC_NAME_VERSION).await.unwrap()
 }
 
 /// Sends a no-op request and asserts that the connection stayed muted for `throttle_time_ms` after `since`.
-async fn is_silent(connection: &Connection, since: Instant, throttle_time_ms: i32) -> Duration {
-    let told = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap());
+async fn assert_muted(connection: &Connection, since: Instant, throttle_time_ms: i32) -> Duration {
+    let throttle = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap());
     connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await.unwrap();
     let after = since.elapsed();
-    assert!(after >= told, "told to be silent for {told:?}, listened to after {after:?}");
-    told
+    assert!(after >= throttle, "told to be silent for {throttle:?}, listened to after {after:?}");
+    throttle
 }
 
 /// Asserts that `/metrics` reports non-zero quota usage for a client.
-fn assert_told(broker: &BrokerProcess, resource: &str, what: &[&str], user: &str, client_id: &str) {
+fn assert_quota_metrics(broker: &BrokerProcess, resource: &str, suffix: &[&str], user: &str, client_id: &str) {
     let samples = scrape(broker);
-    for what in what {
-        let sample = format!("kafka_server_{resource}_{what}{{user=\"{user}\",client_id=\"{client_id}\"}}");
+    for suffix in suffix {
+        let sample = format!("kafka_server_{resource}_{suffix}{{user=\"{user}\",client_id=\"{client_id}\"}}");
         assert!(samples.0.get(&sample).is_some_and(|value| *value > 0.0), "{sample}: {:?}", samples.0.get(&sample));
     }
 }
 
 /// The throttle times bring the rate back to the limit, regardless of the machine's speed.
 #[tokio::test]
-async fn a_producer_is_slowed_down_to_its_quota() {
+async fn producer_is_throttled_to_its_quota() {
     const LIMIT: f64 = 200_000.0;
     const BYTES: usize = 400_000;
     let broker = BrokerProcess::start(&["connections.max.idle.ms=500"]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
-    set(&cluster, &[("client-id", Some("slow"))], "producer_byte_rate", LIMIT).await;
+    create_topic(&cluster, "t", 1, &[]).await;
+    set_quota(&cluster, &[("client-id", Some("slow"))], "producer_byte_rate", LIMIT).await;
     let slow = connect(&broker, "slow").await;
-    let begun = Instant::now();
+    let started = Instant::now();
     let (mut sent, mut delays) = (0.0, Vec::new());
     while delays.len() < 2 {
         let since = Instant::now();
-        let answer = produce(&slow, "t", BYTES).await;
+        let response = produce(&slow, "t", BYTES).await;
         sent += BYTES as f64;
-        let told_ms = f64::from(answer.throttle_time_ms);
+        let throttle_ms = f64::from(response.throttle_time_ms);
         // Each request adds less than 1 KB of overhead to the batch.
-        let owed_ms = sent / LIMIT * 1000.0;
-        assert!(told_ms >= owed_ms - ALL_WINDOWS_MS - begun.elapsed().as_millis() as f64, "{told_ms} of {owed_ms}");
-        assert!(told_ms <= (owed_ms * 1.01 - FULL_WINDOWS_MS).max(0.0), "{told_ms} of {owed_ms}");
-        if answer.throttle_time_ms > 0 {
-            let told = is_silent(&slow, since, answer.throttle_time_ms).await;
-            assert!(told > Duration::from_millis(500), "longer than an idle connection lives: {told:?}");
-            delays.push(told);
+        let quota_time_ms = sent / LIMIT * 1000.0;
+        assert!(
+            throttle_ms >= quota_time_ms - ALL_WINDOWS_MS - started.elapsed().as_millis() as f64,
+            "{throttle_ms} of {quota_time_ms}"
+        );
+        assert!(throttle_ms <= (quota_time_ms * 1.01 - FULL_WINDOWS_MS).max(0.0), "{throttle_ms} of {quota_time_ms}");
+        if response.throttle_time_ms > 0 {
+            let throttle = assert_muted(&slow, since, response.throttle_time_ms).await;
+            assert!(throttle > Duration::from_millis(500), "longer than an idle connection lives: {throttle:?}");
+            delays.push(throttle);
         }
     }
     assert_eq!(produce(&connect(&broker, "free").await, "t", BYTES).await.throttle_time_ms, 0);
     let samples = scrape(&broker);
     let labels = "{user=\"\",client_id=\"slow\"}";
-    assert_told(&broker, "produce", &["byte_rate"], "", "slow");
+    assert_quota_metrics(&broker, "produce", &["byte_rate"], "", "slow");
     let mean_ms = delays.iter().sum::<Duration>().as_secs_f64() * 1000.0 / delays.len() as f64;
     assert!((samples.0[&format!("kafka_server_produce_throttle_time{labels}")] - mean_ms).abs() < 1.0);
 }
 
 /// An acks=0 producer gets no throttle time, but its connection is still muted.
 #[tokio::test]
-async fn a_producer_without_acks_waits_too() {
+async fn acks_zero_producer_is_muted_over_quota() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
-    set(&cluster, &[("user", None)], "producer_byte_rate", 10_000.0).await;
+    create_topic(&cluster, "t", 1, &[]).await;
+    set_quota(&cluster, &[("user", None)], "producer_byte_rate", 10_000.0).await;
     let slow = connect(&broker, "any").await;
     let since = Instant::now();
-    slow.send_without_response(&produce_request("t", 110_000, 0), BY_NAME).await.unwrap();
+    slow.send_without_response(&produce_request("t", 110_000, 0), TOPIC_NAME_VERSION).await.unwrap();
     // 110 KB at 10 KB/s, with a burst allowance of 100 KB.
-    is_silent(&slow, since, 1_000).await;
+    assert_muted(&slow, since, 1_000).await;
 }
 
 /// A consumer over its quota gets empty responses, and all of the data later.
 #[tokio::test]
-async fn a_consumer_is_slowed_down_to_its_quota() {
+async fn consumer_is_throttled_to_its_quota() {
     const LIMIT: f64 = 50_000.0;
     const BYTES: usize = 240_000;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
+    create_topic(&cluster, "t", 1, &[]).await;
     for _ in 0..3 {
         produce(&connect(&broker, "producer").await, "t", BYTES).await;
     }
-    set(&cluster, &[("client-id", None)], "consumer_byte_rate", LIMIT).await;
+    set_quota(&cluster, &[("client-id", None)], "consumer_byte_rate", LIMIT).await;
     let slow = connect(&broker, "slow").await;
     let (mut offset, mut read, mut withheld) = (0, 0.0, 0);
     while offset < 3 {
         let since = Instant::now();
-        let answer = fetch(&slow, "t", offset).await;
-        assert_eq!(answer.error_code, ErrorCode::NONE);
-        let Some(topic) = answer.responses.first() else {
-            assert!(answer.throttle_time_ms > 0, "an empty answer says why");
-            let told = is_silent(&slow, since, answer.throttle_time_ms).await;
+        let response = fetch(&slow, "t", offset).await;
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        let Some(topic) = response.responses.first() else {
+            assert!(response.throttle_time_ms > 0, "an empty answer says why");
+            let throttle = assert_muted(&slow, since, response.throttle_time_ms).await;
             // The throttle time is based on the bytes that would have been sent.
-            let owed_ms = (read + BYTES as f64) / LIMIT * 1000.0;
-            assert!(told.as_millis() as f64 <= owed_ms * 1.01 - FULL_WINDOWS_MS, "{told:?} of {owed_ms}");
+            let quota_time_ms = (read + BYTES as f64) / LIMIT * 1000.0;
+            assert!(
+                throttle.as_millis() as f64 <= quota_time_ms * 1.01 - FULL_WINDOWS_MS,
+                "{throttle:?} of {quota_time_ms}"
+            );
             withheld += 1;
             continue;
         };
@@ -167,26 +173,26 @@ async fn a_consumer_is_slowed_down_to_its_quota() {
         offset += (bytes / BYTES) as i64;
     }
     assert!(withheld > 0, "three times {BYTES} bytes are more than 10 s of {LIMIT}");
-    assert_told(&broker, "fetch", &["byte_rate", "throttle_time"], "", "slow");
+    assert_quota_metrics(&broker, "fetch", &["byte_rate", "throttle_time"], "", "slow");
     assert_eq!(fetch(&connect(&broker, "").await, "t", 0).await.throttle_time_ms, 0, "no client id, no quota by it");
 }
 
 /// A batch that exceeds the whole quota can still be fetched.
 #[tokio::test]
-async fn a_batch_above_every_quota_is_read_in_the_end() {
+async fn batch_larger_than_quota_can_still_be_fetched() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
+    create_topic(&cluster, "t", 1, &[]).await;
     produce(&connect(&broker, "producer").await, "t", 30_000).await;
-    set(&cluster, &[("client-id", Some("slow"))], "consumer_byte_rate", 1_000.0).await;
-    let answer = fetch(&connect(&broker, "slow").await, "t", 0).await;
-    assert!(answer.responses[0].partitions[0].records.as_ref().is_some_and(|records| records.len() > 30_000));
-    assert!(answer.throttle_time_ms > 15_000, "{}", answer.throttle_time_ms);
+    set_quota(&cluster, &[("client-id", Some("slow"))], "consumer_byte_rate", 1_000.0).await;
+    let response = fetch(&connect(&broker, "slow").await, "t", 0).await;
+    assert!(response.responses[0].partitions[0].records.as_ref().is_some_and(|records| records.len() > 30_000));
+    assert!(response.throttle_time_ms > 15_000, "{}", response.throttle_time_ms);
 }
 
 /// KIP-599: newer clients get a retriable error, while older clients are served and then muted.
 #[tokio::test]
-async fn partitions_are_created_and_deleted_at_a_rate() {
+async fn controller_mutation_quota_throttles_partition_changes() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     let topics = |name: &str, partitions| CreateTopicsRequest {
@@ -199,64 +205,65 @@ async fn partitions_are_created_and_deleted_at_a_rate() {
         timeout_ms: 10_000,
         validate_only: false,
     };
-    set(&cluster, &[("client-id", Some("maker"))], "controller_mutation_rate", 2.0).await;
+    set_quota(&cluster, &[("client-id", Some("maker"))], "controller_mutation_rate", 2.0).await;
     // The token bucket holds 11 windows and may go negative.
-    let answer = connect(&broker, "maker").await.send_version(&topics("first", 32), 7).await.unwrap();
-    assert_eq!((answer.topics[0].error_code, answer.throttle_time_ms), (ErrorCode::NONE, 0));
-    let answer = connect(&broker, "maker").await.send_version(&topics("second", 1), 7).await.unwrap();
-    assert_eq!(answer.topics[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
-    assert!((1..=5_000).contains(&answer.throttle_time_ms), "10 too many at 2/s: {}", answer.throttle_time_ms);
+    let response = connect(&broker, "maker").await.send_version(&topics("first", 32), 7).await.unwrap();
+    assert_eq!((response.topics[0].error_code, response.throttle_time_ms), (ErrorCode::NONE, 0));
+    let response = connect(&broker, "maker").await.send_version(&topics("second", 1), 7).await.unwrap();
+    assert_eq!(response.topics[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+    assert!((1..=5_000).contains(&response.throttle_time_ms), "10 too many at 2/s: {}", response.throttle_time_ms);
 
     let more = CreatePartitionsTopic { name: "first".into(), count: 33, assignments: None };
     let more = CreatePartitionsRequest { topics: vec![more], timeout_ms: 10_000, validate_only: false };
-    let answer = connect(&broker, "maker").await.send_version(&more, 3).await.unwrap();
-    assert_eq!(answer.results[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
-    let gone = DeleteTopicState { name: Some("first".into()), ..Default::default() };
-    let gone = DeleteTopicsRequest { topics: vec![gone], timeout_ms: 10_000, ..Default::default() };
-    let answer = connect(&broker, "maker").await.send_version(&gone, 6).await.unwrap();
-    assert_eq!(answer.responses[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
-    assert!(answer.throttle_time_ms > 0);
+    let response = connect(&broker, "maker").await.send_version(&more, 3).await.unwrap();
+    assert_eq!(response.results[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+    let delete = DeleteTopicState { name: Some("first".into()), ..Default::default() };
+    let delete = DeleteTopicsRequest { topics: vec![delete], timeout_ms: 10_000, ..Default::default() };
+    let response = connect(&broker, "maker").await.send_version(&delete, 6).await.unwrap();
+    assert_eq!(response.responses[0].error_code, ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+    assert!(response.throttle_time_ms > 0);
 
-    let answer = connect(&broker, "maker").await.send_version(&topics("second", 10), 5).await.unwrap();
-    assert_eq!(answer.topics[0].error_code, ErrorCode::NONE, "version 5 knows no such error");
-    assert!(answer.throttle_time_ms > 5_000, "{}", answer.throttle_time_ms);
-    let answer = connect(&broker, "other").await.send_version(&gone, 6).await.unwrap();
-    assert_eq!(answer.responses[0].error_code, ErrorCode::NONE);
-    assert_told(&broker, "controllermutation", &["mutation_rate", "throttle_time"], "", "maker");
+    let response = connect(&broker, "maker").await.send_version(&topics("second", 10), 5).await.unwrap();
+    assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "version 5 knows no such error");
+    assert!(response.throttle_time_ms > 5_000, "{}", response.throttle_time_ms);
+    let response = connect(&broker, "other").await.send_version(&delete, 6).await.unwrap();
+    assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
+    assert_quota_metrics(&broker, "controllermutation", &["mutation_rate", "throttle_time"], "", "maker");
     assert!(scrape(&broker).0["kafka_server_controllermutation_tokens{user=\"\",client_id=\"maker\"}"] < 0.0);
 }
 
 /// The request-time throttle is capped at one quota window.
 #[tokio::test]
-async fn time_is_limited_too() {
+async fn request_percentage_quota_throttles_client() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    set(&cluster, &[("user", Some("ANONYMOUS")), ("client-id", Some("busy"))], "request_percentage", 0.000_01).await;
+    set_quota(&cluster, &[("user", Some("ANONYMOUS")), ("client-id", Some("busy"))], "request_percentage", 0.000_01)
+        .await;
     let busy = connect(&broker, "busy").await;
     let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let since = Instant::now();
-    let answer = busy.send(&request).await.unwrap();
-    assert_eq!(answer.throttle_time_ms, 1_000);
-    is_silent(&busy, since, answer.throttle_time_ms).await;
-    assert_told(&broker, "request", &["request_time", "throttle_time"], "ANONYMOUS", "busy");
-    let answer = connect(&broker, "idle").await.send(&request).await.unwrap();
-    assert_eq!(answer.throttle_time_ms, 0);
+    let response = busy.send(&request).await.unwrap();
+    assert_eq!(response.throttle_time_ms, 1_000);
+    assert_muted(&busy, since, response.throttle_time_ms).await;
+    assert_quota_metrics(&broker, "request", &["request_time", "throttle_time"], "ANONYMOUS", "busy");
+    let response = connect(&broker, "idle").await.send(&request).await.unwrap();
+    assert_eq!(response.throttle_time_ms, 0);
 }
 
 #[tokio::test]
-async fn an_address_opens_connections_at_a_rate() {
+async fn connection_creation_rate_quota_limits_an_ip() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     cluster.any().await.unwrap();
-    set(&cluster, &[("ip", None)], "connection_creation_rate", 1.0).await;
-    let mut refused = 0;
+    set_quota(&cluster, &[("ip", None)], "connection_creation_rate", 1.0).await;
+    let mut rejected = 0;
     // A burst of ten connections averages to one per second.
     for _ in 0..13 {
-        refused += i32::from(Connection::connect(&broker.address, "many").await.is_err());
+        rejected += i32::from(Connection::connect(&broker.address, "many").await.is_err());
     }
-    assert!((1..=3).contains(&refused), "{refused} of 13 refused");
+    assert!((1..=3).contains(&rejected), "{rejected} of 13 refused");
     broker.await_line(&["WARN", "connection refused", "connection_creation_rate"]);
-    assert_eq!(scrape(&broker).0["ottla_connections_throttled_total"], f64::from(refused));
+    assert_eq!(scrape(&broker).0["ottla_connections_throttled_total"], f64::from(rejected));
 }
 
 /// Quotas are restored after a crash, from the metadata log and from a snapshot.
@@ -264,9 +271,9 @@ async fn an_address_opens_connections_at_a_rate() {
 async fn quotas_survive_a_crash() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-    create(&cluster, "t", 1, &[]).await;
-    set(&cluster, &[("client-id", Some("slow"))], "producer_byte_rate", 1_000.0).await;
-    set(&cluster, &[("user", Some("ANONYMOUS")), ("client-id", None)], "request_percentage", 12.345_678_9).await;
+    create_topic(&cluster, "t", 1, &[]).await;
+    set_quota(&cluster, &[("client-id", Some("slow"))], "producer_byte_rate", 1_000.0).await;
+    set_quota(&cluster, &[("user", Some("ANONYMOUS")), ("client-id", None)], "request_percentage", 12.345_678_9).await;
     let described = async |cluster: &Cluster| {
         let component = ComponentData { entity_type: "client-id".into(), match_type: ANY_MATCH, ..Default::default() };
         let request = DescribeClientQuotasRequest { components: vec![component], strict: false };
@@ -282,7 +289,7 @@ async fn quotas_survive_a_crash() {
         broker = broker.restart();
         let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
         assert_eq!(described(&cluster).await, before, "after a {ending}");
-        let answer = produce(&connect(&broker, "slow").await, "t", 20_000).await;
-        assert!(answer.throttle_time_ms > 0, "after a {ending}");
+        let response = produce(&connect(&broker, "slow").await, "t", 20_000).await;
+        assert!(response.throttle_time_ms > 0, "after a {ending}");
     }
 }

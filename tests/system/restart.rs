@@ -20,7 +20,7 @@ pub(crate) fn record(value: &str) -> OutgoingRecord {
     OutgoingRecord { value: Some(value.to_string().into()), timestamp_ms: 1, ..Default::default() }
 }
 
-pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
+pub(crate) async fn create_topic(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
         .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
@@ -32,12 +32,12 @@ pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32, confi
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
 /// Reads all values in the partition.
-pub(crate) async fn values(cluster: &Cluster, topic: &str, partition: i32) -> Vec<String> {
+pub(crate) async fn read_values(cluster: &Cluster, topic: &str, partition: i32) -> Vec<String> {
     let mut consumer = Consumer::new(cluster);
     let partition = TopicPartition { topic: topic.into(), partition };
     consumer.assign(&[partition], StartOffset::Earliest).await.unwrap();
@@ -54,7 +54,7 @@ pub(crate) async fn values(cluster: &Cluster, topic: &str, partition: i32) -> Ve
 }
 
 async fn fill(cluster: &Cluster) {
-    create(
+    create_topic(
         cluster,
         "kept",
         2,
@@ -76,9 +76,9 @@ async fn fill(cluster: &Cluster) {
     member.leave().await.unwrap();
 }
 
-async fn check(cluster: &Cluster) {
+async fn assert_data_intact(cluster: &Cluster) {
     let expected: Vec<String> = (0..100).map(|i| i.to_string()).collect();
-    assert_eq!(values(cluster, "kept", 0).await, expected);
+    assert_eq!(read_values(cluster, "kept", 0).await, expected);
     let committed = fetch_committed(cluster, "readers", None).await.unwrap();
     let offsets: BTreeMap<_, _> =
         committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect();
@@ -89,12 +89,12 @@ async fn check(cluster: &Cluster) {
         configuration_keys: Some(vec!["retention.ms".into()]),
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert_eq!(answer.results[0].configs[0].value.as_deref(), Some("86400000"));
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert_eq!(response.results[0].configs[0].value.as_deref(), Some("86400000"));
 }
 
 #[tokio::test]
-async fn a_clean_stop_keeps_everything_and_says_so() {
+async fn clean_shutdown_keeps_data_and_writes_marker_file() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     fill(&cluster).await;
@@ -105,55 +105,55 @@ async fn a_clean_stop_keeps_everything_and_says_so() {
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     assert_eq!(cluster.topic("kept").await.unwrap().id, topic_id);
-    check(&cluster).await;
+    assert_data_intact(&cluster).await;
 }
 
 #[tokio::test]
-async fn a_crash_keeps_everything_that_was_acknowledged() {
+async fn acknowledged_data_survives_a_crash() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     fill(&cluster).await;
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    check(&cluster).await;
+    assert_data_intact(&cluster).await;
     // New records continue at the next offset.
     let written = Producer::new(&cluster, Acks::All, Codec::None).send("kept", 0, &[record("100")]).await.unwrap();
     assert_eq!(written.base_offset, 100);
 }
 
 #[tokio::test]
-async fn deleted_topics_and_records_do_not_come_back() {
+async fn deleted_topics_and_records_stay_deleted_after_crash() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create(&cluster, "doomed", 1, &[]).await;
+    create_topic(&cluster, "doomed", 1, &[]).await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     producer.send("doomed", 0, &[record("a")]).await.unwrap();
-    let ottla = |words: &[&str]| {
-        let output = Command::new(OTTLA).args(words).args(["-b", &broker.address]).output().unwrap();
+    let ottla = |args: &[&str]| {
+        let output = Command::new(OTTLA).args(args).args(["-b", &broker.address]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
     ottla(&["topic", "delete", "doomed"]);
-    create(&cluster, "doomed", 1, &[]).await;
-    create(&cluster, "cut", 1, &[]).await;
+    create_topic(&cluster, "doomed", 1, &[]).await;
+    create_topic(&cluster, "cut", 1, &[]).await;
     producer.send("cut", 0, &["a", "b", "c", "d", "e"].map(record)).await.unwrap();
-    let cut = DeleteRecordsPartition { partition_index: 0, offset: 3 };
-    let topics = vec![DeleteRecordsTopic { name: "cut".into(), partitions: vec![cut] }];
+    let delete_records = DeleteRecordsPartition { partition_index: 0, offset: 3 };
+    let topics = vec![DeleteRecordsTopic { name: "cut".into(), partitions: vec![delete_records] }];
     let request = DeleteRecordsRequest { topics, timeout_ms: 10_000 };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert_eq!(answer.topics[0].partitions[0].low_watermark, 3);
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert_eq!(response.topics[0].partitions[0].low_watermark, 3);
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let written = producer.send("doomed", 0, &[record("b")]).await.unwrap();
     assert_eq!(written.base_offset, 0, "the new topic began empty");
-    assert_eq!(values(&cluster, "doomed", 0).await, ["b"]);
-    assert_eq!(values(&cluster, "cut", 0).await, ["d", "e"]);
+    assert_eq!(read_values(&cluster, "doomed", 0).await, ["b"]);
+    assert_eq!(read_values(&cluster, "cut", 0).await, ["d", "e"]);
 }
 
 #[test]
-fn two_brokers_do_not_share_a_directory() {
+fn second_broker_cannot_use_locked_data_directory() {
     let broker = BrokerProcess::start(&[]);
     let output = Command::new(OTTLA)
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0"])
@@ -167,7 +167,7 @@ fn two_brokers_do_not_share_a_directory() {
 }
 
 #[test]
-fn a_port_in_use_is_told_with_the_cure() {
+fn port_in_use_error_names_address_and_remedy() {
     let broker = BrokerProcess::start(&[]);
     let directory = tempfile::tempdir().unwrap();
     let output = Command::new(OTTLA)

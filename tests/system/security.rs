@@ -8,27 +8,27 @@ use crate::broker_process::{BrokerProcess, OTTLA};
 const SECRET: &str = "her-secret";
 
 /// Extracts the client properties that the broker logs for `clients`, and fills in the password.
-fn pasted(log: &str, clients: &str, password: &str) -> String {
+fn logged_client_properties(log: &str, clients: &str, password: &str) -> String {
     let lines = log.lines().skip_while(|line| !line.starts_with(clients)).skip(1);
     let lines = lines.take_while(|line| line.starts_with("  ")).map(|line| line.trim().to_owned() + "\n");
     lines.collect::<String>().replace("PASSWORD", password)
 }
 
 /// Whether `secret` occurs in any file under `directory`.
-fn is_written(directory: &Path, secret: &[u8]) -> bool {
+fn any_file_contains(directory: &Path, secret: &[u8]) -> bool {
     std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
-        true => is_written(&path, secret),
+        true => any_file_contains(&path, secret),
         false => std::fs::read(&path).unwrap().windows(secret.len()).any(|window| window == secret),
     })
 }
 
 #[test]
-fn the_lines_that_the_log_says_to_paste_let_clients_in() {
+fn logged_client_properties_authenticate_successfully() {
     let broker = BrokerProcess::start(&["listeners=SASL_SSL://127.0.0.1:0", "ottla.users=alice:her-secret"]);
     broker.await_line(&["caCert"]);
     let run = |clients: &str, password: &str, topic: &str| -> Output {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let settings = pasted(&broker.log(), clients, password);
+        let settings = logged_client_properties(&broker.log(), clients, password);
         std::fs::write(file.path(), &settings).unwrap();
         let address = settings.lines().find_map(|line| line.strip_prefix("bootstrap.servers=")).expect("it is there");
         let mut command = Command::new(OTTLA);
@@ -40,5 +40,5 @@ fn the_lines_that_the_log_says_to_paste_let_clients_in() {
         assert!(!run(clients, "another", "three").status.success(), "{clients}");
     }
     assert!(!broker.log().contains(SECRET), "{}", broker.log());
-    assert!(!is_written(&broker.data_dir(), SECRET.as_bytes()));
+    assert!(!any_file_contains(&broker.data_dir(), SECRET.as_bytes()));
 }

@@ -9,39 +9,39 @@ use serde_json::{Value, json};
 use crate::process::{Broker, DEADLINE, interrupt, ottla};
 
 /// Idle timeout that signals the end of input. The broker responds to a fetch within half of it.
-const QUIET_MS: &str = "1500";
+const IDLE_TIMEOUT_MS: &str = "1500";
 
 impl Broker {
-    pub(crate) fn tool(&self, words: &[&str]) -> Command {
+    pub(crate) fn tool(&self, args: &[&str]) -> Command {
         let mut command = ottla();
-        command.args(words).env("OTTLA_BOOTSTRAP_SERVER", &self.address).env("OTTLA_REGISTRY_URL", &self.registry);
+        command.args(args).env("OTTLA_BOOTSTRAP_SERVER", &self.address).env("OTTLA_REGISTRY_URL", &self.registry);
         command
     }
 
     /// Runs a tool, asserts success and returns its stdout.
-    pub(crate) fn run(&self, words: &[&str]) -> String {
-        self.run_with(words, "")
+    pub(crate) fn run(&self, args: &[&str]) -> String {
+        self.run_with_stdin(args, "")
     }
 
-    pub(crate) fn run_with(&self, words: &[&str], input: &str) -> String {
-        let output = finish(self.tool(words), input);
-        assert_eq!(output.status.code(), Some(0), "{words:?}: {}", text(&output.stderr));
+    pub(crate) fn run_with_stdin(&self, args: &[&str], input: &str) -> String {
+        let output = run_to_completion(self.tool(args), input);
+        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", text(&output.stderr));
         text(&output.stdout)
     }
 
     /// Runs a tool, asserts exit code 1 and returns its stderr.
-    pub(crate) fn refused(&self, words: &[&str], input: &str) -> String {
-        let output = finish(self.tool(words), input);
-        assert_eq!(output.status.code(), Some(1), "{words:?}: {}", text(&output.stdout));
+    pub(crate) fn run_failing(&self, args: &[&str], input: &str) -> String {
+        let output = run_to_completion(self.tool(args), input);
+        assert_eq!(output.status.code(), Some(1), "{args:?}: {}", text(&output.stdout));
         text(&output.stderr)
     }
 
-    pub(crate) fn json(&self, words: &[&str]) -> Value {
-        serde_json::from_str(&self.run(words)).unwrap()
+    pub(crate) fn run_json(&self, args: &[&str]) -> Value {
+        serde_json::from_str(&self.run(args)).unwrap()
     }
 }
 
-pub(crate) fn finish(mut command: Command, input: &str) -> Output {
+pub(crate) fn run_to_completion(mut command: Command, input: &str) -> Output {
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // A tool that fails early does not read its input.
     let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
@@ -52,16 +52,16 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Waits until the group's description satisfies `is_there`.
-fn await_group(broker: &Broker, group: &str, is_there: impl Fn(&Value) -> bool) -> Value {
-    let begun = Instant::now();
+/// Waits until the group's description satisfies `condition`.
+fn await_group(broker: &Broker, group: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let started = Instant::now();
     loop {
-        let output = finish(broker.tool(&["group", "describe", group, "-o", "json"]), "");
+        let output = run_to_completion(broker.tool(&["group", "describe", group, "-o", "json"]), "");
         let description: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        if is_there(&description) {
+        if condition(&description) {
             return description;
         }
-        assert!(begun.elapsed() < DEADLINE, "group {group}: {description}");
+        assert!(started.elapsed() < DEADLINE, "group {group}: {description}");
     }
 }
 
@@ -77,90 +77,90 @@ fn topics_are_created_listed_described_and_deleted() {
     let created = broker.run(&["topic", "create", "orders", "--partitions", "3", "--config", "retention.ms=60000"]);
     assert_eq!(created, "created topic orders with 3 partitions and 1 replica\n");
     assert_eq!(broker.run(&["topic", "create", "plain"]), "created topic plain with 1 partition and 1 replica\n");
-    let refused = broker.refused(&["topic", "create", "orders"], "");
-    assert!(refused.contains("TOPIC_ALREADY_EXISTS") && refused.contains(&broker.address), "{refused}");
-    assert!(refused.contains("--if-not-exists"), "{refused}");
+    let error = broker.run_failing(&["topic", "create", "orders"], "");
+    assert!(error.contains("TOPIC_ALREADY_EXISTS") && error.contains(&broker.address), "{error}");
+    assert!(error.contains("--if-not-exists"), "{error}");
     broker.run(&["topic", "create", "orders", "--if-not-exists"]);
 
     assert_eq!(
         broker.run(&["topic", "list"]),
         "NAME    PARTITIONS  REPLICAS\norders           3         1\nplain            1         1\n"
     );
-    let listed = broker.json(&["topic", "list", "-o", "json"]);
+    let listed = broker.run_json(&["topic", "list", "-o", "json"]);
     assert_eq!(
         listed[0],
         json!({"name": "orders", "partitions": 3, "replication_factor": 1, "internal": false,
             "offline_partitions": 0, "under_replicated_partitions": 0, "stale": false})
     );
 
-    broker.run_with(&["produce", "orders", "--partition", "1"], "a\nb\n");
-    let described = broker.json(&["topic", "describe", "orders", "-o", "json"]);
+    broker.run_with_stdin(&["produce", "orders", "--partition", "1"], "a\nb\n");
+    let described = broker.run_json(&["topic", "describe", "orders", "-o", "json"]);
     assert_eq!(described[0]["configs"], json!({"retention.ms": "60000"}));
-    let offsets = |place: usize| {
-        let partition = &described[0]["partitions"][place];
+    let offsets = |index: usize| {
+        let partition = &described[0]["partitions"][index];
         (partition["first_offset"].as_i64(), partition["next_offset"].as_i64())
     };
     assert_eq!([0, 1, 2].map(offsets), [(Some(0), Some(0)), (Some(0), Some(2)), (Some(0), Some(0))]);
 
     assert_eq!(broker.run(&["topic", "delete", "orders", "plain"]), "deleted topic orders\ndeleted topic plain\n");
     assert_eq!(broker.run(&["topic", "list"]), "NAME  PARTITIONS  REPLICAS\n");
-    let refused = broker.refused(&["topic", "describe", "orders"], "");
-    assert!(refused.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{refused}");
-    broker.refused(&["topic", "delete", "orders"], "");
+    let error = broker.run_failing(&["topic", "describe", "orders"], "");
+    assert!(error.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{error}");
+    broker.run_failing(&["topic", "delete", "orders"], "");
     broker.run(&["topic", "delete", "orders", "--if-exists"]);
 }
 
 #[test]
-fn settings_are_shown_set_and_taken_back() {
+fn config_show_set_and_unset_work() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     assert_eq!(broker.run(&["config", "show", "--topic", "t"]), "NAME  VALUE  SOURCE\n");
     let set = broker.run(&["config", "set", "--topic", "t", "retention.ms=60000", "cleanup.policy=compact,delete"]);
     assert_eq!(set, "updated the configuration of topic t\n");
-    let shown = broker.json(&["config", "show", "--topic", "t", "-o", "json"]);
+    let shown = broker.run_json(&["config", "show", "--topic", "t", "-o", "json"]);
     assert_eq!((&shown[0]["name"], &shown[0]["value"]), (&json!("cleanup.policy"), &json!("compact,delete")));
     assert_eq!(shown[1]["source"], json!("DYNAMIC_TOPIC_CONFIG"));
     broker.run(&["config", "unset", "--topic", "t", "cleanup.policy"]);
-    assert_eq!(broker.json(&["config", "show", "--topic", "t", "-o", "json"]).as_array().unwrap().len(), 1);
-    let all = broker.json(&["config", "show", "--broker", "1", "--all", "-o", "json"]);
+    assert_eq!(broker.run_json(&["config", "show", "--topic", "t", "-o", "json"]).as_array().unwrap().len(), 1);
+    let all = broker.run_json(&["config", "show", "--broker", "1", "--all", "-o", "json"]);
     assert!(all.as_array().unwrap().iter().any(|setting| setting["name"] == "num.partitions"), "{all}");
-    let refused = broker.refused(&["config", "set", "--topic", "t", "nonsense=1"], "");
-    assert!(refused.contains("INVALID_CONFIG"), "{refused}");
+    let error = broker.run_failing(&["config", "set", "--topic", "t", "nonsense=1"], "");
+    assert!(error.contains("INVALID_CONFIG"), "{error}");
 
-    let cluster = broker.json(&["cluster", "-o", "json"]);
+    let cluster = broker.run_json(&["cluster", "-o", "json"]);
     let address = format!("{}:{}", cluster["brokers"][0]["host"].as_str().unwrap(), cluster["brokers"][0]["port"]);
     assert_eq!(address, broker.address);
     assert!(broker.run(&["cluster"]).contains("controller"), "the one broker is it");
     let mut completion = ottla();
     completion.args(["completion", "bash"]);
-    assert!(text(&finish(completion, "").stdout).contains("complete "), "a script for the shell");
+    assert!(text(&run_to_completion(completion, "").stdout).contains("complete "), "a script for the shell");
 }
 
 #[test]
-fn a_topic_grows_and_is_emptied() {
+fn topic_grow_and_purge_work() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     assert_eq!(broker.run(&["topic", "grow", "t", "--partitions", "2"]), "topic t now has 2 partitions\n");
-    let refused = broker.refused(&["topic", "grow", "t", "--partitions", "1"], "");
-    assert!(refused.contains("INVALID_PARTITIONS"), "{refused}");
-    broker.run_with(&["produce", "t", "--partition", "0"], "a\nb\nc\n");
-    broker.run_with(&["produce", "t", "--partition", "1"], "d\n");
+    let error = broker.run_failing(&["topic", "grow", "t", "--partitions", "1"], "");
+    assert!(error.contains("INVALID_PARTITIONS"), "{error}");
+    broker.run_with_stdin(&["produce", "t", "--partition", "0"], "a\nb\nc\n");
+    broker.run_with_stdin(&["produce", "t", "--partition", "1"], "d\n");
     let purged = broker.run(&["topic", "purge", "t", "--partition", "0", "--before", "2"]);
     assert_eq!(purged, "t-0 now starts at offset 2\n");
-    let refused = broker.refused(&["topic", "purge", "t", "--partition", "0", "--before", "9"], "");
-    assert!(refused.contains("OFFSET_OUT_OF_RANGE"), "{refused}");
+    let error = broker.run_failing(&["topic", "purge", "t", "--partition", "0", "--before", "9"], "");
+    assert!(error.contains("OFFSET_OUT_OF_RANGE"), "{error}");
     assert_eq!(broker.run(&["consume", "t", "-p", "0", "--from-beginning", "-n", "1"]), "c\n");
     assert_eq!(broker.run(&["topic", "purge", "t"]), "t-0 now starts at offset 3\nt-1 now starts at offset 1\n");
-    broker.refused(&["topic", "purge", "t", "--partition", "2"], "");
+    broker.run_failing(&["topic", "purge", "t", "--partition", "2"], "");
 }
 
 #[test]
-fn records_are_found_by_a_condition_and_a_time_and_written_for_spreadsheets() {
+fn consume_supports_filter_since_and_csv() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     let produce = ["produce", "t", "--key-separator", "|", "--header", "trace=4711", "-H", "none="];
-    broker.run_with(&produce, "k1|{\"id\":1}\n=k2|{\"id\":2}\nk3|=1+1\n");
-    let found = |more: &[&str]| broker.run(&[&["consume", "t", "--timeout-ms", QUIET_MS][..], more].concat());
+    broker.run_with_stdin(&produce, "k1|{\"id\":1}\n=k2|{\"id\":2}\nk3|=1+1\n");
+    let found = |more: &[&str]| broker.run(&[&["consume", "t", "--timeout-ms", IDLE_TIMEOUT_MS][..], more].concat());
     assert_eq!(found(&["--from-beginning", "--filter", "$.id == 2 && headers.trace == 4711"]), "{\"id\":2}\n");
     assert_eq!(found(&["--from-beginning", "-n", "1", "--filter", "key contains 'k3' || $.id > 1"]), "{\"id\":2}\n");
     assert_eq!(found(&["--since-ms", "0", "-n", "1"]), "{\"id\":1}\n");
@@ -173,18 +173,18 @@ fn records_are_found_by_a_condition_and_a_time_and_written_for_spreadsheets() {
     assert_eq!((rows.len(), rows[3]), (4, ""));
 
     broker.run(&["consume", "t", "--group", "g", "--from-beginning", "-n", "1"]);
-    let commits = ["consume", "__consumer_offsets", "--from-beginning", "--timeout-ms", QUIET_MS, "--print-key"];
+    let commits = ["consume", "__consumer_offsets", "--from-beginning", "--timeout-ms", IDLE_TIMEOUT_MS, "--print-key"];
     let commits = broker.run(&[&commits[..], &["--filter", "key.topic == 't' && $.offset == 1"]].concat());
     assert!(commits.starts_with(r#"{"group":"g","topic":"t","partition":0}"#), "{commits}");
 }
 
 #[test]
-fn the_newest_records_are_those_of_all_partitions() {
+fn consume_newest_merges_all_partitions() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     let lines = |count: u32, to: &str| (0..count).map(|number| format!("{to}{number}\n")).collect::<String>();
     for (partition, input) in [("0", lines(2000, "a")), ("1", lines(3, "b")), ("0", lines(1, "c"))] {
-        broker.run_with(&["produce", "t", "--partition", partition], &input);
+        broker.run_with_stdin(&["produce", "t", "--partition", partition], &input);
     }
     let newest = |more: &[&str]| broker.run(&[&["consume", "t", "--newest"][..], more].concat());
     assert_eq!(newest(&["5"]), "c0\nb2\nb1\nb0\na1999\n");
@@ -194,16 +194,16 @@ fn the_newest_records_are_those_of_all_partitions() {
 }
 
 #[test]
-fn what_is_produced_is_consumed() {
+fn produced_records_are_consumed_with_every_codec_and_acks() {
     // Start the broker without the `broker` subcommand.
     let broker = Broker::start(&[]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
-        broker.run_with(&["produce", "t", "-k", ":", "-z", codec], &format!("key:{codec}\r\n"));
+        broker.run_with_stdin(&["produce", "t", "-k", ":", "-z", codec], &format!("key:{codec}\r\n"));
     }
-    broker.run_with(&["produce", "t", "-k", ":", "--idempotent"], "key:idempotent\n");
-    broker.run_with(&["produce", "t", "-k", ":", "--acks", "1"], "key:leader");
-    broker.run_with(&["produce", "t", "-k", ":", "--acks", "0"], "key:nobody\n");
+    broker.run_with_stdin(&["produce", "t", "-k", ":", "--idempotent"], "key:idempotent\n");
+    broker.run_with_stdin(&["produce", "t", "-k", ":", "--acks", "1"], "key:leader");
+    broker.run_with_stdin(&["produce", "t", "-k", ":", "--acks", "0"], "key:nobody\n");
 
     let all = ["consume", "t", "--from-beginning", "-n", "8"];
     let values = "none\ngzip\nsnappy\nlz4\nzstd\nidempotent\nleader\nnobody\n";
@@ -215,41 +215,41 @@ fn what_is_produced_is_consumed() {
     assert_eq!((&one["key"], &one["value"], &one["offset"]), (&json!("key"), &json!("none"), &json!(0)));
 
     let partition = one["partition"].to_string();
-    let from_six = broker.run(&["consume", "t", "-p", &partition, "--offset", "6", "--timeout-ms", QUIET_MS]);
+    let from_six = broker.run(&["consume", "t", "-p", &partition, "--offset", "6", "--timeout-ms", IDLE_TIMEOUT_MS]);
     assert_eq!(from_six, "leader\nnobody\n");
     assert_eq!(broker.run(&["consume", "t", "-p", &partition, "--offset", "-1", "-n", "1"]), "nobody\n");
-    let refused = broker.refused(&["consume", "t", "-p", &partition, "--offset", "99"], "");
-    assert!(refused.contains("OFFSET_OUT_OF_RANGE"), "{refused}");
+    let error = broker.run_failing(&["consume", "t", "-p", &partition, "--offset", "99"], "");
+    assert!(error.contains("OFFSET_OUT_OF_RANGE"), "{error}");
 
-    let refused = broker.refused(&["produce", "t", "-k", ":"], "k:v\nno key\n");
-    assert_eq!(refused, "ottla: line 2 does not contain the key separator \":\"\n");
-    broker.refused(&["produce", "t", "--partition", "9"], "x\n");
-    broker.refused(&["consume", "nowhere"], "");
+    let error = broker.run_failing(&["produce", "t", "-k", ":"], "k:v\nno key\n");
+    assert_eq!(error, "ottla: line 2 does not contain the key separator \":\"\n");
+    broker.run_failing(&["produce", "t", "--partition", "9"], "x\n");
+    broker.run_failing(&["consume", "nowhere"], "");
 }
 
 #[test]
-fn many_lines_come_back_in_order() {
+fn large_input_round_trips_in_order() {
     let broker = Broker::start(&["broker"]);
     let lines: String = (0..200_000).map(|number| format!("line {number}\n")).collect();
-    broker.run_with(&["produce", "fresh", "-z", "lz4"], &lines);
+    broker.run_with_stdin(&["produce", "fresh", "-z", "lz4"], &lines);
     let back = broker.run(&["consume", "fresh", "--from-beginning", "-n", "200000"]);
     assert!(back == lines, "{} bytes in, {} bytes out", lines.len(), back.len());
 }
 
 #[test]
-fn a_group_shares_a_topic_and_remembers_its_place() {
+fn group_members_share_partitions_and_commit_offsets() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
-    broker.run_with(&["produce", "t", "-p", "0"], "a\nb\n");
-    broker.run_with(&["produce", "t", "-p", "1"], "c\n");
+    broker.run_with_stdin(&["produce", "t", "-p", "0"], "a\nb\n");
+    broker.run_with_stdin(&["produce", "t", "-p", "1"], "c\n");
     let consume = ["consume", "t", "--group", "g", "--from-beginning"];
     let first = broker.run(&[&consume[..], &["-n", "3"]].concat());
     assert_eq!(sorted(&first), ["a", "b", "c"]);
 
-    let listed = broker.json(&["group", "list", "-o", "json"]);
+    let listed = broker.run_json(&["group", "list", "-o", "json"]);
     assert_eq!((&listed[0]["group"], &listed[0]["state"]), (&json!("g"), &json!("Empty")), "it has left");
-    broker.run_with(&["produce", "t", "-p", "0"], "d\n");
-    let described = broker.json(&["group", "describe", "g", "-o", "json"]);
+    broker.run_with_stdin(&["produce", "t", "-p", "0"], "d\n");
+    let described = broker.run_json(&["group", "describe", "g", "-o", "json"]);
     let position = &described["positions"][0];
     assert_eq!([&position["committed"], &position["end"], &position["lag"]], [&json!(2), &json!(3), &json!(1)]);
     assert_eq!(broker.run(&[&consume[..], &["-n", "1"]].concat()), "d\n", "what is committed is not read again");
@@ -262,8 +262,8 @@ fn a_group_shares_a_topic_and_remembers_its_place() {
         group["state"] == "Stable" && assigned.count() == 2
     });
     assert_eq!(shared["assignor"], "range");
-    broker.run_with(&["produce", "t", "-p", "0"], "e\n");
-    broker.run_with(&["produce", "t", "-p", "1"], "f\n");
+    broker.run_with_stdin(&["produce", "t", "-p", "0"], "e\n");
+    broker.run_with_stdin(&["produce", "t", "-p", "1"], "f\n");
     let mut seen = Vec::new();
     for member in &mut members {
         let mut line = String::new();
@@ -284,46 +284,46 @@ fn a_group_shares_a_topic_and_remembers_its_place() {
     let lag: Vec<i64> =
         left["positions"].as_array().unwrap().iter().filter_map(|position| position["lag"].as_i64()).collect();
     assert_eq!(lag, [0, 0], "both committed before they left");
-    let refused = broker.refused(&["group", "describe", "nobody"], "");
-    assert!(refused.contains("`ottla group list`"), "{refused}");
+    let error = broker.run_failing(&["group", "describe", "nobody"], "");
+    assert!(error.contains("`ottla group list`"), "{error}");
 }
 
 #[test]
-fn a_missing_broker_is_named_and_a_wrong_word_explained() {
+fn unreachable_broker_is_named_and_bad_usage_exits_with_2() {
     // A port that was free a moment ago.
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let mut command = ottla();
     command.args(["topic", "list", "-b", &address]);
-    let output = finish(command, "");
-    let complaint = text(&output.stderr);
+    let output = run_to_completion(command, "");
+    let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1));
-    assert!(complaint.contains(&address) && complaint.contains("--bootstrap-server"), "{complaint}");
-    for words in [&["topic"][..], &["topic", "create"], &["nonsense"], &["--set", "a=b", "topic", "list"]] {
+    assert!(stderr.contains(&address) && stderr.contains("--bootstrap-server"), "{stderr}");
+    for args in [&["topic"][..], &["topic", "create"], &["nonsense"], &["--set", "a=b", "topic", "list"]] {
         let mut command = ottla();
-        command.args(words);
-        assert_eq!(finish(command, "").status.code(), Some(2), "{words:?}");
+        command.args(args);
+        assert_eq!(run_to_completion(command, "").status.code(), Some(2), "{args:?}");
     }
 }
 
 #[test]
-fn a_broker_stops_when_asked_and_keeps_what_it_had() {
+fn broker_stops_on_sigint_and_keeps_topics_and_offsets() {
     let mut broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--config", "max.message.bytes=5000"]);
-    broker.run_with(&["produce", "t"], "kept\n");
+    broker.run_with_stdin(&["produce", "t"], "kept\n");
     broker.run(&["consume", "t", "--group", "g", "--from-beginning", "-n", "1"]);
     let describe = ["topic", "describe", "t", "-o", "json"];
-    let mut topic = broker.json(&describe);
+    let mut topic = broker.run_json(&describe);
     let group = broker.run(&["group", "describe", "g"]);
     broker.restart();
     // A restart bumps the leader epoch.
     topic[0]["partitions"][0]["leader_epoch"] = json!(1);
-    assert_eq!(broker.json(&describe), topic);
+    assert_eq!(broker.run_json(&describe), topic);
     assert_eq!(broker.run(&["group", "describe", "g"]), group);
     assert_eq!(broker.run(&["consume", "t", "--from-beginning", "-n", "1"]), "kept\n");
 }
 
 #[test]
-fn quotas_are_set_listed_and_taken_back() {
+fn quota_set_list_and_unset_work() {
     let broker = Broker::start(&["broker"]);
     broker.run(&[
         "quota",
@@ -339,16 +339,16 @@ fn quotas_are_set_listed_and_taken_back() {
         "entity": {"user": "alice", "client-id": null},
         "limits": {"producer_byte_rate": 1e6, "request_percentage": 50.0},
     });
-    assert_eq!(broker.json(&["quota", "list", "-o", "json"]), json!([listed]));
+    assert_eq!(broker.run_json(&["quota", "list", "-o", "json"]), json!([listed]));
     broker.run(&["quota", "unset", "--user", "alice", "--client-id", "*", "producer-byte-rate", "request-percentage"]);
     assert_eq!(broker.run(&["quota", "list"]), "USER  CLIENT-ID  IP  LIMITS\n");
-    let refused = broker.refused(&["quota", "set", "--user", "alice", "speed=1"], "");
-    assert!(refused.contains("speed"), "{refused}");
+    let error = broker.run_failing(&["quota", "set", "--user", "alice", "speed=1"], "");
+    assert!(error.contains("speed"), "{error}");
 }
 
 /// Only the text is checked here; `tests/clients/secured` runs the snippets.
 #[test]
-fn a_snippet_connects_as_the_tool_does() {
+fn snippet_uses_the_command_config_connection_settings() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     writeln!(
         file,
@@ -356,28 +356,28 @@ fn a_snippet_connects_as_the_tool_does() {
     )
     .unwrap();
     let config = file.path().to_str().unwrap();
-    let output = finish(ottla_with(&["snippet", "kcat", "--topic", "t", "--command-config", config]), "");
+    let output = run_to_completion(ottla_with(&["snippet", "kcat", "--topic", "t", "--command-config", config]), "");
     assert_eq!(
         text(&output.stdout),
         "echo hello | kcat -P -t t \\\n  -X security.protocol=SASL_PLAINTEXT \\\n  \
          -X sasl.mechanisms=PLAIN -X sasl.username=bob -X sasl.password=PASSWORD \\\n  -b kafka:9\n"
     );
-    let told = text(&output.stderr);
-    assert!(told.contains("replace PASSWORD with") && !told.contains("ca.pem"), "{told}");
+    let stderr = text(&output.stderr);
+    assert!(stderr.contains("replace PASSWORD with") && !stderr.contains("ca.pem"), "{stderr}");
 }
 
-fn ottla_with(words: &[&str]) -> Command {
+fn ottla_with(args: &[&str]) -> Command {
     let mut command = ottla();
-    command.args(words);
+    command.args(args);
     command
 }
 
 #[test]
-fn who_is_sent_where_nobody_is_hears_it_and_waits_no_longer_than_wanted() {
+fn unreachable_advertised_address_is_reported_and_timeout_is_respected() {
     let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
-    let nowhere = "127.0.0.1:1";
-    let setting = format!("advertised.listeners=PLAINTEXT://{nowhere}");
+    let unreachable_address = "127.0.0.1:1";
+    let setting = format!("advertised.listeners=PLAINTEXT://{unreachable_address}");
     broker.run(&[
         "kafka-configs",
         "--bootstrap-server",
@@ -390,13 +390,16 @@ fn who_is_sent_where_nobody_is_hears_it_and_waits_no_longer_than_wanted() {
     ]);
     let consumer =
         ["kafka-console-consumer", "--bootstrap-server", &broker.address, "--topic", "t", "--timeout-ms", "2000"];
-    let output = finish(broker.tool(&consumer), "");
-    let told = text(&output.stderr);
-    assert!(told.contains(&format!("waiting: cannot connect to the advertised broker address {nowhere}")), "{told}");
-    let begun = Instant::now();
-    finish(broker.tool(&[&consumer[..], &["--group", "g"]].concat()), "");
-    let took = begun.elapsed();
+    let output = run_to_completion(broker.tool(&consumer), "");
+    let stderr = text(&output.stderr);
+    assert!(
+        stderr.contains(&format!("waiting: cannot connect to the advertised broker address {unreachable_address}")),
+        "{stderr}"
+    );
+    let started = Instant::now();
+    run_to_completion(broker.tool(&[&consumer[..], &["--group", "g"]].concat()), "");
+    let took = started.elapsed();
     assert!(took.as_secs() >= 2 && took < DEADLINE / 2, "it took {took:?}");
-    let complaint = broker.refused(&["group", "describe", "g"], "");
-    assert!(complaint.contains("advertised.listeners"), "{complaint}");
+    let stderr = broker.run_failing(&["group", "describe", "g"], "");
+    assert!(stderr.contains("advertised.listeners"), "{stderr}");
 }

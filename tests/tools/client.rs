@@ -14,7 +14,7 @@ use protocol::records::Codec;
 
 use crate::process::{Broker, DEADLINE};
 
-const SHORT: Duration = Duration::from_millis(50);
+const SHORT_WAIT: Duration = Duration::from_millis(50);
 
 fn record(timestamp_ms: i64, value: impl ToString) -> OutgoingRecord {
     OutgoingRecord { value: Some(value.to_string().into()), timestamp_ms, ..Default::default() }
@@ -26,8 +26,8 @@ async fn cluster_with_topic(broker: &Broker, partitions: i32) -> Cluster {
     let topic =
         CreatableTopic { name: "t".into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let answer = cluster.admin(&request, |answer| answer.topics[0].error_code).await.unwrap();
-    assert_eq!(answer.topics[0].error_code, ErrorCode::NONE);
+    let response = cluster.admin(&request, |response| response.topics[0].error_code).await.unwrap();
+    assert_eq!(response.topics[0].error_code, ErrorCode::NONE);
     cluster
 }
 
@@ -45,7 +45,7 @@ fn pairs(expected: &[(i64, &str)]) -> Vec<(i64, String)> {
 }
 
 #[tokio::test]
-async fn a_restart_is_survived_by_everybody() {
+async fn producer_and_consumer_survive_broker_restart() {
     let mut broker = Broker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let mut producer = Producer::idempotent(&cluster, Codec::Zstd).await.unwrap();
@@ -61,11 +61,11 @@ async fn a_restart_is_survived_by_everybody() {
 }
 
 #[tokio::test]
-async fn offsets_are_found_by_time_and_reading_goes_on_where_records_are() {
+async fn list_offsets_by_time_and_out_of_range_reset_work() {
     let broker = Broker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
-    let place = TopicPartition::new("t", 0);
-    let places = std::slice::from_ref(&place);
+    let topic_partition = TopicPartition::new("t", 0);
+    let topic_partitions = std::slice::from_ref(&topic_partition);
     let mut producer = Producer::new(&cluster, Acks::All, Codec::Lz4);
     for value in 0..6 {
         producer.send("t", 0, &[record(1000 + 100 * value, value)]).await.unwrap();
@@ -78,47 +78,51 @@ async fn offsets_are_found_by_time_and_reading_goes_on_where_records_are() {
         (StartOffset::Time(9999), 6),
         (StartOffset::Latest, 6),
     ] {
-        assert_eq!(list_offsets(&cluster, places, start).await.unwrap()[&place], offset, "{start:?}");
+        assert_eq!(
+            list_offsets(&cluster, topic_partitions, start).await.unwrap()[&topic_partition],
+            offset,
+            "{start:?}"
+        );
     }
 
     let partition = DeleteRecordsPartition { partition_index: 0, offset: 4 };
     let topic = DeleteRecordsTopic { name: "t".into(), partitions: vec![partition] };
     let request = DeleteRecordsRequest { topics: vec![topic], timeout_ms: 10_000 };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
     let mut consumer = Consumer::new(&cluster);
-    consumer.assign_at([(place.clone(), 1)].into(), Some(StartOffset::Earliest));
+    consumer.assign_at([(topic_partition.clone(), 1)].into(), Some(StartOffset::Earliest));
     assert_eq!(read(&mut consumer, 2).await, pairs(&[(4, "4"), (5, "5")]));
     assert!(consumer.is_caught_up());
-    consumer.assign(places, StartOffset::At(1)).await.unwrap();
+    consumer.assign(topic_partitions, StartOffset::At(1)).await.unwrap();
     let failed = consumer.next(DEADLINE).await.unwrap_err();
     assert_eq!(failed.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
 }
 
 #[tokio::test]
-async fn a_group_notices_that_its_topic_has_grown_and_commits_what_it_gave_out() {
+async fn group_consumer_detects_new_partitions_and_commits_only_delivered_records() {
     let broker = Broker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let config = GroupConfig {
         start: StartOffset::Earliest,
-        heartbeat_interval: SHORT,
-        metadata_interval: SHORT,
+        heartbeat_interval: SHORT_WAIT,
+        metadata_interval: SHORT_WAIT,
         commit_interval: None,
         ..GroupConfig::new("g", &["t"])
     };
     let mut member = GroupConsumer::new(&cluster, config);
-    assert_eq!(member.next(SHORT).await.unwrap(), None);
+    assert_eq!(member.next(SHORT_WAIT).await.unwrap(), None);
     assert_eq!(member.assignment().count(), 1);
     let generation = member.generation_id();
 
     let topic = CreatePartitionsTopic { name: "t".into(), count: 3, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.admin(&request, |answer| answer.results[0].error_code).await.unwrap();
-    assert_eq!(answer.results[0].error_code, ErrorCode::NONE);
-    let begun = Instant::now();
+    let response = cluster.admin(&request, |response| response.results[0].error_code).await.unwrap();
+    assert_eq!(response.results[0].error_code, ErrorCode::NONE);
+    let started = Instant::now();
     while member.assignment().count() < 3 {
-        assert_eq!(member.next(SHORT).await.unwrap(), None);
-        assert!(begun.elapsed() < DEADLINE, "still {} partitions", member.assignment().count());
+        assert_eq!(member.next(SHORT_WAIT).await.unwrap(), None);
+        assert!(started.elapsed() < DEADLINE, "still {} partitions", member.assignment().count());
     }
     assert!(member.generation_id() > generation);
 
@@ -135,24 +139,24 @@ async fn a_group_notices_that_its_topic_has_grown_and_commits_what_it_gave_out()
 }
 
 #[tokio::test]
-async fn a_static_member_comes_back_without_a_rebalance() {
+async fn static_member_rejoins_without_rebalance() {
     let broker = Broker::start(&[]);
     let cluster = cluster_with_topic(&broker, 2).await;
     let config = GroupConfig { group_instance_id: Some("one".into()), ..GroupConfig::new("g", &["t"]) };
     let mut member = GroupConsumer::new(&cluster, config.clone());
-    assert_eq!(member.next(SHORT).await.unwrap(), None);
+    assert_eq!(member.next(SHORT_WAIT).await.unwrap(), None);
     let (generation, first_id) = (member.generation_id(), member.member_id().to_string());
     member.leave().await.unwrap();
 
     let mut member = GroupConsumer::new(&cluster, config);
-    assert_eq!(member.next(SHORT).await.unwrap(), None);
+    assert_eq!(member.next(SHORT_WAIT).await.unwrap(), None);
     assert_eq!((member.generation_id(), member.assignment().count()), (generation, 2));
     assert_ne!(member.member_id(), first_id);
 }
 
 /// KIP-848: the coordinator assigns partitions, not a member.
 #[tokio::test]
-async fn members_take_what_the_coordinator_deals() {
+async fn consumer_protocol_members_follow_server_side_assignment() {
     let broker = Broker::start(&["--set", "group.consumer.heartbeat.interval.ms=50"]);
     let cluster = cluster_with_topic(&broker, 2).await;
     let config = GroupConfig {
@@ -161,13 +165,13 @@ async fn members_take_what_the_coordinator_deals() {
         ..GroupConfig::new("g", &["t"])
     };
     let mut first = GroupConsumer::new(&cluster, config.clone());
-    assert_eq!(first.next(SHORT).await.unwrap(), None);
+    assert_eq!(first.next(SHORT_WAIT).await.unwrap(), None);
     assert_eq!(first.assignment().count(), 2);
     let mut second = GroupConsumer::new(&cluster, config);
-    let begun = Instant::now();
+    let started = Instant::now();
     while [first.assignment().count(), second.assignment().count()] != [1, 1] {
-        assert_eq!([first.next(SHORT).await.unwrap(), second.next(SHORT).await.unwrap()], [None, None]);
-        assert!(begun.elapsed() < DEADLINE, "they do not share");
+        assert_eq!([first.next(SHORT_WAIT).await.unwrap(), second.next(SHORT_WAIT).await.unwrap()], [None, None]);
+        assert!(started.elapsed() < DEADLINE, "they do not share");
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for partition in [0, 1] {
@@ -178,8 +182,8 @@ async fn members_take_what_the_coordinator_deals() {
     }
     first.leave().await.unwrap();
     while second.assignment().count() < 2 {
-        assert_eq!(second.next(SHORT).await.unwrap(), None, "the other has committed what it read");
-        assert!(begun.elapsed() < 2 * DEADLINE, "what the other left is nobody's");
+        assert_eq!(second.next(SHORT_WAIT).await.unwrap(), None, "the other has committed what it read");
+        assert!(started.elapsed() < 2 * DEADLINE, "what the other left is nobody's");
     }
     second.leave().await.unwrap();
     let committed = fetch_committed(&cluster, "g", None).await.unwrap();

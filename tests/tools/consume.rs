@@ -7,21 +7,21 @@ use std::process::{Child, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cli::finish;
+use crate::cli::run_to_completion;
 use crate::process::{Broker, ottla};
 
-fn words(line: &str) -> Vec<&str> {
+fn split_args(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
 #[test]
 fn a_bounded_read_prints_its_range_and_exits() {
     let broker = Broker::start(&[]);
-    let run = |line: &str| broker.run(&words(line)).replace('\n', "");
+    let run = |line: &str| broker.run(&split_args(line)).replace('\n', "");
     run("topic create t -p 3");
     assert_eq!(run("consume t -e"), "");
-    broker.run_with(&words("produce t -p 1"), "a\nb\n");
-    broker.run_with(&words("produce t -p 0"), "c\nd\ne\n");
+    broker.run_with_stdin(&split_args("produce t -p 1"), "a\nb\n");
+    broker.run_with_stdin(&split_args("produce t -p 0"), "c\nd\ne\n");
     let first: Value = serde_json::from_str(&run("consume t -p 0 -e -n 1 -o json")).unwrap();
     assert_eq!((&first["value"], &first["offset"]), (&json!("c"), &json!(0)));
     let time_ms = &first["timestamp_ms"];
@@ -52,15 +52,15 @@ fn a_bounded_read_prints_its_range_and_exits() {
 #[test]
 fn arguments_take_durations_and_sizes() {
     let broker = Broker::start(&[]);
-    broker.run(&words("topic create t -c retention.ms=7d -c segment.ms=1h"));
-    broker.run(&words("config set --topic t segment.bytes=1GiB"));
-    broker.run(&words("topic alter t -p 2 -c retention.bytes=2MiB --delete-config segment.ms"));
-    let topic = &broker.json(&words("topic describe t -o json"))[0];
+    broker.run(&split_args("topic create t -c retention.ms=7d -c segment.ms=1h"));
+    broker.run(&split_args("config set --topic t segment.bytes=1GiB"));
+    broker.run(&split_args("topic alter t -p 2 -c retention.bytes=2MiB --delete-config segment.ms"));
+    let topic = &broker.run_json(&split_args("topic describe t -o json"))[0];
     let expected = json!({"retention.ms": "604800000", "segment.bytes": "1073741824", "retention.bytes": "2097152"});
     assert_eq!((&topic["configs"], topic["partitions"].as_array().unwrap().len()), (&expected, 2));
-    broker.run(&words("quota set --user a producer-byte-rate=1MiB"));
-    assert!(broker.run(&words("quota ls")).contains("producer-byte-rate=1048576"));
-    broker.run(&words("consume t --timeout 100ms"));
+    broker.run(&split_args("quota set --user a producer-byte-rate=1MiB"));
+    assert!(broker.run(&split_args("quota ls")).contains("producer-byte-rate=1048576"));
+    broker.run(&split_args("consume t --timeout 100ms"));
 }
 
 /// A port that was free a moment ago.
@@ -69,14 +69,14 @@ fn free_address() -> String {
 }
 
 /// A broker with its own value of `ottla.registry.listener`, which `Broker` overrides.
-struct Configured {
+struct RegistryBroker {
     process: Child,
     address: String,
     _directory: TempDir,
 }
 
-impl Configured {
-    fn start(registry_listener: &str) -> Configured {
+impl RegistryBroker {
+    fn start(registry_listener: &str) -> RegistryBroker {
         let directory = tempfile::tempdir().unwrap();
         let mut command = ottla();
         command.args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "ottla.http.listener=none"]);
@@ -86,11 +86,11 @@ impl Configured {
         let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
         let address = log.find_map(|line| Some(line.split_once("listeners=[")?.1.split_once(']')?.0.to_owned()));
         std::thread::spawn(move || log.count());
-        Configured { process, address: address.unwrap(), _directory: directory }
+        RegistryBroker { process, address: address.unwrap(), _directory: directory }
     }
 }
 
-impl Drop for Configured {
+impl Drop for RegistryBroker {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -98,31 +98,31 @@ impl Drop for Configured {
 }
 
 /// Runs a command that is given the broker's address and nothing about the registry.
-fn discovering(broker: &Configured, line: &str, input: &str) -> (Option<i32>, String, String) {
+fn run_with_discovery(broker: &RegistryBroker, line: &str, input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
-    command.env_remove("OTTLA_REGISTRY_URL").args(words(line)).args(["-b", &broker.address]);
-    let output = finish(command, input);
+    command.env_remove("OTTLA_REGISTRY_URL").args(split_args(line)).args(["-b", &broker.address]);
+    let output = run_to_completion(command, input);
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
 #[test]
-fn each_broker_is_read_with_its_own_registry() {
+fn registry_is_discovered_from_each_broker() {
     let files = tempfile::tempdir().unwrap();
     // Both schemas get id 1.
     let brokers = ["price", "age"].map(|field| {
-        let broker = Configured::start(&free_address());
+        let broker = RegistryBroker::start(&free_address());
         let file = files.path().join(format!("{field}.avsc"));
         let schema = json!({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]});
         std::fs::write(&file, schema.to_string()).unwrap();
         let record = format!("{{\"{field}\":5}}\n");
-        let produced = discovering(&broker, &format!("produce t --schema {}", file.display()), &record);
+        let produced = run_with_discovery(&broker, &format!("produce t --schema {}", file.display()), &record);
         assert_eq!(produced.0, Some(0), "{produced:?}");
         (broker, record)
     });
     for (broker, record) in &brokers {
-        assert_eq!(discovering(broker, "consume t -e", ""), (Some(0), record.clone(), String::new()));
-        assert!(discovering(broker, "schema list", "").1.contains("t-value"));
+        assert_eq!(run_with_discovery(broker, "consume t -e", ""), (Some(0), record.clone(), String::new()));
+        assert!(run_with_discovery(broker, "schema list", "").1.contains("t-value"));
     }
 }
 
@@ -136,16 +136,16 @@ fn the_registry_of_another_cluster_is_not_used() {
 
     // As behind a port mapping, the registry's port leads to another cluster on the host that the client sees.
     let port = other.registry.rsplit_once(':').unwrap().1;
-    let broker = Configured::start("none");
-    let mapped = crate::doctor::fake::with_registry_listener(&format!("0.0.0.0:{port}"));
+    let broker = RegistryBroker::start("none");
+    let mapped = crate::doctor::mock::with_registry_listener(&format!("0.0.0.0:{port}"));
     let mut command = ottla();
     command.env_remove("OTTLA_REGISTRY_URL").args(["schema", "list", "-b", &mapped]);
-    let output = finish(command, "");
+    let output = run_to_completion(command, "");
     let error = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.code() == Some(1) && error.contains("belongs to cluster"), "{error}");
 
-    assert_eq!(discovering(&broker, "produce t", "\0\0\0\0\x01\x02\n").0, Some(0));
-    let (code, printed, warning) = discovering(&broker, "consume t -e", "");
+    assert_eq!(run_with_discovery(&broker, "produce t", "\0\0\0\0\x01\x02\n").0, Some(0));
+    let (code, printed, warning) = run_with_discovery(&broker, "consume t -e", "");
     assert_eq!((code, printed.as_str()), (Some(0), "\0\0\0\0\x01\x02\n"));
     assert!(warning.contains("without decoding") && warning.contains("--registry"), "{warning}");
 }

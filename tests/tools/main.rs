@@ -12,6 +12,6 @@ mod perf;
 mod process;
 mod schema;
 mod secured;
-mod start;
+mod startup;
 mod topic_apply;
 mod user_files;

@@ -7,23 +7,23 @@ use serde_json::Value;
 
 use crate::process::{Broker, DEADLINE, interrupt, ottla};
 
-fn perf(broker: &Broker, words: &str) -> Output {
+fn perf(broker: &Broker, args: &str) -> Output {
     let mut command = ottla();
-    command.arg("perf").args(words.split_whitespace()).args(["--quiet", "-o", "json", "-b", &broker.address]);
+    command.arg("perf").args(args.split_whitespace()).args(["--quiet", "-o", "json", "-b", &broker.address]);
     command.output().unwrap()
 }
 
 /// Runs a load, asserts success and returns its summary.
-fn measured(broker: &Broker, words: &str) -> Value {
-    let output = perf(broker, words);
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{words}: {complaint}");
+fn perf_summary(broker: &Broker, args: &str) -> Value {
+    let output = perf(broker, args);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(0), "{args}: {stderr}");
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn tool(broker: &Broker, words: &str) -> Value {
-    let output = ottla().args(words.split_whitespace()).args(["-o", "json", "-b", &broker.address]).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{words}: {}", String::from_utf8_lossy(&output.stderr));
+fn tool(broker: &Broker, args: &str) -> Value {
+    let output = ottla().args(args.split_whitespace()).args(["-o", "json", "-b", &broker.address]).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{args}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
@@ -41,7 +41,7 @@ fn records_in(broker: &Broker, topic: &str) -> u64 {
 }
 
 #[test]
-fn every_record_that_is_counted_is_there_however_it_is_written() {
+fn produced_count_matches_broker_for_every_producer_mode() {
     let broker = Broker::start(&["broker"]);
     for (number, flags) in [
         "",
@@ -57,34 +57,34 @@ fn every_record_that_is_counted_is_there_however_it_is_written() {
     .enumerate()
     {
         let topic = format!("written-{number}");
-        let words = format!("produce -t {topic} --partitions 3 --records 3001 -s 100 --keep {flags}");
-        let summary = measured(&broker, &words);
+        let args = format!("produce -t {topic} --partitions 3 --records 3001 -s 100 --keep {flags}");
+        let summary = perf_summary(&broker, &args);
         let produced = &summary["produced"];
         assert_eq!((&produced["records"], &produced["errors"]), (&3001.into(), &serde_json::json!({})), "{flags}");
         assert_eq!(produced["latency"]["count"], 3001, "{flags}");
         // With acks=0, the tool may finish before the broker has appended everything.
-        let begun = Instant::now();
+        let started = Instant::now();
         while records_in(&broker, &topic) != 3001 {
             assert!(
-                flags.contains("--acks 0") && begun.elapsed() < DEADLINE,
+                flags.contains("--acks 0") && started.elapsed() < DEADLINE,
                 "{flags}: {}",
                 records_in(&broker, &topic)
             );
         }
-        let read = measured(&broker, &format!("consume -t {topic} --groups 2 --consumers 2"));
+        let read = perf_summary(&broker, &format!("consume -t {topic} --groups 2 --consumers 2"));
         assert_eq!((&read["consumed"]["records"], &read["missing"]), (&6002.into(), &0.into()), "{flags}");
     }
-    let joined = measured(&broker, "consume -t written-0 --groups 2 --consumers 2 --join");
+    let joined = perf_summary(&broker, "consume -t written-0 --groups 2 --consumers 2 --join");
     assert_eq!(joined["consumed"]["records"], 6002);
 }
 
 #[test]
-fn topics_that_were_made_go_again_and_others_stay() {
+fn perf_deletes_only_the_topics_it_created() {
     let broker = Broker::start(&["broker"]);
     tool_ok(&broker, "topic create mine --partitions 2");
-    assert_eq!(measured(&broker, "produce -t mine --records 10")["produced"]["records"], 10);
-    assert_eq!(measured(&broker, "produce --records 10 --partitions 2")["produced"]["records"], 10);
-    let read = measured(&broker, "consume --fill 1MiB --record-size 1KiB --partitions 2");
+    assert_eq!(perf_summary(&broker, "produce -t mine --records 10")["produced"]["records"], 10);
+    assert_eq!(perf_summary(&broker, "produce --records 10 --partitions 2")["produced"]["records"], 10);
+    let read = perf_summary(&broker, "consume --fill 1MiB --record-size 1KiB --partitions 2");
     assert_eq!((&read["consumed"]["records"], topics(&broker)), (&1024.into(), vec!["mine".to_string()]));
     assert_eq!(records_in(&broker, "mine"), 10);
 
@@ -92,9 +92,9 @@ fn topics_that_were_made_go_again_and_others_stay() {
     let mut command = ottla();
     command.args(["perf", "produce", "--duration", "1h", "-o", "json", "-b", &broker.address]);
     let process = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     while topics(&broker).len() == 1 {
-        assert!(begun.elapsed() < DEADLINE, "it makes no topic");
+        assert!(started.elapsed() < DEADLINE, "it makes no topic");
     }
     interrupt(&process);
     let output = process.wait_with_output().unwrap();
@@ -103,17 +103,17 @@ fn topics_that_were_made_go_again_and_others_stay() {
     assert_eq!(topics(&broker), ["mine"]);
 }
 
-fn tool_ok(broker: &Broker, words: &str) {
-    let output = ottla().args(words.split_whitespace()).args(["-b", &broker.address]).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{words}: {}", String::from_utf8_lossy(&output.stderr));
+fn tool_ok(broker: &Broker, args: &str) {
+    let output = ottla().args(args.split_whitespace()).args(["-b", &broker.address]).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{args}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
-fn every_record_is_timed_from_when_it_was_due_until_each_group_has_it() {
+fn end_to_end_measures_every_record_for_every_group() {
     let broker = Broker::start(&["broker"]);
     for flags in ["", "--pre-encoded", "-z snappy", "--join", "--backlog 100KB --pre-encoded"] {
-        let words = "end-to-end --partitions 4 --records 4000 --rate 8000 -s 100 --groups 2 --consumers 2";
-        let summary = measured(&broker, &format!("{words} --warmup 200ms {flags}"));
+        let args = "end-to-end --partitions 4 --records 4000 --rate 8000 -s 100 --groups 2 --consumers 2";
+        let summary = perf_summary(&broker, &format!("{args} --warmup 200ms {flags}"));
         assert_eq!(summary["produced"]["records"], 4000, "{flags}");
         assert_eq!(summary["produced"]["records_with_warmup"], 5600, "{flags}");
         assert_eq!(summary["consumed"]["records"], 8000, "{flags}: {summary}");
@@ -126,22 +126,22 @@ fn every_record_is_timed_from_when_it_was_due_until_each_group_has_it() {
 }
 
 #[test]
-fn a_rate_is_held_and_one_that_cannot_be_is_said_not_to_be() {
+fn target_rate_is_sustained_or_shortfall_is_reported() {
     let broker = Broker::start(&["broker"]);
-    let held = measured(&broker, "produce --partitions 2 --rate 2000 --duration 2s --warmup 100ms");
-    assert_eq!((&held["produced"]["records"], &held["unsent"]), (&4000.into(), &0.into()), "{held}");
-    let rate = held["produced"]["records_per_second"].as_f64().unwrap();
-    assert!((1000.0..=2100.0).contains(&rate), "{held}");
+    let sustained = perf_summary(&broker, "produce --partitions 2 --rate 2000 --duration 2s --warmup 100ms");
+    assert_eq!((&sustained["produced"]["records"], &sustained["unsent"]), (&4000.into(), &0.into()), "{sustained}");
+    let rate = sustained["produced"]["records_per_second"].as_f64().unwrap();
+    assert!((1000.0..=2100.0).contains(&rate), "{sustained}");
     // An unreachable rate of 100 million requests per second.
-    let words = "produce --partitions 1 --rate 100000000 --batch-size 1 --duration 200ms --warmup 0s -s 10";
-    let not_held = measured(&broker, words);
-    let (sent, unsent) = (not_held["produced"]["records"].as_u64().unwrap(), not_held["unsent"].as_u64().unwrap());
-    assert_eq!(sent + unsent, 20_000_000, "{not_held}");
-    assert!(unsent > 0, "{not_held}");
+    let args = "produce --partitions 1 --rate 100000000 --batch-size 1 --duration 200ms --warmup 0s -s 10";
+    let overloaded = perf_summary(&broker, args);
+    let (sent, unsent) = (overloaded["produced"]["records"].as_u64().unwrap(), overloaded["unsent"].as_u64().unwrap());
+    assert_eq!(sent + unsent, 20_000_000, "{overloaded}");
+    assert!(unsent > 0, "{overloaded}");
 }
 
 #[test]
-fn what_a_broker_refuses_is_counted_by_its_code_and_fails() {
+fn produce_errors_are_counted_by_code_and_fail_the_run() {
     let broker = Broker::start(&["broker"]);
     let output = perf(&broker, "produce --partitions 1 --records 50 -s 2KiB --config max.message.bytes=1000");
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -151,9 +151,9 @@ fn what_a_broker_refuses_is_counted_by_its_code_and_fails() {
 }
 
 #[test]
-fn what_cannot_be_done_says_how_it_could() {
+fn invalid_options_fail_with_a_remedy() {
     let broker = Broker::start(&["broker"]);
-    for (words, cure) in [
+    for (args, remedy) in [
         ("consume -t nothing", "ottla perf produce --topic nothing --keep"),
         ("end-to-end -s 8", "at least 16 bytes"),
         ("produce --idempotent --acks 1", "requires --acks all"),
@@ -161,20 +161,20 @@ fn what_cannot_be_done_says_how_it_could() {
         ("produce --connections 20000", "must be from 1 to 10000"),
         ("produce --batch-size 100MB --connections 100", "smaller batches"),
     ] {
-        let output = perf(&broker, words);
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(1) && complaint.contains(cure), "{words}: {complaint}");
+        let output = perf(&broker, args);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(1) && stderr.contains(remedy), "{args}: {stderr}");
     }
     // A port that was free a moment ago.
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let output = ottla().args(["perf", "produce", "-b", &free]).output().unwrap();
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    assert!(complaint.contains(&free) && complaint.contains("start a broker with `ottla`"), "{complaint}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains(&free) && stderr.contains("start a broker with `ottla`"), "{stderr}");
     assert!(topics(&broker).is_empty());
 }
 
 #[test]
-fn a_workload_file_is_carried_out() {
+fn workload_file_is_executed() {
     let broker = Broker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("w.yaml");
@@ -183,7 +183,7 @@ fn a_workload_file_is_carried_out() {
         producersPerTopic: 2\nproducerRate: 1000\nconsumerBacklogSizeGB: 0\ntestDurationMinutes: 0.02\n\
         warmupDurationMinutes: 0\n";
     std::fs::write(&path, text).unwrap();
-    let summary = measured(&broker, &format!("run -f {} --acks 1", path.display()));
+    let summary = perf_summary(&broker, &format!("run -f {} --acks 1", path.display()));
     assert_eq!((&summary["produced"]["records"], &summary["consumed"]["records"]), (&1200.into(), &2400.into()));
     std::fs::write(&path, format!("{text}nonsense: 1\n")).unwrap();
     let output = perf(&broker, &format!("run -f {}", path.display()));
@@ -191,9 +191,9 @@ fn a_workload_file_is_carried_out() {
 }
 
 #[test]
-fn a_group_settles_each_time_that_somebody_comes_or_goes() {
+fn rebalance_times_are_measured_for_joins_and_leaves() {
     let broker = Broker::start(&["broker"]);
-    let summary = measured(&broker, "rebalance --members 4 --rounds 2 --partitions 6 --heartbeat 20ms");
+    let summary = perf_summary(&broker, "rebalance --members 4 --rounds 2 --partitions 6 --heartbeat 20ms");
     assert_eq!((&summary["members"], &summary["partitions"]), (&4.into(), &6.into()));
     for step in ["all_join", "one_joins", "one_leaves"] {
         let times = summary[step].as_array().unwrap();
@@ -203,17 +203,17 @@ fn a_group_settles_each_time_that_somebody_comes_or_goes() {
 }
 
 #[test]
-fn what_is_counted_as_committed_can_be_read() {
+fn committed_transaction_counts_match_readable_records() {
     let broker = Broker::start(&["broker"]);
     let size = ["--transaction-records 30 --batch-records 20", "--transaction-duration 20ms --batch-records 20"];
     for (number, flags) in size.into_iter().enumerate() {
         let topic = format!("committed-{number}");
         let run = |duration_ms: u32| {
-            let words = format!(
+            let args = format!(
                 "transactions -t {topic} --keep --partitions 3 -s 100 --producers 2 --warmup 0s \
                  --duration {duration_ms}ms --transactional-id {topic} {flags}"
             );
-            measured(&broker, &words)
+            perf_summary(&broker, &args)
         };
         // On a slow disk, the shortest run may not complete a transaction.
         let mut runs = [500, 2000, 8000, 30_000].into_iter().map(run);
@@ -232,14 +232,14 @@ fn what_is_counted_as_committed_can_be_read() {
             );
         }
         // The topic also has markers, and the last transactions, which ended too late to be counted.
-        let read = measured(&broker, &format!("consume -t {topic}"));
+        let read = perf_summary(&broker, &format!("consume -t {topic}"));
         assert!(read["consumed"]["records"].as_u64() >= Some(records), "{flags}: {read}");
         let listed = tool(&broker, &format!("topic describe {topic}"));
         assert_eq!(listed[0]["partitions"].as_array().map(Vec::len), Some(3));
     }
     // 1,000 records per second for two seconds. Each producer's last transaction may be cut short.
-    let words = "transactions --rate 1000 --transaction-records 20 --batch-records 10 --producers 2 --duration 2s";
-    let paced = measured(&broker, &format!("{words} --warmup 0s -s 100 --partitions 3"));
+    let args = "transactions --rate 1000 --transaction-records 20 --batch-records 10 --producers 2 --duration 2s";
+    let paced = perf_summary(&broker, &format!("{args} --warmup 0s -s 100 --partitions 3"));
     assert!(matches!(paced["records"].as_u64(), Some(1960..=2000)) && paced["unsent"] == 0, "{paced}");
     let output = perf(&broker, "transactions --transaction-records 5 --transaction-duration 1s");
     assert_eq!(output.status.code(), Some(2), "{output:?}");

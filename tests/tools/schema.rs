@@ -14,11 +14,11 @@ const ID_AND_NOTE: &str = r#"{"type": "record", "name": "Order", "namespace": "c
     {"name": "note", "type": "string"}]}"#;
 
 /// A temporary directory for schema files.
-struct Files(TempDir);
+struct SchemaFiles(TempDir);
 
-impl Files {
-    fn new() -> Files {
-        Files(tempfile::tempdir().unwrap())
+impl SchemaFiles {
+    fn new() -> SchemaFiles {
+        SchemaFiles(tempfile::tempdir().unwrap())
     }
 
     fn write(&self, name: &str, text: &str) -> String {
@@ -30,7 +30,7 @@ impl Files {
 
 #[test]
 fn schemas_are_registered_listed_shown_and_checked() {
-    let (broker, files) = (Broker::start(&[]), Files::new());
+    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
     let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
     assert_eq!(broker.run(&["schema", "list"]), "SUBJECT  VERSIONS  TYPE  ID\n");
     let first = broker.run(&["schema", "check", "orders-value", &id]);
@@ -39,27 +39,27 @@ fn schemas_are_registered_listed_shown_and_checked() {
     let again = broker.run(&["schema", "register", "orders-value", &id, "--normalize"]);
     assert_eq!(again, "orders-value version 1 has id 1\n", "it is the same");
 
-    let words = ["schema", "check", "orders-value", &note];
-    let output = broker.tool(&words).output().unwrap();
-    let told = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(1), "{told}");
+    let args = ["schema", "check", "orders-value", &note];
+    let output = broker.tool(&args).output().unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{stdout}");
     for part in ["version 1: with BACKWARD", "note", "READER_FIELD_MISSING_DEFAULT_VALUE", "to fix: "] {
-        assert!(told.contains(part), "{part}: {told}");
+        assert!(stdout.contains(part), "{part}: {stdout}");
     }
-    let refused = broker.refused(&["schema", "register", "orders-value", &note], "");
-    assert!(refused.contains("note") && refused.contains("to fix"), "{refused}");
-    let passes = files.write("passes.avsc", &ID_AND_NOTE.replace("\"string\"", "\"string\", \"default\": \"\""));
+    let error = broker.run_failing(&["schema", "register", "orders-value", &note], "");
+    assert!(error.contains("note") && error.contains("to fix"), "{error}");
+    let compatible = files.write("passes.avsc", &ID_AND_NOTE.replace("\"string\"", "\"string\", \"default\": \"\""));
     assert_eq!(
-        broker.run(&["schema", "check", "orders-value", &passes]),
+        broker.run(&["schema", "check", "orders-value", &compatible]),
         "the schema is compatible with orders-value\n"
     );
-    broker.run(&["schema", "register", "orders-value", &passes]);
+    broker.run(&["schema", "register", "orders-value", &compatible]);
     let proto = files.write("x.proto", "syntax = \"proto3\";\nmessage X {\n  int32 a = 1;\n}\n");
     broker.run(&["schema", "register", "x-value", &proto]);
 
     let listed = "SUBJECT       VERSIONS  TYPE      ID\norders-value  1-2       AVRO       2\nx-value       1         PROTOBUF   3\n";
     assert_eq!(broker.run(&["schema", "list"]), listed);
-    let listed = broker.json(&["schema", "list", "-o", "json"]);
+    let listed = broker.run_json(&["schema", "list", "-o", "json"]);
     let expected = json!({"name": "orders-value", "versions": [1, 2], "type": "AVRO", "id": 2, "deleted": false});
     assert_eq!(listed[0], expected);
 
@@ -68,14 +68,14 @@ fn schemas_are_registered_listed_shown_and_checked() {
     let raw = broker.run(&["schema", "show", "--id", "1", "--raw"]);
     assert_eq!(raw, format!("{}\n", ID.replace(", ", ",").replace(": ", ":")));
     assert!(broker.run(&["schema", "show", "x-value"]).contains("message X {\n  int32 a = 1;\n}\n"));
-    let missing = broker.refused(&["schema", "show", "nobody"], "");
+    let missing = broker.run_failing(&["schema", "show", "nobody"], "");
     assert!(missing.contains("not found") && missing.contains("`ottla schema list`"), "{missing}");
 }
 
 #[test]
-fn broken_and_huge_schemas_are_refused_at_once() {
-    let (broker, files) = (Broker::start(&[]), Files::new());
-    let begun = Instant::now();
+fn invalid_and_oversized_schemas_are_rejected_quickly() {
+    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
+    let started = Instant::now();
     for (name, text, reason) in [
         ("broken.avsc", "{\"type\":".to_owned(), "Invalid schema of type AVRO"),
         ("huge.json", format!("{{\"title\":\"{}\"}}", "x".repeat(1 << 20)), "larger than 1048576 bytes"),
@@ -87,15 +87,15 @@ fn broken_and_huge_schemas_are_refused_at_once() {
             "nor in its references",
         ),
     ] {
-        let refused = broker.refused(&["schema", "register", "s", &files.write(name, &text)], "");
-        assert!(refused.contains(reason), "{name}: {refused}");
+        let error = broker.run_failing(&["schema", "register", "s", &files.write(name, &text)], "");
+        assert!(error.contains(reason), "{name}: {error}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(30), "{:?}", started.elapsed());
 }
 
 #[test]
-fn records_are_written_and_printed_by_their_schemas() {
-    let (broker, files) = (Broker::start(&[]), Files::new());
+fn produce_and_consume_encode_and_decode_with_schemas() {
+    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
     let avro = files.write("id.avsc", ID);
     let json = files.write("n.json", r#"{"type": "object", "properties": {"n": {"type": "integer"}}}"#);
     let base = files.write("base.proto", "syntax = \"proto3\"; package b; message Id { int32 n = 1; }");
@@ -107,35 +107,35 @@ fn records_are_written_and_printed_by_their_schemas() {
         ("json", json.as_str(), r#"{"n":7}"#),
         ("proto", "proto-value:1", r#"{"id":{"n":7}}"#),
     ] {
-        broker.run_with(&["produce", topic, "--schema", schema, "-k", "|"], &format!("key|{line}\n"));
+        broker.run_with_stdin(&["produce", topic, "--schema", schema, "-k", "|"], &format!("key|{line}\n"));
         let read = ["consume", topic, "--from-beginning", "-n", "1", "--print-key"];
         assert_eq!(broker.run(&read), format!("key\t{line}\n"), "{topic}");
-        let value = broker.json(&["consume", topic, "--from-beginning", "-n", "1", "--json"])["value"].clone();
+        let value = broker.run_json(&["consume", topic, "--from-beginning", "-n", "1", "--json"])["value"].clone();
         assert_eq!(value, json!(line));
         let plain = broker.run(&[&read[..], &["--registry", "none"]].concat());
         assert!(plain.starts_with("key\t\0\0\0\0"), "{plain:?}");
     }
-    let misfit = broker.refused(&["produce", "avro", "--schema", "avro-value"], "{\"id\":1}\n{\"id\":\"x\"}\n");
-    assert!(misfit.contains("line 2") && misfit.contains("id"), "{misfit}");
+    let mismatch = broker.run_failing(&["produce", "avro", "--schema", "avro-value"], "{\"id\":1}\n{\"id\":\"x\"}\n");
+    assert!(mismatch.contains("line 2") && mismatch.contains("id"), "{mismatch}");
 
     // Values that only resemble the wire format are printed unchanged.
-    let looks = "\0\0\0\0\u{63}x\n\0\0\n\0\0\0\0\u{1}\n";
-    broker.run_with(&["produce", "looks"], looks);
+    let lookalikes = "\0\0\0\0\u{63}x\n\0\0\n\0\0\0\0\u{1}\n";
+    broker.run_with_stdin(&["produce", "looks"], lookalikes);
     let output = broker.tool(&["consume", "looks", "--from-beginning", "-n", "3"]).output().unwrap();
-    assert_eq!(String::from_utf8(output.stdout).unwrap(), looks);
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), lookalikes);
     assert_eq!(String::from_utf8(output.stderr).unwrap().lines().count(), 1, "one does not fit schema 1");
 }
 
 #[test]
 fn piped_output_has_readable_decimals_and_keeps_timestamps_as_numbers() {
-    let (broker, files) = (Broker::start(&[]), Files::new());
+    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
     let schema = json!({"type": "record", "name": "Payment", "fields": [
         {"name": "amount", "type": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}},
         {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
     ]});
     let schema = files.write("payment.avsc", &schema.to_string());
     let line = "{\"amount\":19.90,\"at\":1700000000001}\n";
-    broker.run_with(&["produce", "payments", "--schema", &schema], line);
+    broker.run_with_stdin(&["produce", "payments", "--schema", &schema], line);
     for filter in ["$.amount > 10", "$.at == 1700000000001", "$.at > '2023-11-14'"] {
         assert_eq!(broker.run(&["consume", "payments", "-e", "--filter", filter]), line, "{filter}");
     }
@@ -143,7 +143,7 @@ fn piped_output_has_readable_decimals_and_keeps_timestamps_as_numbers() {
 
 #[test]
 fn versions_are_compared_and_deleted_and_levels_are_set() {
-    let (broker, files) = (Broker::start(&[]), Files::new());
+    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
     let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
     broker.run(&["schema", "register", "s", &id]);
     let diff = broker.run(&["schema", "diff", "s", &note]);
@@ -158,30 +158,30 @@ fn versions_are_compared_and_deleted_and_levels_are_set() {
         "s: compatibility level set to FORWARD_TRANSITIVE\n"
     );
     broker.run(&["schema", "register", "s", &note]);
-    let level = broker.json(&["schema", "config", "s", "-o", "json"]);
+    let level = broker.run_json(&["schema", "config", "s", "-o", "json"]);
     assert_eq!(level, json!({"subject": "s", "value": "FORWARD_TRANSITIVE", "own": true}));
     for _ in 0..2 {
         assert_eq!(broker.run(&["schema", "config", "s", "--unset"]), "s: compatibility level reset to the default\n");
     }
     assert_eq!(broker.run(&["schema", "config", "s"]), "s: BACKWARD (global default)\n");
-    let refused = broker.refused(&["schema", "config", "--set", "sideways"], "");
-    assert!(refused.contains("Valid values are none, backward"), "{refused}");
+    let error = broker.run_failing(&["schema", "config", "--set", "sideways"], "");
+    assert!(error.contains("Valid values are none, backward"), "{error}");
     assert_eq!(broker.run(&["schema", "mode", "--set", "readonly"]), "all subjects: mode set to READONLY\n");
-    let refused = broker.refused(&["schema", "delete", "s"], "");
-    assert!(refused.contains("read-only") && refused.contains("`ottla schema mode`"), "{refused}");
+    let error = broker.run_failing(&["schema", "delete", "s"], "");
+    assert!(error.contains("read-only") && error.contains("`ottla schema mode`"), "{error}");
     broker.run(&["schema", "mode", "--set", "readwrite"]);
 
     assert_eq!(broker.run(&["schema", "diff", "s", "1", "1"]), "s version 1 and s version 1 are identical\n");
     assert_eq!(broker.run(&["schema", "delete", "s", "1"]), "deleted s version 1\n");
     assert_eq!(broker.run(&["schema", "delete", "s", "1", "--permanent"]), "deleted s version 1 permanently\n");
     assert_eq!(broker.run(&["schema", "delete", "s", "--permanent"]), "deleted s version 2 permanently\n");
-    let missing = broker.refused(&["schema", "delete", "s"], "");
+    let missing = broker.run_failing(&["schema", "delete", "s"], "");
     assert!(missing.contains("not found"), "{missing}");
 }
 
 #[test]
-fn what_is_exported_can_be_imported_again_and_again() {
-    let (from, to, files) = (Broker::start(&[]), Broker::start(&[]), Files::new());
+fn schema_export_and_import_round_trip_idempotently() {
+    let (from, to, files) = (Broker::start(&[]), Broker::start(&[]), SchemaFiles::new());
     let base = files.write("base.proto", "syntax = \"proto3\"; package b; message Id { int32 n = 1; }");
     let proto = files.write("x.proto", "syntax = \"proto3\"; import \"base.proto\"; message X { b.Id id = 1; }");
     let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
@@ -200,7 +200,7 @@ fn what_is_exported_can_be_imported_again_and_again() {
     assert_eq!(to.run(&["schema", "import", directory]), "imported 4 versions; 0 already existed\n");
     let without_times = |text: &str| text.lines().filter(|line| !line.contains("\"ts\"")).collect::<String>();
     assert_eq!(without_times(&to.run(&all)), without_times(&exported));
-    assert_eq!(to.run_with(&["schema", "import", "-"], &exported), "imported 0 versions; 4 already existed\n");
+    assert_eq!(to.run_with_stdin(&["schema", "import", "-"], &exported), "imported 0 versions; 4 already existed\n");
     let listed = to.run(&["schema", "list", "--deleted"]);
     assert_eq!(listed, from.run(&["schema", "list", "--deleted"]));
     // Registration continues normally after the import.
@@ -208,24 +208,24 @@ fn what_is_exported_can_be_imported_again_and_again() {
 
     to.run(&["schema", "delete", "a/value", "--permanent"]);
     to.run(&["schema", "register", "a/value", &id]);
-    let refused = to.refused(&["schema", "import", directory], "");
+    let error = to.run_failing(&["schema", "import", directory], "");
     assert!(
-        refused.contains("nothing was imported: a/value version 1 already exists with a different schema"),
-        "{refused}"
+        error.contains("nothing was imported: a/value version 1 already exists with a different schema"),
+        "{error}"
     );
 }
 
 #[test]
-fn confluents_console_tools_are_here() {
+fn confluent_console_producers_and_consumers_work() {
     let broker = Broker::start(&[]);
     let url = format!("schema.registry.url={}", broker.registry);
     let common = ["--bootstrap-server", &broker.address, "--property", &url, "--topic"];
     let avro = [&["kafka-avro-console-producer"], &common[..], &["t", "--property", "parse.key=true"]].concat();
     let value = r#"value.schema={"type":"record","name":"R","fields":[{"name":"f","type":["null","string"]}]}"#;
     let schemas = ["--property", "key.schema={\"type\":\"string\"}", "--property", value];
-    let refused = broker.refused(&avro, "");
-    assert!(refused.contains("Must provide the value schema in either value.schema, value.schema.id"), "{refused}");
-    broker.run_with(&[&avro[..], &schemas].concat(), "\"k\"\t{\"f\":{\"string\":\"x\"}}\n\"k\"\t{\"f\":null}\n");
+    let error = broker.run_failing(&avro, "");
+    assert!(error.contains("Must provide the value schema in either value.schema, value.schema.id"), "{error}");
+    broker.run_with_stdin(&[&avro[..], &schemas].concat(), "\"k\"\t{\"f\":{\"string\":\"x\"}}\n\"k\"\t{\"f\":null}\n");
     let read = ["--from-beginning", "--max-messages", "2", "--property", "print.key=true"];
     let consumer = [&["kafka-avro-console-consumer"], &common[..], &["t"], &read].concat();
     assert_eq!(broker.run(&consumer), "\"k\"\t{\"f\":{\"string\":\"x\"}}\n\"k\"\t{\"f\":null}\n");
@@ -239,20 +239,20 @@ fn confluents_console_tools_are_here() {
         ("protobuf", "value.schema=syntax = \"proto3\"; message M { string f = 1; }"),
     ] {
         let (producer, consumer) = (format!("kafka-{kind}-console-producer"), format!("kafka-{kind}-console-consumer"));
-        let words = [&[producer.as_str()], &common[..], &[kind, "--property", schema]].concat();
-        broker.run_with(&words, "{\"f\":\"x\"}\n");
-        let words = [&[consumer.as_str()], &common[..], &[kind, "--from-beginning", "--max-messages", "1"]].concat();
-        assert_eq!(broker.run(&words), "{\"f\":\"x\"}\n", "{kind}");
+        let args = [&[producer.as_str()], &common[..], &[kind, "--property", schema]].concat();
+        broker.run_with_stdin(&args, "{\"f\":\"x\"}\n");
+        let args = [&[consumer.as_str()], &common[..], &[kind, "--from-beginning", "--max-messages", "1"]].concat();
+        assert_eq!(broker.run(&args), "{\"f\":\"x\"}\n", "{kind}");
     }
     // Use the formatter class names from the scripts in Confluent's image.
     for (topic, class) in [("json-schema", "json.JsonSchema"), ("protobuf", "protobuf.Protobuf"), ("t", "Avro")] {
         let formatter = format!("io.confluent.kafka.formatter.{class}MessageFormatter");
-        let words = [&["kafka-console-consumer"], &common[..], &[topic, "--formatter", &formatter]].concat();
-        let read = broker.run(&[&words[..], &["--from-beginning", "--max-messages", "1"]].concat());
+        let args = [&["kafka-console-consumer"], &common[..], &[topic, "--formatter", &formatter]].concat();
+        let read = broker.run(&[&args[..], &["--from-beginning", "--max-messages", "1"]].concat());
         assert!(read.starts_with("{\"f\":"), "{class}: {read}");
     }
-    broker.run_with(&["produce", "plain"], "text\n");
-    let words = [&["kafka-avro-console-consumer"], &common[..], &["plain", "--from-beginning"]].concat();
-    let refused = broker.refused(&words, "");
-    assert!(refused.contains("Unknown magic byte"), "{refused}");
+    broker.run_with_stdin(&["produce", "plain"], "text\n");
+    let args = [&["kafka-avro-console-consumer"], &common[..], &["plain", "--from-beginning"]].concat();
+    let error = broker.run_failing(&args, "");
+    assert!(error.contains("Unknown magic byte"), "{error}");
 }

@@ -38,9 +38,9 @@ metadata: {name: kafka-metrics}
 ";
 
 /// Runs a tool and returns its exit code, stdout and stderr.
-fn tool(broker: &Broker, words: &[&str], input: &str) -> (Option<i32>, String, String) {
+fn tool(broker: &Broker, args: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
-    command.args(words).env("OTTLA_BOOTSTRAP_SERVER", &broker.address);
+    command.args(args).env("OTTLA_BOOTSTRAP_SERVER", &broker.address);
     let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // A tool that fails early does not read its input.
     let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
@@ -50,21 +50,21 @@ fn tool(broker: &Broker, words: &[&str], input: &str) -> (Option<i32>, String, S
 
 /// Applies `input` and asserts success.
 fn apply(broker: &Broker, input: &str) -> String {
-    let (code, printed, complaints) = tool(broker, &["topic", "apply", "-f", "-"], input);
-    assert_eq!(code, Some(0), "{complaints}");
+    let (code, printed, stderr) = tool(broker, &["topic", "apply", "-f", "-"], input);
+    assert_eq!(code, Some(0), "{stderr}");
     printed
 }
 
 /// Partitions and settings of a topic.
-fn described(broker: &Broker, topic: &str) -> (usize, Value) {
-    let (code, printed, complaints) = tool(broker, &["topic", "describe", topic, "-o", "json"], "");
-    assert_eq!(code, Some(0), "{complaints}");
-    let described: Value = serde_json::from_str(&printed).unwrap();
-    (described[0]["partitions"].as_array().unwrap().len(), described[0]["configs"].clone())
+fn describe_topic(broker: &Broker, topic: &str) -> (usize, Value) {
+    let (code, printed, stderr) = tool(broker, &["topic", "describe", topic, "-o", "json"], "");
+    assert_eq!(code, Some(0), "{stderr}");
+    let describe_topic: Value = serde_json::from_str(&printed).unwrap();
+    (describe_topic[0]["partitions"].as_array().unwrap().len(), describe_topic[0]["configs"].clone())
 }
 
 #[test]
-fn strimzis_topics_are_created_once_and_followed() {
+fn strimzi_topics_are_applied_idempotently_and_updated() {
     let broker = Broker::start(&["broker"]);
     let file = ["topic", "apply", "-f", "-"];
     let (code, dry, _) = tool(&broker, &[&file[..], &["--dry-run"]].concat(), TOPICS);
@@ -84,8 +84,8 @@ fn strimzis_topics_are_created_once_and_followed() {
     assert_eq!((code, printed.as_str()), (Some(0), "todo.tasks.created: created\nclicks: created\n"), "{skipped}");
     assert!(skipped.contains("skipped ConfigMap kafka-metrics") && skipped.contains("stdin:"), "{skipped}");
     let settings = json!({"retention.ms": "604800000", "compression.type": "snappy", "preallocate": "false"});
-    assert_eq!(described(&broker, "todo.tasks.created"), (3, settings));
-    assert_eq!(described(&broker, "clicks"), (1, json!({"cleanup.policy": "compact,delete"})));
+    assert_eq!(describe_topic(&broker, "todo.tasks.created"), (3, settings));
+    assert_eq!(describe_topic(&broker, "clicks"), (1, json!({"cleanup.policy": "compact,delete"})));
     assert_eq!(apply(&broker, TOPICS), "todo.tasks.created: unchanged\nclicks: unchanged\n");
 
     let more = TOPICS
@@ -101,19 +101,19 @@ fn strimzis_topics_are_created_once_and_followed() {
              - retention.ms: 604800000\n  + retention.ms: 1000\n  - compression.type: snappy\nclicks: unchanged\n"
         )
     );
-    assert_eq!(described(&broker, "todo.tasks.created").0, 3, "a dry run changes nothing");
+    assert_eq!(describe_topic(&broker, "todo.tasks.created").0, 3, "a dry run changes nothing");
     assert_eq!(
         apply(&broker, &more),
         "todo.tasks.created: changed: partitions 3 -> 5, max.message.bytes set to 5000, \
          retention.ms 604800000 -> 1000, compression.type snappy -> default\nclicks: unchanged\n"
     );
     let settings = json!({"retention.ms": "1000", "max.message.bytes": "5000", "preallocate": "false"});
-    assert_eq!(described(&broker, "todo.tasks.created"), (5, settings));
+    assert_eq!(describe_topic(&broker, "todo.tasks.created"), (5, settings));
     assert_eq!(apply(&broker, &more), "todo.tasks.created: unchanged\nclicks: unchanged\n");
 }
 
 #[test]
-fn what_fails_is_named_and_the_rest_is_done() {
+fn failed_topics_are_reported_and_others_are_applied() {
     let broker = Broker::start(&["broker"]);
     apply(&broker, "topics:\n  - name: wide\n    partitions: 3\n");
     let list = "\
@@ -134,11 +134,11 @@ topics:
   - good
 ";
     for dry_run in [true, false] {
-        let words: &[&str] = if dry_run { &["--dry-run"] } else { &[] };
-        let (code, printed, complaints) = tool(&broker, &[&["topic", "apply", "-f", "-"], words].concat(), list);
+        let args: &[&str] = if dry_run { &["--dry-run"] } else { &[] };
+        let (code, printed, stderr) = tool(&broker, &[&["topic", "apply", "-f", "-"], args].concat(), list);
         assert_eq!(code, Some(1));
         assert_eq!(printed, if dry_run { "good: would be created\n" } else { "good: created\n" });
-        for (topic, line, words) in [
+        for (topic, line, args) in [
             ("wide", 2, "partition count cannot be reduced"),
             ("moved", 6, "partitons: unknown key"),
             ("bad/name", 7, "INVALID_TOPIC_EXCEPTION"),
@@ -147,17 +147,17 @@ topics:
             ("copies", 12, "cannot exceed the number of brokers"),
             ("good", 15, "already declared at stdin:14"),
         ] {
-            let is_it = |complaint: &&str| complaint.contains(&format!("{topic} (stdin:{line})"));
-            let complaint = complaints.lines().find(is_it).unwrap_or_else(|| panic!("{topic}:{line}: {complaints}"));
-            assert!(complaint.contains(words), "{complaint}");
+            let is_match = |error: &&str| error.contains(&format!("{topic} (stdin:{line})"));
+            let error = stderr.lines().find(is_match).unwrap_or_else(|| panic!("{topic}:{line}: {stderr}"));
+            assert!(error.contains(args), "{error}");
         }
-        assert!(complaints.ends_with("7 of 8 topics failed; the others were processed\n"), "{complaints}");
+        assert!(stderr.ends_with("7 of 8 topics failed; the others were processed\n"), "{stderr}");
     }
-    assert_eq!(described(&broker, "wide"), (3, json!({})), "a topic that is refused is left alone whole");
+    assert_eq!(describe_topic(&broker, "wide"), (3, json!({})), "a topic that is refused is left alone whole");
 }
 
 #[test]
-fn files_and_directories_are_read_and_answered_in_json() {
+fn apply_reads_files_and_directories_and_prints_json() {
     let broker = Broker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
     let at = |name: &str| directory.path().join(name).display().to_string();
@@ -166,29 +166,25 @@ fn files_and_directories_are_read_and_answered_in_json() {
     fs::write(at("c.json"), "{\"topics\": [{\"name\": \"third\", \"partitions\": 2}]}").unwrap();
     fs::write(at("notes.txt"), "no list").unwrap();
     let here = directory.path().display().to_string();
-    let (code, printed, complaints) = tool(&broker, &["topic", "apply", "-f", &here], "");
-    assert_eq!(
-        (code, printed.as_str()),
-        (Some(0), "first: created\nsecond: created\nthird: created\n"),
-        "{complaints}"
-    );
+    let (code, printed, stderr) = tool(&broker, &["topic", "apply", "-f", &here], "");
+    assert_eq!((code, printed.as_str()), (Some(0), "first: created\nsecond: created\nthird: created\n"), "{stderr}");
 
     fs::write(at("b.yaml"), "topics:\n  - name: second\n    partitions: 4\n  - {name: [}\n").unwrap();
-    let words = ["topic", "apply", "-f", &at("a.yml"), "-f", &at("b.yaml"), "-f", &at("c.json"), "-o", "json"];
-    let (code, printed, _) = tool(&broker, &words, "");
+    let args = ["topic", "apply", "-f", &at("a.yml"), "-f", &at("b.yaml"), "-f", &at("c.json"), "-o", "json"];
+    let (code, printed, _) = tool(&broker, &args, "");
     assert_eq!(code, Some(1), "one file is no YAML");
     let applied: Value = serde_json::from_str(&printed).unwrap();
     let results: Vec<&Value> = applied.as_array().unwrap().iter().map(|topic| &topic["result"]).collect();
     assert_eq!(results, ["failed", "unchanged", "unchanged"]);
     assert!(applied[0]["source"].as_str().unwrap().contains("b.yaml:4"), "{applied}");
 
-    for words in [&["-f", "/no/such/file"][..], &["-f", "-"]] {
-        let (code, _, complaint) = tool(&broker, &[&["topic", "apply"], words].concat(), "");
-        assert!(code == Some(1) && !complaint.is_empty(), "{words:?}: {complaint}");
+    for args in [&["-f", "/no/such/file"][..], &["-f", "-"]] {
+        let (code, _, error) = tool(&broker, &[&["topic", "apply"], args].concat(), "");
+        assert!(code == Some(1) && !error.is_empty(), "{args:?}: {error}");
     }
 }
 
-const ODD: &str = "\
+const UNUSUAL_SPELLINGS: &str = "\
 topics:
   - name: odd
     partitions: 3.0
@@ -209,7 +205,7 @@ topics:
 ";
 
 /// The same topic in the plain format.
-const PLAIN: &str = "\
+const PLAIN_SPELLINGS: &str = "\
 - name: odd
   partitions: 3
   config:
@@ -228,25 +224,25 @@ const PLAIN: &str = "\
 ";
 
 #[test]
-fn values_settle_however_they_are_written() {
+fn equivalent_value_spellings_are_unchanged() {
     let broker = Broker::start(&["broker"]);
-    assert_eq!(apply(&broker, ODD), "odd: created\n");
-    for again in [ODD, PLAIN, ODD] {
+    assert_eq!(apply(&broker, UNUSUAL_SPELLINGS), "odd: created\n");
+    for again in [UNUSUAL_SPELLINGS, PLAIN_SPELLINGS, UNUSUAL_SPELLINGS] {
         assert_eq!(apply(&broker, again), "odd: unchanged\n");
     }
     // Equivalent values that another client wrote in a different form.
-    let words =
+    let args =
         ["topic", "create", "theirs", "--config", "cleanup.policy=compact, delete", "--config", "preallocate=TRUE"];
-    assert_eq!(tool(&broker, &words, "").0, Some(0));
-    let theirs = "- {name: theirs, config: {cleanup.policy: \"delete,compact\", preallocate: on}}\n";
-    assert_eq!(apply(&broker, theirs), "theirs: unchanged\n");
-    let (code, _, complaint) =
+    assert_eq!(tool(&broker, &args, "").0, Some(0));
+    let equivalent = "- {name: theirs, config: {cleanup.policy: \"delete,compact\", preallocate: on}}\n";
+    assert_eq!(apply(&broker, equivalent), "theirs: unchanged\n");
+    let (code, _, error) =
         tool(&broker, &["topic", "apply", "-f", "-"], "- {name: odd, config: {retention.bytes: 1GB}}\n");
-    assert!(code == Some(1) && complaint.contains("write 1GiB, or a number of bytes"), "{complaint}");
+    assert!(code == Some(1) && error.contains("write 1GiB, or a number of bytes"), "{error}");
 }
 
 #[test]
-fn files_are_read_in_the_encodings_of_windows_and_of_json() {
+fn utf16_bom_and_json_escapes_are_decoded() {
     let broker = Broker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
     let text = "# Gr\u{fc}\u{df}e \u{1f600}\r\ntopics:\r\n  - name: windows\r\n    partitions: 2\r\n";
@@ -265,14 +261,14 @@ fn files_are_read_in_the_encodings_of_windows_and_of_json() {
     {
         let path = directory.path().join("topics.yaml");
         fs::write(&path, bytes).unwrap();
-        let (code, printed, complaints) = tool(&broker, &["topic", "apply", "-f", path.to_str().unwrap()], "");
+        let (code, printed, stderr) = tool(&broker, &["topic", "apply", "-f", path.to_str().unwrap()], "");
         let result = if number == 0 { "created" } else { "unchanged" };
-        assert_eq!((code, printed), (Some(0), format!("windows: {result}\n")), "{number}: {complaints}");
+        assert_eq!((code, printed), (Some(0), format!("windows: {result}\n")), "{number}: {stderr}");
     }
     let latin = directory.path().join("latin.yaml");
     fs::write(&latin, b"- a\n# Gr\xfc\xdfe\n").unwrap();
-    let (code, _, complaint) = tool(&broker, &["topic", "apply", "-f", latin.to_str().unwrap()], "");
-    assert!(code == Some(1) && complaint.contains("line 2 is neither UTF-8 nor UTF-16"), "{complaint}");
+    let (code, _, error) = tool(&broker, &["topic", "apply", "-f", latin.to_str().unwrap()], "");
+    assert!(code == Some(1) && error.contains("line 2 is neither UTF-8 nor UTF-16"), "{error}");
 }
 
 #[test]
@@ -281,5 +277,5 @@ fn a_rejected_config_adds_no_partitions() {
     apply(&broker, "topics:\n  - {name: t, partitions: 1}\n");
     let invalid = "topics:\n  - {name: t, partitions: 2, config: {cleanup.policy: never}}\n";
     let (code, _, errors) = tool(&broker, &["topic", "apply", "-f", "-"], invalid);
-    assert_eq!((code, described(&broker, "t").0), (Some(1), 1), "{errors}");
+    assert_eq!((code, describe_topic(&broker, "t").0), (Some(1), 1), "{errors}");
 }

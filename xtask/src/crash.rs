@@ -6,8 +6,8 @@ use std::process::Command;
 use crate::paths;
 
 /// Test binary, test name and default number of faults.
-const ALONE: (&str, &str, &str) = ("crash", "killed_again_and_again", "10000");
-const CLUSTER: (&str, &str, &str) = ("cluster", "nothing_is_lost_in_a_storm", "300");
+const ALONE: (&str, &str, &str) = ("crash", "repeated_kills_lose_no_acknowledged_data", "10000");
+const CLUSTER: (&str, &str, &str) = ("cluster", "random_faults_lose_no_acknowledged_data", "300");
 const DISKS: (&str, &str, &str) = ("cluster", "disk_faults", "200");
 
 /// Runs the test with a profile that is nearly as fast as release. `OTTLA_SEED` sets the first seed.

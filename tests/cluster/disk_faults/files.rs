@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
 
-use super::plan::{Damage, File, Part, Restore};
+use super::plan::{Damage, DataDirPart, FileGroup, RestoreMode};
 use crate::workload::segments::segment_paths;
 
 const METADATA_LOG: &str = "ottla-metadata";
@@ -16,12 +16,12 @@ const FORMAT_FILE: &str = "ottla-format";
 /// Holds the id of the boot in which the directory was last used.
 const BOOT_ID_FILE: &str = ".machine-start";
 
-impl Part {
+impl DataDirPart {
     pub(super) fn path(&self, data_dir: &Path) -> PathBuf {
         match self {
-            Part::Everything => data_dir.to_owned(),
-            Part::MetadataLog => data_dir.join(METADATA_LOG),
-            Part::Partition(name) => data_dir.join(name),
+            DataDirPart::Everything => data_dir.to_owned(),
+            DataDirPart::MetadataLog => data_dir.join(METADATA_LOG),
+            DataDirPart::Partition(name) => data_dir.join(name),
         }
     }
 }
@@ -53,29 +53,29 @@ pub(super) fn copy(from: &Path, to: &Path) {
     }
 }
 
-pub(super) fn restore(backup: &Path, to: &Path, how: Restore) {
-    if matches!(how, Restore::NewFiles) {
+pub(super) fn restore(backup: &Path, to: &Path, mode: RestoreMode) {
+    if matches!(mode, RestoreMode::NewFiles) {
         remove(to);
     }
     copy(backup, to);
 }
 
 /// Damages one file of a group, and describes what it did.
-pub(super) fn damage(data_dir: &Path, file: &File, damage: Damage, rng: &mut Rng) -> String {
+pub(super) fn damage(data_dir: &Path, file: &FileGroup, damage: Damage, rng: &mut Rng) -> String {
     let mut candidates = match file {
-        File::Segment(partition) => segment_paths(&data_dir.join(partition)),
-        File::BesideSegments(partition) => {
+        FileGroup::Segment(partition) => segment_paths(&data_dir.join(partition)),
+        FileGroup::SegmentSidecars(partition) => {
             let all = entries(&data_dir.join(partition)).into_iter();
             all.filter(|path| path.extension().is_none_or(|extension| extension != "log")).collect()
         }
-        File::MetadataLog => entries(&data_dir.join(METADATA_LOG)),
-        File::TopLevel => entries(data_dir),
+        FileGroup::MetadataLog => entries(&data_dir.join(METADATA_LOG)),
+        FileGroup::TopLevel => entries(data_dir),
     };
     let size = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
     candidates.retain(|path| path.is_file() && (size(path) > 0 || matches!(damage, Damage::Delete)));
     // Fractions, so that a replay hits about the same place although the files differ.
-    let (which, place, bit) = (rng.f64(), rng.f64(), rng.u8(0..8));
-    let Some(path) = candidates.get((which * candidates.len() as f64) as usize) else {
+    let (file_fraction, position_fraction, bit) = (rng.f64(), rng.f64(), rng.u8(0..8));
+    let Some(path) = candidates.get((file_fraction * candidates.len() as f64) as usize) else {
         return "there is no such file yet".to_owned();
     };
     let name = path.strip_prefix(data_dir).unwrap().display();
@@ -84,7 +84,7 @@ pub(super) fn damage(data_dir: &Path, file: &File, damage: Damage, rng: &mut Rng
     };
     // Zeros at the end may be preallocated space, where damage would test nothing.
     let used = content.iter().rposition(|byte| *byte != 0).map_or(content.len(), |last| last + 1);
-    let position = (place * used as f64) as usize;
+    let position = (position_fraction * used as f64) as usize;
     match damage {
         Damage::Delete => remove(path),
         Damage::Truncate => opened.set_len(position as u64).unwrap(),

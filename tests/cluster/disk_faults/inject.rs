@@ -6,22 +6,22 @@ use std::time::Duration;
 use fastrand::Rng;
 use rustix::process::Signal;
 
-use super::plan::{Copied, Damage, Ending, Fault, File, Outage, Step, Victim};
-use super::{clone, files};
-use crate::faulty::Fault as Strace;
+use super::plan::{BackupState, Damage, Fault, FileGroup, Outage, Shutdown, Step, Victim};
+use super::{files, restore_drill};
+use crate::fault_injection::InjectedFault as Strace;
 use crate::supervisor::Supervisor;
 use crate::workload::Workload;
 
 /// Longer than any test: an fsync that is delayed by this hangs.
 const FOREVER_MS: u64 = 600_000;
 
-pub(super) struct Scene<'a> {
+pub(super) struct FaultInjector<'a> {
     pub(super) nodes: &'a mut Supervisor,
     pub(super) workload: &'a mut Workload,
     pub(super) rng: Rng,
 }
 
-impl Scene<'_> {
+impl FaultInjector<'_> {
     pub(super) async fn run(&mut self, step: &Step) {
         self.workload.await_progress(self.nodes).await;
         let id = match step.victim {
@@ -30,7 +30,9 @@ impl Scene<'_> {
         };
         let data_dir = self.nodes.node(id).data_dir.clone();
         let backup = match step.fault {
-            Fault::RollBack { copied, .. } | Fault::Clone { copied, .. } => self.back_up(id, copied).await,
+            Fault::RollBack { backup_state: node_state, .. } | Fault::Clone { backup_state: node_state, .. } => {
+                self.back_up(id, node_state).await
+            }
             _ => PathBuf::new(),
         };
         if step.is_idle {
@@ -40,22 +42,24 @@ impl Scene<'_> {
         match &step.fault {
             Fault::RollBack { part, restore, outage, .. } => {
                 let roll_back = |_: &mut Self| files::restore(&part.path(&backup), &part.path(&data_dir), *restore);
-                self.during(*outage, id, roll_back).await;
+                self.with_outage(*outage, id, roll_back).await;
             }
             Fault::Damage { file, damage, outage } => {
                 let version = files::format_version(&data_dir);
-                self.during(*outage, id, |scene| scene.damage(id, file, *damage)).await;
+                self.with_outage(*outage, id, |injector| injector.damage(id, file, *damage)).await;
                 self.undo_newer_format(id, version).await;
             }
-            Fault::DamageLive { file, damage, ending } => {
+            Fault::DamageLive { file, damage, shutdown } => {
                 let version = files::format_version(&data_dir);
                 self.damage(id, file, *damage);
                 self.run_up_to(2000).await;
-                self.during(Outage::Victim(*ending), id, |_| {}).await;
+                self.with_outage(Outage::Victim(*shutdown), id, |_| {}).await;
                 self.undo_newer_format(id, version).await;
             }
-            Fault::BitRot { partition } => self.damage(id, &File::Segment(partition.clone()), Damage::FlipBit),
-            Fault::Wipe { part, outage } => self.during(*outage, id, |_| files::remove(&part.path(&data_dir))).await,
+            Fault::BitRot { partition } => self.damage(id, &FileGroup::Segment(partition.clone()), Damage::FlipBit),
+            Fault::Wipe { part, outage } => {
+                self.with_outage(*outage, id, |_| files::remove(&part.path(&data_dir))).await
+            }
             Fault::SlowDisk { delay_ms } => {
                 let _slow = self.delay_fsync(id, *delay_ms);
                 self.run_up_to(4000).await;
@@ -63,13 +67,13 @@ impl Scene<'_> {
             }
             Fault::SlowDisks { delay_ms } => self.fail_over_on_slow_disks(id, *delay_ms).await,
             Fault::HungDisk { is_killed } => self.hang_disk(id, *is_killed).await,
-            Fault::PowerCut { of_all } => self.cut_power(id, *of_all).await,
-            Fault::Clone { list, .. } => clone::run_beside(self.nodes, id, &backup, *list).await,
-            Fault::RestartAll { ending } => self.during(Outage::All(*ending), id, |_| {}).await,
+            Fault::PowerCut { all_nodes } => self.cut_power(id, *all_nodes).await,
+            Fault::Clone { list, .. } => restore_drill::run_clone(self.nodes, id, &backup, *list).await,
+            Fault::RestartAll { shutdown } => self.with_outage(Outage::All(*shutdown), id, |_| {}).await,
             Fault::Idle { duration_ms } => {
                 self.workload.pause().await;
                 self.nodes.run_for(Duration::from_millis(*duration_ms)).await;
-                self.work_without(id).await;
+                self.kill_and_await_progress(id).await;
                 self.nodes.node(id).start();
             }
         }
@@ -80,21 +84,21 @@ impl Scene<'_> {
     }
 
     /// Copies a node's directory, and returns once the cluster has acknowledged writes that the copy lacks.
-    async fn back_up(&mut self, id: i32, copied: Copied) -> PathBuf {
+    async fn back_up(&mut self, id: i32, node_state: BackupState) -> PathBuf {
         let backup = self.nodes.root().join("backup");
         files::remove(&backup);
         let node = self.nodes.node(id);
-        match copied {
-            Copied::Stopped => node.stop(),
-            Copied::Paused => node.signal(Signal::STOP),
-            Copied::Running => {}
+        match node_state {
+            BackupState::Stopped => node.stop(),
+            BackupState::Paused => node.signal(Signal::STOP),
+            BackupState::Running => {}
         }
         files::copy(&node.data_dir, &backup);
         node.annotate_log("the directory is copied");
-        match copied {
-            Copied::Stopped => node.start(),
-            Copied::Paused => node.signal(Signal::CONT),
-            Copied::Running => {}
+        match node_state {
+            BackupState::Stopped => node.start(),
+            BackupState::Paused => node.signal(Signal::CONT),
+            BackupState::Running => {}
         }
         self.nodes.until_healthy().await;
         self.workload.await_progress(self.nodes).await;
@@ -102,15 +106,15 @@ impl Scene<'_> {
     }
 
     /// Takes nodes down, runs `change`, and starts them again.
-    async fn during(&mut self, outage: Outage, victim: i32, change: impl FnOnce(&mut Self)) {
-        let (mut ids, ending) = match outage {
-            Outage::Victim(ending) => (vec![victim], ending),
-            Outage::All(ending) => (vec![1, 2, 3], ending),
+    async fn with_outage(&mut self, outage: Outage, victim: i32, change: impl FnOnce(&mut Self)) {
+        let (mut ids, shutdown) = match outage {
+            Outage::Victim(shutdown) => (vec![victim], shutdown),
+            Outage::All(shutdown) => (vec![1, 2, 3], shutdown),
         };
         self.rng.shuffle(&mut ids);
         for id in &ids {
             // The exit status does not matter: a node with damaged files may fail to shut down cleanly.
-            self.nodes.node(*id).signal(if matches!(ending, Ending::Stop) { Signal::TERM } else { Signal::KILL });
+            self.nodes.node(*id).signal(if matches!(shutdown, Shutdown::Stop) { Signal::TERM } else { Signal::KILL });
             self.nodes.node(*id).wait();
             self.maybe_run_up_to(1000).await;
         }
@@ -131,7 +135,7 @@ impl Scene<'_> {
         }
     }
 
-    fn damage(&mut self, id: i32, file: &File, damage: Damage) {
+    fn damage(&mut self, id: i32, file: &FileGroup, damage: Damage) {
         let node = self.nodes.node(id);
         let description = files::damage(&node.data_dir, file, damage, &mut self.rng);
         eprintln!("    node {id}: {description}");
@@ -144,11 +148,11 @@ impl Scene<'_> {
             return;
         };
         if found > original {
-            let refusal = format!("is in format {found}");
-            let has_refused = async |nodes: &Supervisor| {
-                nodes.nodes[&id].log().contains(&refusal).then_some(()).ok_or("its log has no refusal".to_owned())
+            let rejection = format!("is in format {found}");
+            let has_rejected = async |nodes: &Supervisor| {
+                nodes.nodes[&id].log().contains(&rejection).then_some(()).ok_or("its log has no refusal".to_owned())
             };
-            self.nodes.until("the node refuses a newer format", has_refused).await;
+            self.nodes.until("the node refuses a newer format", has_rejected).await;
             files::set_format_version(&self.nodes.node(id).data_dir, original);
         }
     }
@@ -161,7 +165,7 @@ impl Scene<'_> {
     }
 
     /// Kills a node, and waits until the other two acknowledge writes.
-    async fn work_without(&mut self, id: i32) {
+    async fn kill_and_await_progress(&mut self, id: i32) {
         self.nodes.node(id).kill();
         self.workload.await_progress(self.nodes).await;
     }
@@ -169,7 +173,7 @@ impl Scene<'_> {
     async fn fail_over_on_slow_disks(&mut self, id: i32, delay_ms: u64) {
         let _slow: Vec<_> =
             (1..=3).filter(|other| *other != id).map(|other| self.delay_fsync(other, delay_ms)).collect();
-        self.work_without(id).await;
+        self.kill_and_await_progress(id).await;
         self.nodes.node(id).start();
     }
 
@@ -179,7 +183,7 @@ impl Scene<'_> {
         self.workload.await_progress(self.nodes).await;
         if is_killed {
             self.nodes.node(id).signal(Signal::KILL);
-            hung.into_iter().for_each(Strace::end_after_kill);
+            hung.into_iter().for_each(Strace::remove_after_kill);
             self.nodes.node(id).wait();
             self.nodes.node(id).start();
         } else {
@@ -189,15 +193,15 @@ impl Scene<'_> {
     }
 
     /// Blocks fsync shortly before the kill, which tells the test what the nodes cannot have made durable.
-    async fn cut_power(&mut self, victim: i32, of_all: bool) {
-        let ids = if of_all { vec![1, 2, 3] } else { vec![victim] };
+    async fn cut_power(&mut self, victim: i32, all_nodes: bool) {
+        let ids = if all_nodes { vec![1, 2, 3] } else { vec![victim] };
         let hung: Vec<Option<Strace>> = ids.iter().map(|id| self.delay_fsync(*id, FOREVER_MS)).collect();
         let data_dirs: Vec<PathBuf> = ids.iter().map(|id| self.nodes.node(*id).data_dir.clone()).collect();
         let mut durable: Vec<_> = data_dirs.iter().map(|data_dir| files::segment_sizes(data_dir)).collect();
         tokio::time::sleep(Duration::from_millis(self.rng.u64(0..200))).await;
         ids.iter().for_each(|id| self.nodes.node(*id).signal(Signal::KILL));
         let is_traced = hung.iter().all(Option::is_some);
-        hung.into_iter().flatten().for_each(Strace::end_after_kill);
+        hung.into_iter().flatten().for_each(Strace::remove_after_kill);
         ids.iter().for_each(|id| _ = self.nodes.node(*id).wait());
         for (data_dir, durable) in data_dirs.iter().zip(&mut durable) {
             if !is_traced {

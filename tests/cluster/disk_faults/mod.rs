@@ -7,10 +7,10 @@
 //! Each seed is one cluster and a few faults (`plan.rs`). The test prints the command that replays a seed: the same faults,
 //! though not the same timing. `OTTLA_STEP=n` runs only that fault of the seed, and `OTTLA_CYCLES=n` runs n faults.
 
-mod clone;
 mod files;
 mod inject;
 mod plan;
+mod restore_drill;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -19,10 +19,10 @@ use fastrand::Rng;
 use protocol::ErrorCode;
 use tokio::task::JoinSet;
 
-use self::inject::Scene;
+use self::inject::FaultInjector;
 use self::plan::Step;
 use crate::broker_process::OTTLA;
-use crate::storm::number;
+use crate::chaos::env_number;
 use crate::supervisor::Supervisor;
 use crate::workload::{self, IDLE_TOPIC, Workload, changes};
 
@@ -40,7 +40,7 @@ const SCRUBBER: &[&str] = &["ottla.log.scrub.interval.ms=2000"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_heals_from_disk_and_operator_faults() {
-    let (seed, cycles) = (number("OTTLA_SEED"), number("OTTLA_CYCLES"));
+    let (seed, cycles) = (env_number("OTTLA_SEED"), env_number("OTTLA_CYCLES"));
     let deadline = (seed.is_none() && cycles.is_none()).then(|| Instant::now() + SHORT_RUN);
     let seeds = if deadline.is_some() { usize::MAX } else { cycles.unwrap_or(1).div_ceil(STEPS_PER_SEED) as usize };
     let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
@@ -59,18 +59,18 @@ async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
         workload.pause().await;
         fill_metadata_log(&nodes).await;
     }
-    let only = number("OTTLA_STEP");
+    let only = env_number("OTTLA_STEP");
     for index in (0..STEPS_PER_SEED).take_while(|_| has_time()) {
         let (step, rng) = (Step::draw(seed * STEPS_PER_SEED + index, &mut rng), rng.fork());
         if only.is_some_and(|only| only != index) {
             continue;
         }
         eprintln!("  step {index}: {step:?}");
-        let begun = Instant::now();
+        let started = Instant::now();
         nodes.nodes.values().for_each(|node| node.annotate_log(&format!("step {index}: {step:?}")));
-        Scene { nodes: &mut nodes, workload: &mut workload, rng }.run(&step).await;
+        FaultInjector { nodes: &mut nodes, workload: &mut workload, rng }.run(&step).await;
         workload.verify(&mut nodes).await;
-        eprintln!("    healed; the step took {:.1?}", begun.elapsed());
+        eprintln!("    healed; the step took {:.1?}", started.elapsed());
     }
     workload.finish(&mut nodes).await;
 }

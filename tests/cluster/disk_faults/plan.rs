@@ -5,7 +5,7 @@ use fastrand::Rng;
 use crate::workload::{BUSY_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC, PARTITIONS};
 
 /// The number of arms in [`Fault::draw`]. Consecutive steps take them in turn, so that a short run is varied too.
-const KINDS: u64 = 17;
+const FAULT_KINDS: u64 = 17;
 
 #[derive(Debug)]
 pub(super) struct Step {
@@ -24,15 +24,15 @@ pub(super) enum Victim {
 #[derive(Debug)]
 pub(super) enum Fault {
     /// Copies the victim's directory, lets the cluster move on, and puts a part of the copy back.
-    RollBack { part: Part, copied: Copied, restore: Restore, outage: Outage },
+    RollBack { part: DataDirPart, backup_state: BackupState, restore: RestoreMode, outage: Outage },
     /// Damages one file while the victim is down.
-    Damage { file: File, damage: Damage, outage: Outage },
+    Damage { file: FileGroup, damage: Damage, outage: Outage },
     /// Damages one file while the victim runs, and restarts it a little later.
-    DamageLive { file: File, damage: Damage, ending: Ending },
+    DamageLive { file: FileGroup, damage: Damage, shutdown: Shutdown },
     /// Flips a bit in a segment while the victim runs, and does not restart it.
     BitRot { partition: String },
-    /// Deletes a whole directory; for [`Part::Everything`] that is a replaced disk.
-    Wipe { part: Part, outage: Outage },
+    /// Deletes a whole directory; for [`DataDirPart::Everything`] that is a replaced disk.
+    Wipe { part: DataDirPart, outage: Outage },
     /// Every fsync on the victim takes this long.
     SlowDisk { delay_ms: u64 },
     /// Every fsync on every node takes this long, and the victim is killed meanwhile.
@@ -40,17 +40,17 @@ pub(super) enum Fault {
     /// No fsync on the victim returns, until the disk recovers or the victim is killed.
     HungDisk { is_killed: bool },
     /// The victim's machine loses power, or every machine does and the victim returns last.
-    PowerCut { of_all: bool },
+    PowerCut { all_nodes: bool },
     /// Starts a copy of the victim's directory on other addresses.
-    Clone { copied: Copied, list: VoterList },
+    Clone { backup_state: BackupState, list: VoterList },
     /// Stops all nodes, and starts them in any order.
-    RestartAll { ending: Ending },
+    RestartAll { shutdown: Shutdown },
     /// No client writes for this long, and then the victim is killed.
     Idle { duration_ms: u64 },
 }
 
 #[derive(Debug)]
-pub(super) enum Part {
+pub(super) enum DataDirPart {
     Everything,
     MetadataLog,
     Partition(String),
@@ -58,14 +58,14 @@ pub(super) enum Part {
 
 /// The state of a node while its directory is copied.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Copied {
+pub(super) enum BackupState {
     Stopped,
     Paused,
     Running,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Restore {
+pub(super) enum RestoreMode {
     /// As from a backup: every file is new.
     NewFiles,
     /// As from a volume snapshot: files keep their inodes and birth times.
@@ -75,23 +75,23 @@ pub(super) enum Restore {
 /// Which nodes are down while the victim's files change.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Outage {
-    Victim(Ending),
+    Victim(Shutdown),
     /// The nodes end in any order, and start again in any order.
-    All(Ending),
+    All(Shutdown),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Ending {
+pub(super) enum Shutdown {
     Stop,
     Kill,
 }
 
 /// A group of files, one of which is picked when the fault is injected.
 #[derive(Debug)]
-pub(super) enum File {
+pub(super) enum FileGroup {
     Segment(String),
     /// Indexes, producer snapshots and the like.
-    BesideSegments(String),
+    SegmentSidecars(String),
     MetadataLog,
     /// Checkpoints, `meta.properties` and the like.
     TopLevel,
@@ -116,7 +116,7 @@ impl Step {
     /// Draws the step with this running number.
     pub(super) fn draw(number: u64, rng: &mut Rng) -> Step {
         let victim = if rng.u8(0..3) == 0 { Victim::Controller } else { Victim::Node(rng.i32(1..=3)) };
-        Step { fault: Fault::draw(number % KINDS, rng), victim, is_idle: rng.u8(0..3) == 0 }
+        Step { fault: Fault::draw(number % FAULT_KINDS, rng), victim, is_idle: rng.u8(0..3) == 0 }
     }
 }
 
@@ -124,37 +124,37 @@ impl Fault {
     fn draw(kind: u64, rng: &mut Rng) -> Fault {
         let topic = pick(rng, [BUSY_TOPIC, BUSY_TOPIC, IDLE_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC]);
         let partition = format!("{topic}-{}", rng.i32(0..PARTITIONS));
-        let ending = pick(rng, [Ending::Stop, Ending::Kill]);
-        let outage = pick(rng, [Outage::Victim(ending), Outage::All(ending)]);
-        let copied = pick(rng, [Copied::Stopped, Copied::Paused, Copied::Running]);
-        let restore = pick(rng, [Restore::NewFiles, Restore::InPlace]);
+        let shutdown = pick(rng, [Shutdown::Stop, Shutdown::Kill]);
+        let outage = pick(rng, [Outage::Victim(shutdown), Outage::All(shutdown)]);
+        let backup_state = pick(rng, [BackupState::Stopped, BackupState::Paused, BackupState::Running]);
+        let restore = pick(rng, [RestoreMode::NewFiles, RestoreMode::InPlace]);
         let damage = pick(rng, [Damage::Delete, Damage::Truncate, Damage::FlipBit]);
         let files = [
-            File::Segment(partition.clone()),
-            File::BesideSegments(partition.clone()),
-            File::MetadataLog,
-            File::TopLevel,
+            FileGroup::Segment(partition.clone()),
+            FileGroup::SegmentSidecars(partition.clone()),
+            FileGroup::MetadataLog,
+            FileGroup::TopLevel,
         ];
         match kind {
             0 => Fault::BitRot { partition },
-            1 => Fault::Damage { file: File::TopLevel, damage, outage },
+            1 => Fault::Damage { file: FileGroup::TopLevel, damage, outage },
             2 => pick(rng, [Fault::SlowDisk { delay_ms: 700 }, Fault::SlowDisks { delay_ms: 350 }]),
-            3 => Fault::Damage { file: File::BesideSegments(partition), damage, outage },
-            4 => pick(rng, [Fault::RestartAll { ending }, Fault::Idle { duration_ms: 16_000 }]),
-            5 => Fault::Wipe { part: pick(rng, [Part::MetadataLog, Part::Partition(partition)]), outage },
-            6 => Fault::RollBack { part: Part::Everything, copied, restore, outage },
-            7 => Fault::Damage { file: File::Segment(partition), damage, outage },
-            8 => Fault::Damage { file: File::MetadataLog, damage, outage },
-            9 => Fault::PowerCut { of_all: rng.bool() },
-            10 => Fault::RollBack { part: Part::Partition(partition), copied, restore, outage },
+            3 => Fault::Damage { file: FileGroup::SegmentSidecars(partition), damage, outage },
+            4 => pick(rng, [Fault::RestartAll { shutdown }, Fault::Idle { duration_ms: 16_000 }]),
+            5 => Fault::Wipe { part: pick(rng, [DataDirPart::MetadataLog, DataDirPart::Partition(partition)]), outage },
+            6 => Fault::RollBack { part: DataDirPart::Everything, backup_state, restore, outage },
+            7 => Fault::Damage { file: FileGroup::Segment(partition), damage, outage },
+            8 => Fault::Damage { file: FileGroup::MetadataLog, damage, outage },
+            9 => Fault::PowerCut { all_nodes: rng.bool() },
+            10 => Fault::RollBack { part: DataDirPart::Partition(partition), backup_state, restore, outage },
             11 => {
                 let list = pick(rng, [VoterList::OnlyItself, VoterList::ThreeNewAddresses, VoterList::Production]);
-                Fault::Clone { copied, list }
+                Fault::Clone { backup_state, list }
             }
-            12 => Fault::Wipe { part: Part::Everything, outage },
-            13 => Fault::RollBack { part: Part::MetadataLog, copied, restore, outage },
+            12 => Fault::Wipe { part: DataDirPart::Everything, outage },
+            13 => Fault::RollBack { part: DataDirPart::MetadataLog, backup_state, restore, outage },
             14 => Fault::HungDisk { is_killed: rng.bool() },
-            _ => Fault::DamageLive { file: pick(rng, files), damage, ending },
+            _ => Fault::DamageLive { file: pick(rng, files), damage, shutdown },
         }
     }
 }

@@ -18,11 +18,11 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
 use self::changes::Ledger;
-use crate::history::check_contents;
 use crate::load::Load;
-use crate::nodes::create_topic;
-use crate::reader::read;
+use crate::log_checks::check_contents;
+use crate::partition_reader::read_partition;
 use crate::supervisor::Supervisor;
+use crate::test_cluster::create_topic;
 
 pub(crate) const BUSY_TOPIC: &str = "busy";
 pub(crate) const IDLE_TOPIC: &str = "idle";
@@ -46,7 +46,7 @@ pub(crate) struct Workload {
     busy: Load,
     idle: Load,
     ledger: Arc<Mutex<Ledger>>,
-    changer: JoinHandle<()>,
+    metadata_task: JoinHandle<()>,
     rng: Rng,
 }
 
@@ -71,7 +71,7 @@ impl Workload {
         let mut workload = Workload {
             busy: Load::start_paced(&cluster, BUSY_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
             idle: Load::start_paced(&cluster, IDLE_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
-            changer: tokio::spawn(changes::run(nodes.client_addresses(), Arc::clone(&ledger), rng.fork())),
+            metadata_task: tokio::spawn(changes::run(nodes.client_addresses(), Arc::clone(&ledger), rng.fork())),
             ledger,
             rng,
         };
@@ -121,11 +121,11 @@ impl Workload {
         nodes.until("replicas and images converge", has_converged).await;
         for (topic, load) in [(BUSY_TOPIC, &self.busy), (IDLE_TOPIC, &self.idle)] {
             for (partition, acknowledged) in (0..).zip(load.acknowledged()) {
-                let place = TopicPartition::new(topic, partition);
+                let topic_partition = TopicPartition::new(topic, partition);
                 let seeks: Vec<u64> = (0..SEEKS).map(|_| self.rng.u64(..acknowledged)).collect();
                 let check = async |nodes: &Supervisor| {
-                    let checked = check_records(&nodes.client().await, &place, acknowledged, &seeks).await;
-                    checked.map_err(|error| format!("{place}: {error}"))
+                    let checked = check_records(&nodes.client().await, &topic_partition, acknowledged, &seeks).await;
+                    checked.map_err(|error| format!("{topic_partition}: {error}"))
                 };
                 nodes.until("all records are readable", check).await;
             }
@@ -136,7 +136,7 @@ impl Workload {
     pub(crate) async fn finish(mut self, nodes: &mut Supervisor) {
         self.await_progress(nodes).await;
         self.verify(nodes).await;
-        self.changer.abort();
+        self.metadata_task.abort();
         nodes.stop_all();
         self.check_replicas(nodes).unwrap();
         self.busy.stop().await;
@@ -154,16 +154,20 @@ impl Workload {
 /// Fails the test on a missing or wrong record. An error is worth a retry: leaders move while the test reads.
 async fn check_records(
     cluster: &Cluster,
-    place: &TopicPartition,
+    topic_partition: &TopicPartition,
     acknowledged: u64,
     seeks: &[u64],
 ) -> Result<(), ClientError> {
-    check_contents(&place.to_string(), &read(cluster, &place.topic, place.partition).await?, acknowledged);
+    check_contents(
+        &topic_partition.to_string(),
+        &read_partition(cluster, &topic_partition.topic, topic_partition.partition).await?,
+        acknowledged,
+    );
     for &offset in seeks {
         let mut consumer = Consumer::new(cluster);
-        consumer.assign_at(BTreeMap::from([(place.clone(), offset as i64)]), None);
+        consumer.assign_at(BTreeMap::from([(topic_partition.clone(), offset as i64)]), None);
         let value = consumer.next(crate::broker_process::DEADLINE).await?.and_then(|record| record.value);
-        assert_eq!(value, Some(offset.to_string().into()), "{place}: a read from offset {offset}");
+        assert_eq!(value, Some(offset.to_string().into()), "{topic_partition}: a read from offset {offset}");
     }
     Ok(())
 }

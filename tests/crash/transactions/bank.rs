@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
 
-use super::history::{Place, Value};
-use super::producer::{LONG_MS, Manner, Producer, Stopped, Understanding};
-use super::stage::{Stage, read_on};
-use super::watchers::latest;
+use super::context::{ClientContext, poll_with_retries};
+use super::history::{PartitionKey, RecordId};
+use super::observers::latest_offset;
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason, TransactionProtocol};
 
-pub(crate) const BANK: &str = "bank";
+pub(crate) const BANK_TOPIC: &str = "bank";
 pub(crate) const PARTITIONS: i32 = 2;
 const ACCOUNTS: i32 = 5;
 /// Initial balance of each account.
-const BALANCE: i64 = 100;
+const INITIAL_BALANCE: i64 = 100;
 /// Poll timeout while reading up to the last stable offset.
-const STEP: Duration = Duration::from_millis(50);
+const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A log record with an account's balance after a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,35 +40,35 @@ impl Statement {
 
 /// All account balances and the number of the last transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Books {
+pub(crate) struct Balances {
     balances: Vec<i64>,
     pub(crate) transfers: u64,
 }
 
-impl Books {
+impl Balances {
     /// Replays the statements, which may be interleaved across partitions in any order.
     ///
     /// # Errors
     /// A partial, duplicate or missing transfer, or a change in the total balance.
-    pub(crate) fn of(statements: &[Statement]) -> Result<Books, String> {
-        let mut books = Books { balances: vec![BALANCE; ACCOUNTS as usize], transfers: 0 };
+    pub(crate) fn replay(statements: &[Statement]) -> Result<Balances, String> {
+        let mut state = Balances { balances: vec![INITIAL_BALANCE; ACCOUNTS as usize], transfers: 0 };
         let mut transfers: BTreeMap<u64, Vec<Statement>> = BTreeMap::new();
         statements.iter().for_each(|statement| transfers.entry(statement.transfer).or_default().push(*statement));
         for (transfer, both) in transfers {
             let accounts_differ = both.len() == 2 && both[0].account != both[1].account;
-            if transfer != books.transfers + 1 || !accounts_differ {
-                return Err(format!("after transfer {} comes {both:?}", books.transfers));
+            if transfer != state.transfers + 1 || !accounts_differ {
+                return Err(format!("after transfer {} comes {both:?}", state.transfers));
             }
             for Statement { account, balance, .. } in &both {
-                books.balances[*account as usize] = *balance;
+                state.balances[*account as usize] = *balance;
             }
-            books.transfers = transfer;
-            let sum: i64 = books.balances.iter().sum();
-            if sum != BALANCE * i64::from(ACCOUNTS) {
+            state.transfers = transfer;
+            let sum: i64 = state.balances.iter().sum();
+            if sum != INITIAL_BALANCE * i64::from(ACCOUNTS) {
                 return Err(format!("{sum} in all after {both:?}"));
             }
         }
-        Ok(books)
+        Ok(state)
     }
 
     fn next(&self, random: &mut fastrand::Rng) -> [Statement; 2] {
@@ -91,24 +91,28 @@ impl Books {
 }
 
 /// Makes transfers until stopped. Each new producer instance starts from the committed balances.
-pub(crate) async fn transfer(stage: Stage, mut random: fastrand::Rng) {
-    let understanding = if random.bool() { Understanding::New } else { Understanding::Old };
-    let manner = Manner { transactional_id: "banker".into(), understanding, timeout_ms: LONG_MS };
-    let mut known = 0;
-    while !stage.is_over() {
-        let mut producer = Producer::init(stage.for_another().await, &manner).await;
-        let mut books = Books::of(&statements(&stage).await).unwrap_or_else(|wrong| panic!("{wrong}"));
-        assert!(books.transfers >= known, "transfer {known} was committed, and the last is {}", books.transfers);
-        while !stage.is_over() {
-            let (next, insists, ending) = (books.next(&mut random), random.u32(..4) > 0, random.u32(..8));
-            producer.insists = insists;
+pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) {
+    let protocol = if random.bool() { TransactionProtocol::V2 } else { TransactionProtocol::V1 };
+    let config = ProducerConfig { transactional_id: "banker".into(), protocol, timeout_ms: LONG_TIMEOUT_MS };
+    let mut last_committed = 0;
+    while !context.is_stopped() {
+        let mut producer = Producer::init(context.with_own_connections().await, &config).await;
+        let mut state = Balances::replay(&statements(&context).await).unwrap_or_else(|error| panic!("{error}"));
+        assert!(
+            state.transfers >= last_committed,
+            "transfer {last_committed} was committed, and the last is {}",
+            state.transfers
+        );
+        while !context.is_stopped() {
+            let (next, retries, ending) = (state.next(&mut random), random.u32(..4) > 0, random.u32(..8));
+            producer.retries = retries;
             match transact(&mut producer, &next, ending).await {
-                Ok(true) => books.apply(&next),
+                Ok(true) => state.apply(&next),
                 Ok(false) => {}
-                Err(Stopped::GaveUp) => break,
-                Err(Stopped::Refused(api, code)) => panic!("nobody fenced the banker, and {api} says {code}"),
+                Err(StopReason::GaveUp) => break,
+                Err(StopReason::Rejected(api, code)) => panic!("nobody fenced the banker, and {api} says {code}"),
             }
-            known = books.transfers;
+            last_committed = state.transfers;
             // Abandon the transaction.
             if ending == 0 {
                 break;
@@ -117,10 +121,10 @@ pub(crate) async fn transfer(stage: Stage, mut random: fastrand::Rng) {
     }
 }
 
-async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: u32) -> Result<bool, Stopped> {
+async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: u32) -> Result<bool, StopReason> {
     for statement in statements {
-        let place: Place = (BANK, statement.account % PARTITIONS);
-        producer.write(&BTreeMap::from([(place, vec![statement.text()])])).await?;
+        let partition: PartitionKey = (BANK_TOPIC, statement.account % PARTITIONS);
+        producer.write(&BTreeMap::from([(partition, vec![statement.text()])])).await?;
     }
     if ending > 0 {
         producer.end(ending > 1).await?;
@@ -129,21 +133,21 @@ async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: 
 }
 
 /// Reads all committed statements. No producer may be active.
-async fn statements(stage: &Stage) -> Vec<Statement> {
-    let mut places = Vec::new();
+async fn statements(context: &ClientContext) -> Vec<Statement> {
+    let mut partitions = Vec::new();
     for partition in 0..PARTITIONS {
         // Skip empty partitions, on which the consumer would wait.
-        if latest(stage, (BANK, partition), Isolation::ReadCommitted).await != Some(0) {
-            places.push(TopicPartition::new(BANK, partition));
+        if latest_offset(context, (BANK_TOPIC, partition), Isolation::ReadCommitted).await != Some(0) {
+            partitions.push(TopicPartition::new(BANK_TOPIC, partition));
         }
     }
-    let mut consumer = Consumer::new(&stage.cluster).isolation(Isolation::ReadCommitted);
-    consumer.assign(&places, StartOffset::Earliest).await.unwrap();
+    let mut consumer = Consumer::new(&context.cluster).isolation(Isolation::ReadCommitted);
+    consumer.assign(&partitions, StartOffset::Earliest).await.unwrap();
     let mut found = Vec::new();
     while !consumer.is_caught_up() {
-        let Some(record) = read_on(&mut consumer, STEP).await else { continue };
+        let Some(record) = poll_with_retries(&mut consumer, POLL_TIMEOUT).await else { continue };
         let text = std::str::from_utf8(record.value.as_deref().unwrap_or_default()).unwrap_or_default();
-        let statement = Value::parse(text).and_then(|(_, payload)| Statement::parse(payload));
+        let statement = RecordId::parse(text).and_then(|(_, payload)| Statement::parse(payload));
         found.push(statement.unwrap_or_else(|| panic!("no statement: {record:?}")));
     }
     found
@@ -151,26 +155,26 @@ async fn statements(stage: &Stage) -> Vec<Statement> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Books, Statement};
+    use super::{Balances, Statement};
 
     fn statement(transfer: u64, account: i32, balance: i64) -> Statement {
         Statement { transfer, account, balance }
     }
 
     #[test]
-    fn books_balance_after_every_transfer() {
+    fn replay_accepts_only_complete_balanced_transfers() {
         let good = [statement(1, 0, 90), statement(2, 2, 105), statement(1, 1, 110), statement(2, 0, 85)];
-        let books = Books::of(&good).unwrap();
-        assert_eq!((books.balances, books.transfers), (vec![85, 110, 105, 100, 100], 2));
+        let state = Balances::replay(&good).unwrap();
+        assert_eq!((state.balances, state.transfers), (vec![85, 110, 105, 100, 100], 2));
         assert_eq!(Statement::parse(&good[1].text()), Some(good[1]));
         let without =
             |at: usize| good.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, s)| *s).collect::<Vec<_>>();
-        (0..4).for_each(|at| assert!(Books::of(&without(at)).is_err(), "without {at}"));
-        let with = |more: Statement| Books::of(&[&good[..], &[more]].concat());
+        (0..4).for_each(|at| assert!(Balances::replay(&without(at)).is_err(), "without {at}"));
+        let with = |more: Statement| Balances::replay(&[&good[..], &[more]].concat());
         assert!(with(statement(2, 0, 85)).is_err(), "twice");
         assert!(with(statement(3, 0, 80)).is_err(), "half");
         let other = [statement(1, 0, 90), statement(1, 1, 111)];
-        assert!(Books::of(&other).is_err(), "from nowhere");
-        assert!(Books::of(&good[1..2]).is_err(), "the first is missing");
+        assert!(Balances::replay(&other).is_err(), "from nowhere");
+        assert!(Balances::replay(&good[1..2]).is_err(), "the first is missing");
     }
 }

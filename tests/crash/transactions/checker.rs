@@ -5,22 +5,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{End, History, Place, Time, Transaction, Value, Write};
+use super::history::{EndTxn, History, PartitionKey, RecordId, Time, Transaction, Write};
 
 /// The final contents of a partition.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Contents {
+pub(crate) struct FinalLog {
     /// Records visible with `read_committed`.
-    pub(crate) committed: Vec<(i64, Option<Value>)>,
+    pub(crate) committed: Vec<(i64, Option<RecordId>)>,
     /// Records visible with `read_uncommitted`.
-    pub(crate) all: Vec<(i64, Option<Value>)>,
+    pub(crate) all: Vec<(i64, Option<RecordId>)>,
     pub(crate) last_stable_offset: i64,
     pub(crate) end_offset: i64,
 }
 
 /// A kind of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Rule {
+pub(crate) enum Anomaly {
     /// A record was never written, or was written to another partition.
     Phantom,
     /// A value appears twice.
@@ -36,36 +36,36 @@ pub(crate) enum Rule {
     /// An acknowledged write is missing.
     LostWrite,
     /// A transaction with an unknown outcome is partially visible.
-    Torn,
+    TornTransaction,
     /// A consumer skipped a record or moved backwards.
-    Skipped,
+    SkippedRecord,
     /// The last stable offset passed the start of an open transaction.
-    PassedOpen,
+    LsoPassedOpenTransaction,
     /// The last stable offset decreased.
-    WentBack,
+    LsoDecreased,
     /// A fenced producer's request took effect.
-    Fenced,
+    FencedProducerSucceeded,
     /// A transaction was never completed.
-    Hanging,
+    HangingTransaction,
 }
 
 /// An anomaly and its description.
-pub(crate) type Violation = (Rule, String);
+pub(crate) type Violation = (Anomaly, String);
 
 /// Returns all violations. `contents` must include every partition.
-pub(crate) fn check(history: &History, contents: &BTreeMap<Place, Contents>) -> Vec<Violation> {
-    let mut checker = Checker { history, contents, found: Vec::new(), successors: successors(history) };
-    let standing = checker.places();
-    let visible = checker.visible(&standing);
+pub(crate) fn check(history: &History, contents: &BTreeMap<PartitionKey, FinalLog>) -> Vec<Violation> {
+    let mut checker = Checker { history, contents, violations: Vec::new(), successors: successors(history) };
+    let locations = checker.check_locations();
+    let visible = checker.visible(&locations);
     for number in 0..history.transactions.len() {
-        checker.outcome(number, &visible);
-        checker.fencing(number);
+        checker.check_outcome(number, &visible);
+        checker.check_fencing(number);
     }
-    checker.acknowledged(&standing);
-    checker.order(&standing);
-    checker.reads(&standing);
-    checker.stable();
-    checker.found
+    checker.check_acknowledged(&locations);
+    checker.check_order(&locations);
+    checker.check_reads(&locations);
+    checker.check_last_stable_offsets();
+    checker.violations
 }
 
 /// Maps each producer instance to the next one with the same transactional ID.
@@ -81,52 +81,56 @@ fn successors(history: &History) -> BTreeMap<usize, usize> {
 
 struct Checker<'a> {
     history: &'a History,
-    contents: &'a BTreeMap<Place, Contents>,
-    found: Vec<Violation>,
+    contents: &'a BTreeMap<PartitionKey, FinalLog>,
+    violations: Vec<Violation>,
     successors: BTreeMap<usize, usize>,
 }
 
 /// The partition and offset of each value.
-type Standing = BTreeMap<Value, (Place, i64)>;
+type ValueLocations = BTreeMap<RecordId, (PartitionKey, i64)>;
 
 impl Checker<'_> {
-    fn report(&mut self, rule: Rule, what: String) {
-        self.found.push((rule, what));
+    fn report(&mut self, anomaly: Anomaly, description: String) {
+        self.violations.push((anomaly, description));
     }
 
-    fn place_of(&self, value: Value) -> Option<Place> {
-        Some(self.history.transactions.get(value.transaction)?.writes.get(value.write)?.place)
+    fn partition_of(&self, value: RecordId) -> Option<PartitionKey> {
+        Some(self.history.transactions.get(value.transaction)?.writes.get(value.write)?.partition)
     }
 
     /// Checks that each value in the logs was sent, appears once and is in the right partition.
-    fn places(&mut self) -> Standing {
-        let mut standing = Standing::new();
-        for (place, contents) in self.contents {
+    fn check_locations(&mut self) -> ValueLocations {
+        let mut locations = ValueLocations::new();
+        for (partition, contents) in self.contents {
             for (offset, value) in &contents.all {
-                let Some(value) = value.filter(|value| self.place_of(*value) == Some(*place)) else {
-                    self.report(Rule::Phantom, format!("{place:?} at {offset}: {value:?}"));
+                let Some(value) = value.filter(|value| self.partition_of(*value) == Some(*partition)) else {
+                    self.report(Anomaly::Phantom, format!("{partition:?} at {offset}: {value:?}"));
                     continue;
                 };
-                if let Some(before) = standing.insert(value, (*place, *offset)) {
-                    self.report(Rule::Duplicate, format!("{value:?} at {before:?} and at {offset}"));
+                if let Some(before) = locations.insert(value, (*partition, *offset)) {
+                    self.report(Anomaly::Duplicate, format!("{value:?} at {before:?} and at {offset}"));
                 }
             }
             if contents.last_stable_offset != contents.end_offset {
-                let Contents { last_stable_offset, end_offset, .. } = contents;
-                self.report(Rule::Hanging, format!("{place:?}: stable to {last_stable_offset} of {end_offset}"));
+                let FinalLog { last_stable_offset, end_offset, .. } = contents;
+                self.report(
+                    Anomaly::HangingTransaction,
+                    format!("{partition:?}: stable to {last_stable_offset} of {end_offset}"),
+                );
             }
         }
-        standing
+        locations
     }
 
     /// Returns the values visible with `read_committed`, and checks that they match the full log.
-    fn visible(&mut self, standing: &Standing) -> BTreeSet<Value> {
+    fn visible(&mut self, locations: &ValueLocations) -> BTreeSet<RecordId> {
         let mut visible = BTreeSet::new();
-        for (place, contents) in self.contents {
+        for (partition, contents) in self.contents {
             for (offset, value) in &contents.committed {
                 match value {
-                    Some(value) if standing.get(value) == Some(&(*place, *offset)) => drop(visible.insert(*value)),
-                    _ => self.report(Rule::InconsistentOffset, format!("{place:?} at {offset}: {value:?} to some")),
+                    Some(value) if locations.get(value) == Some(&(*partition, *offset)) => drop(visible.insert(*value)),
+                    _ => self
+                        .report(Anomaly::InconsistentOffset, format!("{partition:?} at {offset}: {value:?} to some")),
                 }
             }
         }
@@ -134,64 +138,69 @@ impl Checker<'_> {
     }
 
     /// Checks that a transaction is atomic and that its visibility matches its outcome.
-    fn outcome(&mut self, number: usize, visible: &BTreeSet<Value>) {
+    fn check_outcome(&mut self, number: usize, visible: &BTreeSet<RecordId>) {
         let transaction = &self.history.transactions[number];
         let (mut shown, mut missing) = (Vec::new(), Vec::new());
         for (write, sent) in transaction.writes.iter().enumerate() {
-            let value = Value { transaction: number, write };
+            let value = RecordId { transaction: number, write };
             match visible.contains(&value) {
-                true => shown.push((value, sent.place)),
+                true => shown.push((value, sent.partition)),
                 // An unacknowledged write may never have reached the log.
-                false if sent.answered.is_some() => missing.push((value, sent.place)),
+                false if sent.responded_at.is_some() => missing.push((value, sent.partition)),
                 false => {}
             }
         }
-        let rule = match self.commit_of(transaction) {
-            Some(end) if end.answered.is_some() => (!missing.is_empty()).then_some(Rule::LostWrite),
-            Some(_) => (!missing.is_empty() && !shown.is_empty()).then_some(Rule::Torn),
-            None => (!shown.is_empty()).then_some(Rule::AbortedRead),
+        let anomaly = match self.commit_of(transaction) {
+            Some(end) if end.responded_at.is_some() => (!missing.is_empty()).then_some(Anomaly::LostWrite),
+            Some(_) => (!missing.is_empty() && !shown.is_empty()).then_some(Anomaly::TornTransaction),
+            None => (!shown.is_empty()).then_some(Anomaly::AbortedRead),
         };
-        if let Some(rule) = rule {
+        if let Some(anomaly) = anomaly {
             let end = transaction.end;
-            self.report(rule, format!("transaction {number}, {end:?}: visible {shown:?}, not {missing:?}"));
+            self.report(anomaly, format!("transaction {number}, {end:?}: visible {shown:?}, not {missing:?}"));
         }
     }
 
     /// Checks that no request succeeded that was sent after the next instance was initialized.
-    fn fencing(&mut self, number: usize) {
+    fn check_fencing(&mut self, number: usize) {
         let transaction = &self.history.transactions[number];
         let Some(since) = self.fenced_since(transaction) else { return };
-        for write in transaction.writes.iter().filter(|write| write.asked > since && write.answered.is_some()) {
-            self.found.push((Rule::Fenced, format!("transaction {number} wrote after {since}: {write:?}")));
+        for write in
+            transaction.writes.iter().filter(|write| write.requested_at > since && write.responded_at.is_some())
+        {
+            self.violations.push((
+                Anomaly::FencedProducerSucceeded,
+                format!("transaction {number} wrote after {since}: {write:?}"),
+            ));
         }
-        if let Some(end) = transaction.end.filter(|end| end.asked > since && end.answered.is_some()) {
-            self.report(Rule::Fenced, format!("transaction {number} ended after {since}: {end:?}"));
+        if let Some(end) = transaction.end.filter(|end| end.requested_at > since && end.responded_at.is_some()) {
+            self.report(Anomaly::FencedProducerSucceeded, format!("transaction {number} ended after {since}: {end:?}"));
         }
     }
 
     /// The time at which the next instance received its InitProducerId response.
     fn fenced_since(&self, transaction: &Transaction) -> Option<Time> {
-        self.successors.get(&transaction.instance).and_then(|next| self.history.instances[*next].answered)
+        self.successors.get(&transaction.instance).and_then(|next| self.history.instances[*next].responded_at)
     }
 
     /// Returns the transaction's commit, if it was requested before the producer was fenced.
-    fn commit_of(&self, transaction: &Transaction) -> Option<End> {
+    fn commit_of(&self, transaction: &Transaction) -> Option<EndTxn> {
         let since = self.fenced_since(transaction);
-        transaction.end.filter(|end| end.committed && since.is_none_or(|since| end.asked < since))
+        transaction.end.filter(|end| end.committed && since.is_none_or(|since| end.requested_at < since))
     }
 
     /// Checks that every acknowledged write, even an aborted one, is in the log at its acknowledged offset.
-    fn acknowledged(&mut self, standing: &Standing) {
+    fn check_acknowledged(&mut self, locations: &ValueLocations) {
         for (number, transaction) in self.history.transactions.iter().enumerate() {
-            for (write, sent) in transaction.writes.iter().enumerate().filter(|(_, sent)| sent.answered.is_some()) {
-                let stands = standing.get(&Value { transaction: number, write });
-                let told = sent.offset.map(|offset| (sent.place, offset));
-                match stands {
-                    None => self.found.push((Rule::LostWrite, format!("transaction {number}: {sent:?}"))),
-                    Some(stands) if told.is_none_or(|told| told == *stands) => {}
+            for (write, sent) in transaction.writes.iter().enumerate().filter(|(_, sent)| sent.responded_at.is_some()) {
+                let location = locations.get(&RecordId { transaction: number, write });
+                let acknowledged_at = sent.offset.map(|offset| (sent.partition, offset));
+                match location {
+                    None => self.violations.push((Anomaly::LostWrite, format!("transaction {number}: {sent:?}"))),
+                    Some(location) if acknowledged_at.is_none_or(|acknowledged_at| acknowledged_at == *location) => {}
                     Some(_) => {
-                        let what = format!("transaction {number}: {sent:?} stands at {stands:?}");
-                        self.found.push((Rule::InconsistentOffset, what));
+                        let description = format!("transaction {number}: {sent:?} stands at {location:?}");
+                        self.violations.push((Anomaly::InconsistentOffset, description));
                     }
                 }
             }
@@ -200,79 +209,92 @@ impl Checker<'_> {
 
     /// Checks that one transactional ID's values are in send order within each partition. This also detects an
     /// unacknowledged late write from a fenced instance, because it follows its successor's writes.
-    fn order(&mut self, standing: &Standing) {
-        let mut last: BTreeMap<(&str, Place), (usize, Value, i64)> = BTreeMap::new();
-        let mut values: Vec<(usize, Value, Place, i64)> = standing
+    fn check_order(&mut self, locations: &ValueLocations) {
+        let mut last: BTreeMap<(&str, PartitionKey), (usize, RecordId, i64)> = BTreeMap::new();
+        let mut values: Vec<(usize, RecordId, PartitionKey, i64)> = locations
             .iter()
-            .map(|(value, (place, offset))| {
-                (self.history.transactions[value.transaction].instance, *value, *place, *offset)
+            .map(|(value, (partition, offset))| {
+                (self.history.transactions[value.transaction].instance, *value, *partition, *offset)
             })
             .collect();
         values.sort();
-        for (instance, value, place, offset) in values {
+        for (instance, value, partition, offset) in values {
             let name = self.history.instances[instance].name.as_str();
-            if let Some((of, before, at)) = last.insert((name, place), (instance, value, offset))
+            if let Some((previous_instance, before, at)) = last.insert((name, partition), (instance, value, offset))
                 && at > offset
             {
-                let rule = if of == instance { Rule::OutOfOrder } else { Rule::Fenced };
-                self.found.push((rule, format!("{place:?}: {before:?} at {at}, and then {value:?} at {offset}")));
+                let anomaly =
+                    if previous_instance == instance { Anomaly::OutOfOrder } else { Anomaly::FencedProducerSucceeded };
+                self.violations
+                    .push((anomaly, format!("{partition:?}: {before:?} at {at}, and then {value:?} at {offset}")));
             }
         }
     }
 
     /// Checks that consumers received only committed records, in order, without gaps and consistent with the final
     /// log.
-    fn reads(&mut self, standing: &Standing) {
-        let mut positions: BTreeMap<(u32, Place), (i64, usize)> = BTreeMap::new();
+    fn check_reads(&mut self, locations: &ValueLocations) {
+        let mut positions: BTreeMap<(u32, PartitionKey), (i64, usize)> = BTreeMap::new();
         for read in &self.history.reads {
-            let Some(value) = read.value.filter(|value| self.place_of(*value) == Some(read.place)) else {
-                self.report(Rule::Phantom, format!("{read:?}"));
+            let Some(value) = read.value.filter(|value| self.partition_of(*value) == Some(read.partition)) else {
+                self.report(Anomaly::Phantom, format!("{read:?}"));
                 continue;
             };
-            if standing.get(&value) != Some(&(read.place, read.offset)) {
-                self.report(Rule::InconsistentOffset, format!("{read:?}, and in the end {:?}", standing.get(&value)));
+            if locations.get(&value) != Some(&(read.partition, read.offset)) {
+                self.report(
+                    Anomaly::InconsistentOffset,
+                    format!("{read:?}, and in the end {:?}", locations.get(&value)),
+                );
             }
             let transaction = &self.history.transactions[value.transaction];
             match self.commit_of(transaction) {
-                None => self.report(Rule::AbortedRead, format!("{read:?} of {transaction:?}")),
-                Some(end) if read.at < end.asked => self.report(Rule::EarlyRead, format!("{read:?} before {end:?}")),
+                None => self.report(Anomaly::AbortedRead, format!("{read:?} of {transaction:?}")),
+                Some(end) if read.at < end.requested_at => {
+                    self.report(Anomaly::EarlyRead, format!("{read:?} before {end:?}"))
+                }
                 Some(_) => {}
             }
-            let (last, count) = positions.entry((read.reader, read.place)).or_insert((-1, 0));
+            let (last, count) = positions.entry((read.reader, read.partition)).or_insert((-1, 0));
             let went_back = read.offset <= *last;
             (*last, *count) = (read.offset, *count + 1);
             if went_back {
-                self.report(Rule::Skipped, format!("{read:?} after what comes later"));
+                self.report(Anomaly::SkippedRecord, format!("{read:?} after what comes later"));
             }
         }
-        for ((reader, place), (last, count)) in positions {
-            let Some(contents) = self.contents.get(&place) else { continue };
-            let there = contents.committed.iter().filter(|(offset, _)| *offset <= last).count();
-            if there != count {
-                self.report(Rule::Skipped, format!("{reader} was given {count} of {there} up to {last} of {place:?}"));
+        for ((reader, partition), (last, count)) in positions {
+            let Some(contents) = self.contents.get(&partition) else { continue };
+            let expected = contents.committed.iter().filter(|(offset, _)| *offset <= last).count();
+            if expected != count {
+                self.report(
+                    Anomaly::SkippedRecord,
+                    format!("{reader} was given {count} of {expected} up to {last} of {partition:?}"),
+                );
             }
         }
     }
 
     /// Checks that the last stable offset never passes an open transaction and never decreases.
-    fn stable(&mut self) {
-        let mut last: BTreeMap<Place, i64> = BTreeMap::new();
-        for stable in &self.history.stable {
-            let before = last.insert(stable.place, stable.offset);
-            if before.is_some_and(|before| before > stable.offset) {
-                self.report(Rule::WentBack, format!("{stable:?}, and before that {before:?}"));
+    fn check_last_stable_offsets(&mut self) {
+        let mut last: BTreeMap<PartitionKey, i64> = BTreeMap::new();
+        for probe in &self.history.lso_probes {
+            let before = last.insert(probe.partition, probe.offset);
+            if before.is_some_and(|before| before > probe.offset) {
+                self.report(Anomaly::LsoDecreased, format!("{probe:?}, and before that {before:?}"));
             }
             for (number, transaction) in self.history.transactions.iter().enumerate() {
-                if self.may_have_ended(transaction, stable.answered) {
+                if self.may_have_ended(transaction, probe.responded_at) {
                     continue;
                 }
                 let passed = |write: &&Write| {
-                    let is_there = write.answered.is_some_and(|answered| answered < stable.asked);
-                    write.place == stable.place && is_there && write.offset.is_some_and(|at| at < stable.offset)
+                    let is_acknowledged =
+                        write.responded_at.is_some_and(|responded_at| responded_at < probe.requested_at);
+                    write.partition == probe.partition
+                        && is_acknowledged
+                        && write.offset.is_some_and(|at| at < probe.offset)
                 };
                 if let Some(write) = transaction.writes.iter().find(passed) {
-                    let what = format!("{stable:?} and transaction {number} with {write:?}");
-                    self.found.push((Rule::PassedOpen, what));
+                    let description = format!("{probe:?} and transaction {number} with {write:?}");
+                    self.violations.push((Anomaly::LsoPassedOpenTransaction, description));
                 }
             }
         }
@@ -281,8 +303,8 @@ impl Checker<'_> {
     /// Whether the transaction could have ended before `until`: by timeout, by EndTxn or by the next instance's
     /// InitProducerId.
     fn may_have_ended(&self, transaction: &Transaction, until: Time) -> bool {
-        let next = self.successors.get(&transaction.instance).map(|next| self.history.instances[*next].asked);
-        let asked = transaction.end.map(|end| end.asked);
-        transaction.may_time_out || asked.into_iter().chain(next).any(|asked| asked < until)
+        let next = self.successors.get(&transaction.instance).map(|next| self.history.instances[*next].requested_at);
+        let requested_at = transaction.end.map(|end| end.requested_at);
+        transaction.may_time_out || requested_at.into_iter().chain(next).any(|requested_at| requested_at < until)
     }
 }

@@ -3,57 +3,57 @@
 /// A logical clock.
 pub(crate) type Time = u64;
 /// A topic and a partition.
-pub(crate) type Place = (&'static str, i32);
+pub(crate) type PartitionKey = (&'static str, i32);
 
 /// Uniquely identifies a produced record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Value {
+pub(crate) struct RecordId {
     /// An index into [`History::transactions`].
     pub(crate) transaction: usize,
     /// An index into the transaction's writes.
     pub(crate) write: usize,
 }
 
-impl Value {
+impl RecordId {
     /// Encodes the identifier and a payload as a record value.
     pub(crate) fn text(self, payload: &str) -> String {
         format!("{}.{}:{payload}", self.transaction, self.write)
     }
 
     /// The inverse of `text`. Returns `None` for a malformed value.
-    pub(crate) fn parse(text: &str) -> Option<(Value, &str)> {
+    pub(crate) fn parse(text: &str) -> Option<(RecordId, &str)> {
         let (name, payload) = text.split_once(':')?;
         let (transaction, write) = name.split_once('.')?;
-        Some((Value { transaction: transaction.parse().ok()?, write: write.parse().ok()? }, payload))
+        Some((RecordId { transaction: transaction.parse().ok()?, write: write.parse().ok()? }, payload))
     }
 }
 
 /// A producer instance, starting with its InitProducerId request.
 #[derive(Clone, Debug)]
-pub(crate) struct Instance {
+pub(crate) struct ProducerInstance {
     /// The transactional ID. Only the latest instance with this ID may write.
     pub(crate) name: String,
-    pub(crate) asked: Time,
-    pub(crate) answered: Option<Time>,
+    pub(crate) requested_at: Time,
+    pub(crate) responded_at: Option<Time>,
 }
 
 /// One record of a transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct Write {
-    pub(crate) place: Place,
-    pub(crate) asked: Time,
-    pub(crate) answered: Option<Time>,
+    pub(crate) partition: PartitionKey,
+    pub(crate) requested_at: Time,
+    pub(crate) responded_at: Option<Time>,
     /// The offset, if the response had one.
     pub(crate) offset: Option<i64>,
 }
 
 /// An EndTxn request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct End {
+pub(crate) struct EndTxn {
     pub(crate) committed: bool,
-    pub(crate) asked: Time,
+    pub(crate) requested_at: Time,
     /// Time of the successful response. `None` means that the outcome is unknown.
-    pub(crate) answered: Option<Time>,
+    pub(crate) responded_at: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
@@ -63,26 +63,26 @@ pub(crate) struct Transaction {
     /// Whether the coordinator may abort the transaction on timeout.
     pub(crate) may_time_out: bool,
     pub(crate) writes: Vec<Write>,
-    pub(crate) end: Option<End>,
+    pub(crate) end: Option<EndTxn>,
 }
 
 /// A record received by a `read_committed` consumer.
 #[derive(Clone, Debug)]
 pub(crate) struct Read {
     pub(crate) reader: u32,
-    pub(crate) place: Place,
+    pub(crate) partition: PartitionKey,
     pub(crate) offset: i64,
     /// `None` if the value was not written by any producer.
-    pub(crate) value: Option<Value>,
+    pub(crate) value: Option<RecordId>,
     pub(crate) at: Time,
 }
 
 /// A last stable offset observed by the prober, which has one request in flight at a time.
 #[derive(Clone, Debug)]
-pub(crate) struct Stable {
-    pub(crate) place: Place,
-    pub(crate) asked: Time,
-    pub(crate) answered: Time,
+pub(crate) struct LsoProbe {
+    pub(crate) partition: PartitionKey,
+    pub(crate) requested_at: Time,
+    pub(crate) responded_at: Time,
     pub(crate) offset: i64,
 }
 
@@ -90,10 +90,10 @@ pub(crate) struct Stable {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     clock: Time,
-    pub(crate) instances: Vec<Instance>,
+    pub(crate) instances: Vec<ProducerInstance>,
     pub(crate) transactions: Vec<Transaction>,
     pub(crate) reads: Vec<Read>,
-    pub(crate) stable: Vec<Stable>,
+    pub(crate) lso_probes: Vec<LsoProbe>,
 }
 
 impl History {
@@ -103,55 +103,55 @@ impl History {
         self.clock
     }
 
-    pub(crate) fn instance_asked(&mut self, name: &str) -> usize {
-        let asked = self.tick();
-        self.instances.push(Instance { name: name.to_owned(), asked, answered: None });
+    pub(crate) fn record_init_request(&mut self, name: &str) -> usize {
+        let requested_at = self.tick();
+        self.instances.push(ProducerInstance { name: name.to_owned(), requested_at, responded_at: None });
         self.instances.len() - 1
     }
 
-    pub(crate) fn instance_answered(&mut self, instance: usize) {
-        self.instances[instance].answered = Some(self.tick());
+    pub(crate) fn record_init_response(&mut self, instance: usize) {
+        self.instances[instance].responded_at = Some(self.tick());
     }
 
-    pub(crate) fn begun(&mut self, instance: usize, may_time_out: bool) -> usize {
+    pub(crate) fn begin_transaction(&mut self, instance: usize, may_time_out: bool) -> usize {
         self.transactions.push(Transaction { instance, may_time_out, writes: Vec::new(), end: None });
         self.transactions.len() - 1
     }
 
-    pub(crate) fn write_asked(&mut self, transaction: usize, place: Place) -> Value {
-        let asked = self.tick();
+    pub(crate) fn record_write_request(&mut self, transaction: usize, partition: PartitionKey) -> RecordId {
+        let requested_at = self.tick();
         let writes = &mut self.transactions[transaction].writes;
-        writes.push(Write { place, asked, answered: None, offset: None });
-        Value { transaction, write: writes.len() - 1 }
+        writes.push(Write { partition, requested_at, responded_at: None, offset: None });
+        RecordId { transaction, write: writes.len() - 1 }
     }
 
     /// Records an acknowledgement. A negative offset means that the offset is unknown.
-    pub(crate) fn write_answered(&mut self, value: Value, offset: i64) {
-        let answered = self.tick();
+    pub(crate) fn record_write_response(&mut self, value: RecordId, offset: i64) {
+        let responded_at = self.tick();
         let write = &mut self.transactions[value.transaction].writes[value.write];
-        (write.answered, write.offset) = (Some(answered), (offset >= 0).then_some(offset));
+        (write.responded_at, write.offset) = (Some(responded_at), (offset >= 0).then_some(offset));
     }
 
-    pub(crate) fn end_asked(&mut self, transaction: usize, committed: bool) {
-        let asked = self.tick();
-        self.transactions[transaction].end = Some(End { committed, asked, answered: None });
+    pub(crate) fn record_end_request(&mut self, transaction: usize, committed: bool) {
+        let requested_at = self.tick();
+        self.transactions[transaction].end = Some(EndTxn { committed, requested_at, responded_at: None });
     }
 
-    pub(crate) fn end_answered(&mut self, transaction: usize) {
-        let answered = self.tick();
+    pub(crate) fn record_end_response(&mut self, transaction: usize) {
+        let responded_at = self.tick();
         if let Some(end) = &mut self.transactions[transaction].end {
-            end.answered = Some(answered);
+            end.responded_at = Some(responded_at);
         }
     }
 
-    pub(crate) fn was_read(&mut self, reader: u32, place: Place, offset: i64, value: Option<Value>) {
+    pub(crate) fn record_read(&mut self, reader: u32, partition: PartitionKey, offset: i64, value: Option<RecordId>) {
         let at = self.tick();
-        self.reads.push(Read { reader, place, offset, value, at });
+        self.reads.push(Read { reader, partition, offset, value, at });
     }
 
-    pub(crate) fn was_stable(&mut self, place: Place, asked: Time, offset: i64) {
-        let answered = self.tick();
-        self.stable.push(Stable { place, asked, answered, offset });
+    pub(crate) fn record_lso(&mut self, partition: PartitionKey, requested_at: Time, offset: i64) {
+        let responded_at = self.tick();
+        self.lso_probes.push(LsoProbe { partition, requested_at, responded_at, offset });
     }
 }
 
@@ -160,11 +160,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_read_as_they_were_written() {
-        let value = Value { transaction: 12, write: 3 };
-        assert_eq!(Value::parse(&value.text("a:b.c")), Some((value, "a:b.c")));
-        for nobodys in ["", "1.2", "1:2", "a.1:", "1.:x"] {
-            assert_eq!(Value::parse(nobodys), None, "{nobodys}");
+    fn record_id_round_trips_through_text() {
+        let value = RecordId { transaction: 12, write: 3 };
+        assert_eq!(RecordId::parse(&value.text("a:b.c")), Some((value, "a:b.c")));
+        for malformed in ["", "1.2", "1:2", "a.1:", "1.:x"] {
+            assert_eq!(RecordId::parse(malformed), None, "{malformed}");
         }
     }
 }

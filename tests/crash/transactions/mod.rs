@@ -1,6 +1,6 @@
 //! Exactly-once semantics when the broker is killed in every phase of a transaction.
 //!
-//! Realistic applications (`lists`, `pipeline`, `bank`) run against the real binary with both transaction protocol
+//! Realistic applications (`list_append`, `pipeline`, `bank`) run against the real binary with both transaction protocol
 //! versions, while producer instances are dropped, replaced and abandoned. All requests and responses go into a
 //! `history`, which `checker` compares with the logs after the last kill.
 //!
@@ -10,52 +10,52 @@ mod bank;
 mod checker;
 #[cfg(test)]
 mod checker_tests;
+mod context;
 mod history;
-mod lists;
+mod list_append;
+mod observers;
 mod pipeline;
 mod producer;
-mod stage;
-mod tally;
-mod watchers;
-mod world;
+mod seed_run;
+mod stats;
 
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::{FIRST_SEED, in_lanes, number};
-use tally::Tally;
+use crate::{FIRST_SEED, env_number, run_seeds_in_parallel};
+use stats::RunStats;
 
 /// Number of kills in the default run.
 const KILLS: u64 = 96;
 /// Kills per seed.
-const KILLS_PER_WORLD: u64 = 16;
+const KILLS_PER_SEED: u64 = 16;
 /// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
-const LANES: usize = 4;
+const PARALLEL_SEEDS: usize = 4;
 
 #[test]
-fn exactly_once_through_every_kill() {
-    let seed = number("OTTLA_SEED");
-    let kills = number("OTTLA_CYCLES").unwrap_or(if seed.is_some() { KILLS_PER_WORLD } else { KILLS });
-    let (worlds, seed) = (kills.div_ceil(KILLS_PER_WORLD), seed.unwrap_or(FIRST_SEED));
-    let begun = Instant::now();
-    let total = Mutex::new(Tally::default());
-    in_lanes(LANES, seed..seed + worlds, run, |tally| {
+fn exactly_once_holds_when_killed_in_every_transaction_phase() {
+    let seed = env_number("OTTLA_SEED");
+    let kills = env_number("OTTLA_CYCLES").unwrap_or(if seed.is_some() { KILLS_PER_SEED } else { KILLS });
+    let (seed_count, seed) = (kills.div_ceil(KILLS_PER_SEED), seed.unwrap_or(FIRST_SEED));
+    let started = Instant::now();
+    let total = Mutex::new(RunStats::default());
+    run_seeds_in_parallel(PARALLEL_SEEDS, seed..seed + seed_count, run_seed, |stats| {
         let mut total = total.lock().unwrap();
-        total.add(&tally);
-        eprintln!("{} of {} kills after {:.0?}", total.kills(), kills, begun.elapsed());
+        total.add(&stats);
+        eprintln!("{} of {} kills after {:.0?}", total.kills(), kills, started.elapsed());
     });
     let total = total.into_inner().unwrap();
     eprintln!("{total:?}");
-    total.was_worth_it(worlds);
+    total.assert_sufficient_coverage(seed_count);
 }
 
-fn run(seed: u64) -> Tally {
+fn run_seed(seed: u64) -> RunStats {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let mut world = world::World::new(seed).await;
-        for _ in 0..KILLS_PER_WORLD {
-            world.life().await;
+        let mut world = seed_run::SeedRun::new(seed).await;
+        for _ in 0..KILLS_PER_SEED {
+            world.cycle().await;
         }
-        world.end().await
+        world.finish().await
     })
 }

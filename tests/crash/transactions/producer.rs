@@ -20,251 +20,248 @@ use protocol::messages::txn_offset_commit::{
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
 
-use super::history::{Place, Value};
-use super::stage::{Phase, Stage, pause};
-use crate::actors::{is_loss, now_ms};
+use super::context::{ClientContext, Phase, backoff};
+use super::history::{PartitionKey, RecordId};
 use crate::broker_process::DEADLINE;
+use crate::clients::{is_connection_error, now_ms};
 
 /// The transaction protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Understanding {
+pub(crate) enum TransactionProtocol {
     /// Before KIP-890: partitions are added explicitly, and the epoch does not change between transactions.
-    Old,
+    V1,
     /// KIP-890: Produce adds partitions implicitly, and each EndTxn bumps the epoch.
-    New,
+    V2,
 }
 
 /// A producer's configuration.
 #[derive(Clone, Debug)]
-pub(crate) struct Manner {
+pub(crate) struct ProducerConfig {
     pub(crate) transactional_id: String,
-    pub(crate) understanding: Understanding,
+    pub(crate) protocol: TransactionProtocol,
     pub(crate) timeout_ms: i32,
 }
 
 /// A transaction timeout longer than any test run.
-pub(crate) const LONG_MS: i32 = 600_000;
+pub(crate) const LONG_TIMEOUT_MS: i32 = 600_000;
 
 /// The reason that a producer stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stopped {
+pub(crate) enum StopReason {
     /// A request got no response, and retries are disabled.
     GaveUp,
     /// The named API returned an error.
-    Refused(&'static str, ErrorCode),
+    Rejected(&'static str, ErrorCode),
 }
 
 pub(crate) struct Producer {
-    stage: Stage,
-    manner: Manner,
+    context: ClientContext,
+    config: ProducerConfig,
     /// Index of this instance in the history.
     instance: usize,
     producer_id: i64,
     epoch: i16,
-    sequences: BTreeMap<Place, i32>,
+    sequences: BTreeMap<PartitionKey, i32>,
     /// Index of the open transaction in the history, set by the first attempted write.
     transaction: Option<usize>,
     /// Whether to retry after a lost response, as clients do. Otherwise the producer stops, as if its process died
     /// with the broker.
-    pub(crate) insists: bool,
+    pub(crate) retries: bool,
 }
 
 /// The records and encoded batch for one partition.
 struct Batch {
-    place: Place,
-    values: Vec<Value>,
+    key: PartitionKey,
+    values: Vec<RecordId>,
     bytes: Bytes,
 }
 
 impl Producer {
     /// Like `KafkaProducer.initTransactions`. Resolves any transaction that a previous instance left open.
-    pub(crate) async fn init(stage: Stage, manner: &Manner) -> Producer {
-        let id = &manner.transactional_id;
+    pub(crate) async fn init(context: ClientContext, config: &ProducerConfig) -> Producer {
+        let id = &config.transactional_id;
         let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.clone()], ..Default::default() };
-        stage.ask_on(&find, 4).await;
-        let instance = stage.with_history(|history| history.instance_asked(id));
+        context.send_until_response(&find, 4).await;
+        let instance = context.with_history(|history| history.record_init_request(id));
         let request = InitProducerIdRequest {
             transactional_id: Some(id.clone()),
-            transaction_timeout_ms: manner.timeout_ms,
+            transaction_timeout_ms: config.timeout_ms,
             ..Default::default()
         };
         let mut producer = Producer {
-            stage,
-            manner: manner.clone(),
+            context,
+            config: config.clone(),
             instance,
             producer_id: -1,
             epoch: -1,
             sequences: BTreeMap::new(),
             transaction: None,
-            insists: true,
+            retries: true,
         };
-        let phase = Phase::TakingOver;
-        let answer = producer.insist(&request, 4, phase, |answer| answer.error_code).await;
-        let answer = answer.unwrap_or_else(|stopped| panic!("{id} is not initialised: {stopped:?}"));
-        (producer.producer_id, producer.epoch) = (answer.producer_id, answer.producer_epoch);
-        producer.stage.with_history(|history| history.instance_answered(instance));
-        producer.stage.is_in(Phase::Initialised);
+        let phase = Phase::Initialising;
+        let response = producer.send_with_retries(&request, 4, phase, |response| response.error_code).await;
+        let response = response.unwrap_or_else(|stopped| panic!("{id} is not initialised: {stopped:?}"));
+        (producer.producer_id, producer.epoch) = (response.producer_id, response.producer_epoch);
+        producer.context.with_history(|history| history.record_init_response(instance));
+        producer.context.signal_phase(Phase::Initialised);
         producer
     }
 
-    fn is_new(&self) -> bool {
-        self.manner.understanding == Understanding::New
+    fn is_v2(&self) -> bool {
+        self.config.protocol == TransactionProtocol::V2
     }
 
     /// Returns the open transaction's index in the history, beginning one if necessary.
     fn transaction(&mut self) -> usize {
-        let may_time_out = self.manner.timeout_ms < LONG_MS;
-        let begin = || self.stage.with_history(|history| history.begun(self.instance, may_time_out));
+        let may_time_out = self.config.timeout_ms < LONG_TIMEOUT_MS;
+        let begin = || self.context.with_history(|history| history.begin_transaction(self.instance, may_time_out));
         *self.transaction.get_or_insert_with(begin)
     }
 
     /// Writes one batch per partition in a single request. With the old protocol, adds the partitions first.
-    pub(crate) async fn write(&mut self, payloads: &BTreeMap<Place, Vec<String>>) -> Result<(), Stopped> {
+    pub(crate) async fn write(&mut self, payloads: &BTreeMap<PartitionKey, Vec<String>>) -> Result<(), StopReason> {
         let transaction = self.transaction();
-        if !self.is_new() {
-            self.add(payloads.keys().copied().collect()).await?;
+        if !self.is_v2() {
+            self.add_partitions(payloads.keys().copied().collect()).await?;
         }
-        let batches = payloads.iter().map(|(place, payloads)| self.batch(transaction, *place, payloads));
-        let mut left: Vec<Batch> = batches.collect();
-        let begun = Instant::now();
-        while !left.is_empty() {
-            let request = produce_request(&self.manner.transactional_id, &left);
-            let version = if self.is_new() { 12 } else { 11 };
-            let answer = self.insist(&request, version, Phase::Appending, |_| ErrorCode::NONE).await?;
-            for (name, found) in answer
+        let batches = payloads.iter().map(|(key, payloads)| self.batch(transaction, *key, payloads));
+        let mut pending: Vec<Batch> = batches.collect();
+        let started = Instant::now();
+        while !pending.is_empty() {
+            let request = produce_request(&self.config.transactional_id, &pending);
+            let version = if self.is_v2() { 12 } else { 11 };
+            let response = self.send_with_retries(&request, version, Phase::Appending, |_| ErrorCode::NONE).await?;
+            for (name, found) in response
                 .responses
                 .iter()
                 .flat_map(|topic| topic.partition_responses.iter().map(move |found| (topic.name.as_str(), found)))
             {
                 match found.error_code {
-                    ErrorCode::NONE => self.written(&mut left, (name, found.index), found.base_offset),
-                    code if is_later(code) => {}
-                    code => return Err(Stopped::Refused(ProduceRequest::NAME, code)),
+                    ErrorCode::NONE => self.record_ack(&mut pending, (name, found.index), found.base_offset),
+                    code if is_retriable(code) => {}
+                    code => return Err(StopReason::Rejected(ProduceRequest::NAME, code)),
                 }
             }
-            assert!(begun.elapsed() < DEADLINE, "{}: no end of being put off", self.manner.transactional_id);
+            assert!(started.elapsed() < DEADLINE, "{}: no end of being put off", self.config.transactional_id);
         }
         Ok(())
     }
 
-    fn batch(&self, transaction: usize, place: Place, payloads: &[String]) -> Batch {
-        let sequence = self.sequences.get(&place).copied().unwrap_or(0);
+    fn batch(&self, transaction: usize, key: PartitionKey, payloads: &[String]) -> Batch {
+        let sequence = self.sequences.get(&key).copied().unwrap_or(0);
         let mut builder = BatchBuilder::new(0).producer(self.producer_id, self.epoch, sequence).transactional();
-        let values: Vec<Value> = self
-            .stage
-            .with_history(|history| payloads.iter().map(|_| history.write_asked(transaction, place)).collect());
+        let values: Vec<RecordId> = self
+            .context
+            .with_history(|history| payloads.iter().map(|_| history.record_write_request(transaction, key)).collect());
         for (value, payload) in values.iter().zip(payloads) {
             builder.append(now_ms(), None, Some(value.text(payload).as_bytes()), &[]);
         }
-        Batch { place, values, bytes: Bytes::from(builder.build()) }
+        Batch { key, values, bytes: Bytes::from(builder.build()) }
     }
 
-    fn written(&mut self, left: &mut Vec<Batch>, (topic, partition): (&str, i32), base_offset: i64) {
-        let Some(at) = left.iter().position(|batch| batch.place == (topic, partition)) else {
+    fn record_ack(&mut self, pending: &mut Vec<Batch>, (topic, partition): (&str, i32), base_offset: i64) {
+        let Some(at) = pending.iter().position(|batch| batch.key == (topic, partition)) else {
             panic!("an answer about {topic}-{partition}, which was not asked");
         };
-        let batch = left.swap_remove(at);
-        *self.sequences.entry(batch.place).or_insert(0) += batch.values.len() as i32;
-        self.stage.with_history(|history| {
+        let batch = pending.swap_remove(at);
+        *self.sequences.entry(batch.key).or_insert(0) += batch.values.len() as i32;
+        self.context.with_history(|history| {
             for (value, index) in batch.values.iter().zip(0..) {
-                history.write_answered(*value, if base_offset < 0 { -1 } else { base_offset + index });
+                history.record_write_response(*value, if base_offset < 0 { -1 } else { base_offset + index });
             }
         });
     }
 
-    async fn add(&mut self, places: Vec<Place>) -> Result<(), Stopped> {
+    async fn add_partitions(&mut self, keys: Vec<PartitionKey>) -> Result<(), StopReason> {
         let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        places.iter().for_each(|(topic, partition)| topics.entry(topic).or_default().push(*partition));
+        keys.iter().for_each(|(topic, partition)| topics.entry(topic).or_default().push(*partition));
         let topic =
             |(name, partitions): (&str, Vec<i32>)| AddPartitionsToTxnTopic { name: name.to_owned(), partitions };
         let request = AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: self.manner.transactional_id.clone(),
+            v3_and_below_transactional_id: self.config.transactional_id.clone(),
             v3_and_below_producer_id: self.producer_id,
             v3_and_below_producer_epoch: self.epoch,
             v3_and_below_topics: topics.into_iter().map(topic).collect(),
             ..Default::default()
         };
-        self.insist(&request, 3, Phase::Adding, code_of_added).await.map(drop)
+        self.send_with_retries(&request, 3, Phase::AddingPartitions, add_partitions_error).await.map(drop)
     }
 
     /// Like `KafkaProducer.sendOffsetsToTransaction`, for a group without members.
-    pub(crate) async fn send_offset(&mut self, group: &str, place: Place, offset: i64) -> Result<(), Stopped> {
+    pub(crate) async fn send_offset(&mut self, group: &str, key: PartitionKey, offset: i64) -> Result<(), StopReason> {
         self.transaction();
-        if !self.is_new() {
+        if !self.is_v2() {
             let request = AddOffsetsToTxnRequest {
-                transactional_id: self.manner.transactional_id.clone(),
+                transactional_id: self.config.transactional_id.clone(),
                 producer_id: self.producer_id,
                 producer_epoch: self.epoch,
                 group_id: group.into(),
             };
-            self.insist(&request, 3, Phase::Adding, |answer| answer.error_code).await?;
+            self.send_with_retries(&request, 3, Phase::AddingPartitions, |response| response.error_code).await?;
         }
-        let partition = TxnOffsetCommitRequestPartition {
-            partition_index: place.1,
-            committed_offset: offset,
-            ..Default::default()
-        };
+        let partition =
+            TxnOffsetCommitRequestPartition { partition_index: key.1, committed_offset: offset, ..Default::default() };
         let request = TxnOffsetCommitRequest {
-            transactional_id: self.manner.transactional_id.clone(),
+            transactional_id: self.config.transactional_id.clone(),
             group_id: group.into(),
             producer_id: self.producer_id,
             producer_epoch: self.epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: place.0.into(), partitions: vec![partition] }],
+            topics: vec![TxnOffsetCommitRequestTopic { name: key.0.into(), partitions: vec![partition] }],
             ..Default::default()
         };
-        let version = if self.is_new() { 5 } else { 4 };
-        let code = |answer: &protocol::messages::txn_offset_commit::TxnOffsetCommitResponse| {
-            answer.topics[0].partitions[0].error_code
+        let version = if self.is_v2() { 5 } else { 4 };
+        let code = |response: &protocol::messages::txn_offset_commit::TxnOffsetCommitResponse| {
+            response.topics[0].partitions[0].error_code
         };
-        self.insist(&request, version, Phase::Offsets, code).await.map(drop)
+        self.send_with_retries(&request, version, Phase::CommittingOffsets, code).await.map(drop)
     }
 
     /// Sends EndTxn.
-    pub(crate) async fn end(&mut self, committed: bool) -> Result<(), Stopped> {
+    pub(crate) async fn end(&mut self, committed: bool) -> Result<(), StopReason> {
         let transaction = self.transaction();
         let request = EndTxnRequest {
-            transactional_id: self.manner.transactional_id.clone(),
+            transactional_id: self.config.transactional_id.clone(),
             producer_id: self.producer_id,
             producer_epoch: self.epoch,
             committed,
         };
-        let version = if self.is_new() { 5 } else { 4 };
-        self.stage.with_history(|history| history.end_asked(transaction, committed));
-        let answer = self.insist(&request, version, Phase::Ending, |answer| answer.error_code).await?;
-        self.stage.with_history(|history| history.end_answered(transaction));
-        self.stage.is_in(Phase::Marking);
+        let version = if self.is_v2() { 5 } else { 4 };
+        self.context.with_history(|history| history.record_end_request(transaction, committed));
+        let response = self.send_with_retries(&request, version, Phase::Ending, |response| response.error_code).await?;
+        self.context.with_history(|history| history.record_end_response(transaction));
+        self.context.signal_phase(Phase::WritingMarkers);
         self.transaction = None;
-        if self.is_new() {
-            (self.producer_id, self.epoch) = (answer.producer_id, answer.producer_epoch);
+        if self.is_v2() {
+            (self.producer_id, self.epoch) = (response.producer_id, response.producer_epoch);
             self.sequences.clear();
         }
         Ok(())
     }
 
     /// Retries a request while it returns a retriable error.
-    async fn insist<R: Request>(
+    async fn send_with_retries<R: Request>(
         &self,
         request: &R,
         version: i16,
         phase: Phase,
         code: impl Fn(&R::Response) -> ErrorCode,
-    ) -> Result<R::Response, Stopped> {
-        let begun = Instant::now();
-        while begun.elapsed() < DEADLINE {
-            self.stage.is_in(phase);
-            match self.stage.ask(request, version).await {
-                Ok(answer) => match code(&answer) {
-                    ErrorCode::NONE => return Ok(answer),
-                    code if is_later(code) => {}
-                    code => return Err(Stopped::Refused(R::NAME, code)),
+    ) -> Result<R::Response, StopReason> {
+        let started = Instant::now();
+        while started.elapsed() < DEADLINE {
+            self.context.signal_phase(phase);
+            match self.context.send_once(request, version).await {
+                Ok(response) => match code(&response) {
+                    ErrorCode::NONE => return Ok(response),
+                    code if is_retriable(code) => {}
+                    code => return Err(StopReason::Rejected(R::NAME, code)),
                 },
-                Err(error) if is_loss(&error) && self.insists => {}
-                Err(error) if is_loss(&error) => return Err(Stopped::GaveUp),
-                Err(error) => panic!("{}: {error}", self.manner.transactional_id),
+                Err(error) if is_connection_error(&error) && self.retries => {}
+                Err(error) if is_connection_error(&error) => return Err(StopReason::GaveUp),
+                Err(error) => panic!("{}: {error}", self.config.transactional_id),
             }
-            pause().await;
+            backoff().await;
         }
-        panic!("{} has no answer to {}", self.manner.transactional_id, R::NAME)
+        panic!("{} has no answer to {}", self.config.transactional_id, R::NAME)
     }
 }
 
@@ -272,7 +269,7 @@ fn produce_request(transactional_id: &str, batches: &[Batch]) -> ProduceRequest 
     let mut topics: BTreeMap<&str, Vec<PartitionProduceData>> = BTreeMap::new();
     for batch in batches {
         let records = Some(Records::from(batch.bytes.clone()));
-        topics.entry(batch.place.0).or_default().push(PartitionProduceData { index: batch.place.1, records });
+        topics.entry(batch.key.0).or_default().push(PartitionProduceData { index: batch.key.1, records });
     }
     let topic = |(name, partition_data): (&str, Vec<PartitionProduceData>)| TopicProduceData {
         name: name.to_owned(),
@@ -288,14 +285,14 @@ fn produce_request(transactional_id: &str, batches: &[Batch]) -> ProduceRequest 
 }
 
 /// Returns the first non-retriable error, or else the first error.
-fn code_of_added(answer: &AddPartitionsToTxnResponse) -> ErrorCode {
-    let partitions = answer.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
+fn add_partitions_error(response: &AddPartitionsToTxnResponse) -> ErrorCode {
+    let partitions = response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
     let errors = partitions.map(|found| found.partition_error_code).filter(|code| code.is_error());
-    errors.min_by_key(|code| is_later(*code)).unwrap_or(ErrorCode::NONE)
+    errors.min_by_key(|code| is_retriable(*code)).unwrap_or(ErrorCode::NONE)
 }
 
 /// Whether the error is retriable.
-fn is_later(code: ErrorCode) -> bool {
+fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::CONCURRENT_TRANSACTIONS

@@ -9,7 +9,7 @@ use protocol::messages::{
     alter_configs,
 };
 
-use crate::pair::Pair;
+use crate::broker_pair::BrokerPair;
 
 const CLIENT_METRICS: i8 = 16;
 
@@ -22,29 +22,29 @@ type Change<'a> = (&'a str, i8, Option<&'a str>);
 
 type Setting<'a> = (&'a str, Option<&'a str>);
 
-pub(crate) fn run(pair: &mut Pair) {
+pub(crate) fn run(pair: &mut BrokerPair) {
     incremental(pair);
     replace(pair);
     describe(pair);
 }
 
-fn look(pair: &mut Pair, label: &str, name: &str) {
+fn describe_and_list(pair: &mut BrokerPair, label: &str, name: &str) {
     let resources = vec![DescribeConfigsResource {
         resource_type: CLIENT_METRICS,
         resource_name: name.into(),
         configuration_keys: None,
     }];
-    pair.every_version(&format!("{label}: described"), |_| DescribeConfigsRequest {
+    pair.compare_all_versions(&format!("{label}: described"), |_| DescribeConfigsRequest {
         resources: resources.clone(),
         include_synonyms: true,
         include_documentation: false,
     });
-    pair.every_version(&format!("{label}: listed"), |_| ListConfigResourcesRequest {
+    pair.compare_all_versions(&format!("{label}: listed"), |_| ListConfigResourcesRequest {
         resource_types: vec![CLIENT_METRICS],
     });
 }
 
-fn change(pair: &mut Pair, label: &str, name: &str, changes: &[Change<'_>]) {
+fn change(pair: &mut BrokerPair, label: &str, name: &str, changes: &[Change<'_>]) {
     let change = |(name, config_operation, value): &Change<'_>| AlterableConfig {
         name: name.to_string(),
         config_operation: *config_operation,
@@ -52,19 +52,21 @@ fn change(pair: &mut Pair, label: &str, name: &str, changes: &[Change<'_>]) {
     };
     let configs: Vec<_> = changes.iter().map(change).collect();
     for validate_only in [true, false] {
-        pair.every_version(&format!("{label}, validation only {validate_only}"), |_| IncrementalAlterConfigsRequest {
-            resources: vec![AlterConfigsResource {
-                resource_type: CLIENT_METRICS,
-                resource_name: name.into(),
-                configs: configs.clone(),
-            }],
-            validate_only,
+        pair.compare_all_versions(&format!("{label}, validation only {validate_only}"), |_| {
+            IncrementalAlterConfigsRequest {
+                resources: vec![AlterConfigsResource {
+                    resource_type: CLIENT_METRICS,
+                    resource_name: name.into(),
+                    configs: configs.clone(),
+                }],
+                validate_only,
+            }
         });
-        look(pair, &format!("after {label}, validation only {validate_only}"), name);
+        describe_and_list(pair, &format!("after {label}, validation only {validate_only}"), name);
     }
 }
 
-fn incremental(pair: &mut Pair) {
+fn incremental(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, &[Change<'_>])] = &[
         (
             "a subscription",
@@ -132,7 +134,7 @@ fn incremental(pair: &mut Pair) {
     }
 }
 
-fn replace(pair: &mut Pair) {
+fn replace(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, &[Setting<'_>])] = &[
         ("all of it", "replaced", &[("metrics", Some("a")), ("interval.ms", Some("1000"))]),
         ("other keys", "replaced", &[("match", Some("client_id=a"))]),
@@ -150,7 +152,7 @@ fn replace(pair: &mut Pair) {
         let configs: Vec<_> = configs.iter().map(config).collect();
         for validate_only in [true, false] {
             let label = format!("replace {label}, validation only {validate_only}");
-            pair.every_version(&label, |_| AlterConfigsRequest {
+            pair.compare_all_versions(&label, |_| AlterConfigsRequest {
                 resources: vec![alter_configs::AlterConfigsResource {
                     resource_type: CLIENT_METRICS,
                     resource_name: (*name).into(),
@@ -158,12 +160,12 @@ fn replace(pair: &mut Pair) {
                 }],
                 validate_only,
             });
-            look(pair, &format!("after {label}"), name);
+            describe_and_list(pair, &format!("after {label}"), name);
         }
     }
 }
 
-fn describe(pair: &mut Pair) {
+fn describe(pair: &mut BrokerPair) {
     change(pair, "a subscription to describe", "described", &[("metrics", SET, Some("b,a"))]);
     let cases: &[(&str, &str, Option<&[&str]>)] = &[
         ("no name", "", None),
@@ -173,20 +175,20 @@ fn describe(pair: &mut Pair) {
         ("no keys", "described", Some(&[])),
     ];
     for (label, name, keys) in cases {
-        for more in [false, true] {
-            pair.every_version(&format!("describe {label}, with more {more}"), |_| DescribeConfigsRequest {
+        for verbose in [false, true] {
+            pair.compare_all_versions(&format!("describe {label}, with more {verbose}"), |_| DescribeConfigsRequest {
                 resources: vec![DescribeConfigsResource {
                     resource_type: CLIENT_METRICS,
                     resource_name: (*name).into(),
                     configuration_keys: keys.map(|keys| keys.iter().map(ToString::to_string).collect()),
                 }],
-                include_synonyms: more,
-                include_documentation: more,
+                include_synonyms: verbose,
+                include_documentation: verbose,
             });
         }
     }
     for types in [&[][..], &[CLIENT_METRICS], &[CLIENT_METRICS, 32]] {
-        pair.every_version(&format!("list {types:?}"), |_| ListConfigResourcesRequest {
+        pair.compare_all_versions(&format!("list {types:?}"), |_| ListConfigResourcesRequest {
             resource_types: types.to_vec(),
         });
     }

@@ -8,22 +8,22 @@ use protocol::messages::list_partition_reassignments::ListPartitionReassignments
 use protocol::messages::update_features::FeatureUpdateKey;
 use protocol::messages::*;
 
-use super::create;
-use crate::pair::Pair;
-use crate::side::{Answer, Side};
+use super::create_topic;
+use crate::broker_client::{BrokerClient, Outcome};
+use crate::broker_pair::BrokerPair;
 
-pub(crate) fn run(pair: &mut Pair) {
+pub(crate) fn run(pair: &mut BrokerPair) {
     quorum(pair);
     unregister(pair);
     features(pair);
-    create(pair, "moved", 2, &[]);
+    create_topic(pair, "moved", 2, &[]);
     elections(pair);
     reassignments(pair);
     config_resources(pair);
     log_dirs(pair);
 }
 
-fn quorum(pair: &mut Pair) {
+fn quorum(pair: &mut BrokerPair) {
     const METADATA: &str = "__cluster_metadata";
     type Partitions = (&'static str, &'static [i32]);
     let cases: &[(&str, &[Partitions])] = &[
@@ -36,7 +36,7 @@ fn quorum(pair: &mut Pair) {
         (" of two topics", &[(METADATA, &[0]), ("missing", &[0])]),
     ];
     for (label, topics) in cases {
-        pair.every_version(&format!("the quorum{label}"), |_| DescribeQuorumRequest {
+        pair.compare_all_versions(&format!("the quorum{label}"), |_| DescribeQuorumRequest {
             topics: topics
                 .iter()
                 .map(|(name, partitions)| RequestedTopicData {
@@ -52,13 +52,13 @@ fn quorum(pair: &mut Pair) {
 }
 
 /// Uses only unknown broker IDs, because Kafka would unregister a live broker.
-fn unregister(pair: &mut Pair) {
+fn unregister(pair: &mut BrokerPair) {
     for broker_id in [7, -1, i32::MAX] {
-        pair.every_version(&format!("unregister broker {broker_id}"), |_| UnregisterBrokerRequest { broker_id });
+        pair.compare_all_versions(&format!("unregister broker {broker_id}"), |_| UnregisterBrokerRequest { broker_id });
     }
 }
 
-fn features(pair: &mut Pair) {
+fn features(pair: &mut BrokerPair) {
     let update = |feature: &str, max_version_level: i16, upgrade_type: i8| FeatureUpdateKey {
         feature: feature.into(),
         max_version_level,
@@ -78,19 +78,19 @@ fn features(pair: &mut Pair) {
     ];
     for (label, feature_updates) in cases {
         for validate_only in [false, true] {
-            pair.every_version(&format!("features: {label}, validation only {validate_only}"), |_| {
+            pair.compare_all_versions(&format!("features: {label}, validation only {validate_only}"), |_| {
                 UpdateFeaturesRequest { feature_updates: feature_updates.clone(), validate_only, ..Default::default() }
             });
         }
     }
-    pair.every_version("features: a level that it has", |_| UpdateFeaturesRequest {
+    pair.compare_all_versions("features: a level that it has", |_| UpdateFeaturesRequest {
         feature_updates: vec![update("group.version", 1, 1)],
         validate_only: true,
         ..Default::default()
     });
 }
 
-fn elections(pair: &mut Pair) {
+fn elections(pair: &mut BrokerPair) {
     let topic =
         |topic: &str, partitions: &[i32]| TopicPartitions { topic: topic.into(), partitions: partitions.to_vec() };
     let cases: Vec<(&str, Option<Vec<TopicPartitions>>)> = vec![
@@ -103,7 +103,7 @@ fn elections(pair: &mut Pair) {
     ];
     for (label, topic_partitions) in cases {
         for election_type in [0, 1, 2, -1] {
-            pair.every_version(&format!("election {election_type} {label}"), |_| ElectLeadersRequest {
+            pair.compare_all_versions(&format!("election {election_type} {label}"), |_| ElectLeadersRequest {
                 election_type,
                 topic_partitions: topic_partitions.clone(),
                 ..Default::default()
@@ -113,7 +113,7 @@ fn elections(pair: &mut Pair) {
     // The set of topics depends on earlier scenarios, and Kafka includes its internal topics.
     for election_type in [0, 1] {
         for version in pair.versions::<ElectLeadersRequest>() {
-            let all = pair.ask(&format!("election {election_type} of all"), version, |_| ElectLeadersRequest {
+            let all = pair.compare(&format!("election {election_type} of all"), version, |_| ElectLeadersRequest {
                 election_type,
                 topic_partitions: None,
                 ..Default::default()
@@ -127,7 +127,7 @@ fn elections(pair: &mut Pair) {
     }
 }
 
-fn reassignments(pair: &mut Pair) {
+fn reassignments(pair: &mut BrokerPair) {
     let partition = |partition_index: i32, replicas: Option<&[i32]>| ReassignablePartition {
         partition_index,
         replicas: replicas.map(<[i32]>::to_vec),
@@ -150,7 +150,7 @@ fn reassignments(pair: &mut Pair) {
     for (label, topic, partitions) in cases {
         for allow_replication_factor_change in [true, false] {
             let label = format!("reassignment {label}, any number of replicas {allow_replication_factor_change}");
-            pair.every_version(&label, |_| AlterPartitionReassignmentsRequest {
+            pair.compare_all_versions(&label, |_| AlterPartitionReassignmentsRequest {
                 allow_replication_factor_change,
                 topics: vec![ReassignableTopic { name: topic.into(), partitions: partitions.clone() }],
                 ..Default::default()
@@ -166,14 +166,14 @@ fn reassignments(pair: &mut Pair) {
         ("of nothing", Some(vec![])),
         ("of some", Some(vec![listed("moved", &[0, 9]), listed("missing", &[0])])),
     ] {
-        pair.every_version(&format!("reassignments {label}"), |_| ListPartitionReassignmentsRequest {
+        pair.compare_all_versions(&format!("reassignments {label}"), |_| ListPartitionReassignmentsRequest {
             topics: topics.clone(),
             ..Default::default()
         });
     }
 }
 
-fn config_resources(pair: &mut Pair) {
+fn config_resources(pair: &mut BrokerPair) {
     let cases: &[(&str, &[i8])] = &[
         ("of topics", &[2]),
         ("of brokers and their loggers", &[4, 8]),
@@ -185,53 +185,56 @@ fn config_resources(pair: &mut Pair) {
         ("of all", &[]),
     ];
     for (label, resource_types) in cases {
-        pair.every_version(&format!("config resources {label}"), |_| ListConfigResourcesRequest {
+        pair.compare_all_versions(&format!("config resources {label}"), |_| ListConfigResourcesRequest {
             resource_types: resource_types.to_vec(),
         });
     }
 }
 
 /// AlterReplicaLogDirs. Each broker has one log directory.
-fn log_dirs(pair: &mut Pair) {
-    const OURS: &str = "the log directory";
+fn log_dirs(pair: &mut BrokerPair) {
+    const LOG_DIR_ALIAS: &str = "the log directory";
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, 4, &DescribeLogDirsRequest { topics: None });
-        let Answer::Response(answer) = side.receive::<DescribeLogDirsRequest>(0, 4) else { panic!("no answer") };
-        assert_eq!(answer.results.len(), 1, "one directory");
-        side.set_name(OURS, &answer.results[0].log_dir);
+        let Outcome::Response(response) = side.receive::<DescribeLogDirsRequest>(0, 4) else { panic!("no answer") };
+        assert_eq!(response.results.len(), 1, "one directory");
+        side.set_name(LOG_DIR_ALIAS, &response.results[0].log_dir);
     }
     let long = "l".repeat(249);
     let fits = "l".repeat(213);
-    create(pair, &fits, 1, &[]);
+    create_topic(pair, &fits, 1, &[]);
     /// A directory, a path suffix and the partitions to move there.
     type Dir<'a> = (&'a str, &'a str, &'a [(&'a str, &'a [i32])]);
     let cases: &[(&str, &[Dir<'_>])] = &[
-        ("where they are", &[(OURS, "", &[("moved", &[0, 1])])]),
+        ("where they are", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 1])])]),
         ("nowhere", &[("/no/such/directory", "", &[("moved", &[0, 1])])]),
         ("where nothing is", &[("", "", &[("moved", &[0])])]),
         ("a relative path", &[("data", "", &[("moved", &[0])])]),
-        ("a slash too many", &[(OURS, "/", &[("moved", &[0])])]),
-        ("below it", &[(OURS, "/moved-0", &[("moved", &[0])])]),
-        ("missing ones", &[(OURS, "", &[("moved", &[0, 2, -1]), ("missing", &[0]), ("", &[0]), ("a/b", &[0])])]),
+        ("a slash too many", &[(LOG_DIR_ALIAS, "/", &[("moved", &[0])])]),
+        ("below it", &[(LOG_DIR_ALIAS, "/moved-0", &[("moved", &[0])])]),
+        (
+            "missing ones",
+            &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 2, -1]), ("missing", &[0]), ("", &[0]), ("a/b", &[0])])],
+        ),
         ("missing ones, nowhere", &[("/no/such/directory", "", &[("moved", &[2]), ("missing", &[0])])]),
-        ("nowhere first", &[("/no", "", &[("moved", &[0])]), (OURS, "", &[("moved", &[0])])]),
-        ("nowhere in the end", &[(OURS, "", &[("moved", &[0])]), ("/no", "", &[("moved", &[0])])]),
-        ("one topic in two parts", &[(OURS, "", &[("moved", &[0]), ("moved", &[1])])]),
-        ("one partition twice", &[(OURS, "", &[("moved", &[0, 0])])]),
-        ("a name that is too long", &[(OURS, "", &[(&long, &[0])])]),
-        ("a name that fits just", &[(OURS, "", &[(&fits, &[0])])]),
-        ("a name that would fit with a shorter index", &[(OURS, "", &[(&fits, &[10])])]),
-        ("no partitions", &[(OURS, "", &[("moved", &[])])]),
-        ("no topics", &[(OURS, "", &[])]),
+        ("nowhere first", &[("/no", "", &[("moved", &[0])]), (LOG_DIR_ALIAS, "", &[("moved", &[0])])]),
+        ("nowhere in the end", &[(LOG_DIR_ALIAS, "", &[("moved", &[0])]), ("/no", "", &[("moved", &[0])])]),
+        ("one topic in two parts", &[(LOG_DIR_ALIAS, "", &[("moved", &[0]), ("moved", &[1])])]),
+        ("one partition twice", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 0])])]),
+        ("a name that is too long", &[(LOG_DIR_ALIAS, "", &[(&long, &[0])])]),
+        ("a name that fits just", &[(LOG_DIR_ALIAS, "", &[(&fits, &[0])])]),
+        ("a name that would fit with a shorter index", &[(LOG_DIR_ALIAS, "", &[(&fits, &[10])])]),
+        ("no partitions", &[(LOG_DIR_ALIAS, "", &[("moved", &[])])]),
+        ("no topics", &[(LOG_DIR_ALIAS, "", &[])]),
         ("no directories", &[]),
     ];
     for (label, dirs) in cases {
-        let build = |side: &Side| AlterReplicaLogDirsRequest {
-            dirs: dirs.iter().map(|(dir, below, topics)| to_dir(side.name(dir) + below, topics)).collect(),
+        let build = |side: &BrokerClient| AlterReplicaLogDirsRequest {
+            dirs: dirs.iter().map(|(dir, suffix, topics)| to_dir(side.name(dir) + suffix, topics)).collect(),
         };
-        pair.every_version(&format!("log directories: {label}"), build);
+        pair.compare_all_versions(&format!("log directories: {label}"), build);
     }
-    pair.every_version("log directories: described", |_| DescribeLogDirsRequest {
+    pair.compare_all_versions("log directories: described", |_| DescribeLogDirsRequest {
         topics: Some(vec![describe_log_dirs::DescribableLogDirTopic { topic: "moved".into(), partitions: vec![0, 1] }]),
     });
 }

@@ -5,8 +5,8 @@ use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::*;
 
-use super::create;
-use crate::pair::Pair;
+use super::create_topic;
+use crate::broker_pair::BrokerPair;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -17,8 +17,8 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, "set", 1, &[("retention.ms", "1000000"), ("cleanup.policy", "delete")]);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, "set", 1, &[("retention.ms", "1000000"), ("cleanup.policy", "delete")]);
     describe(pair);
     incremental(pair);
     replace(pair);
@@ -32,7 +32,7 @@ fn resource(resource_type: i8, name: &str, keys: Option<&[&str]>) -> DescribeCon
     }
 }
 
-fn describe(pair: &mut Pair) {
+fn describe(pair: &mut BrokerPair) {
     let cases: Vec<(&str, Vec<DescribeConfigsResource>)> = vec![
         ("a topic", vec![resource(TOPIC, "set", None)]),
         ("some of a topic", vec![resource(TOPIC, "set", Some(&["retention.ms", "cleanup.policy", "no.such"]))]),
@@ -58,11 +58,11 @@ fn describe(pair: &mut Pair) {
         ("nothing", Vec::new()),
     ];
     for (label, resources) in cases {
-        for more in [false, true] {
-            pair.every_version(&format!("describe {label}, with more {more}"), |_| DescribeConfigsRequest {
+        for verbose in [false, true] {
+            pair.compare_all_versions(&format!("describe {label}, with more {verbose}"), |_| DescribeConfigsRequest {
                 resources: resources.clone(),
-                include_synonyms: more,
-                include_documentation: more,
+                include_synonyms: verbose,
+                include_documentation: verbose,
             });
         }
     }
@@ -80,7 +80,7 @@ fn changes(resource_type: i8, name: &str, changes: &[Change<'_>]) -> AlterConfig
 }
 
 /// Values that are valid at startup but rejected as dynamic updates, so later scenarios still see the defaults.
-const REFUSED_WHILE_RUNNING: &[(&str, &str)] = &[
+const REJECTED_AT_RUNTIME: &[(&str, &str)] = &[
     ("background.threads", "21"),
     ("listener.name.plaintext.max.connections", "0"),
     ("log.cleaner.threads", "0"),
@@ -95,7 +95,7 @@ const REFUSED_WHILE_RUNNING: &[(&str, &str)] = &[
     ("remote.log.reader.threads", "100"),
 ];
 
-fn incremental(pair: &mut Pair) {
+fn incremental(pair: &mut BrokerPair) {
     let on = |changed: &[Change<'_>]| vec![changes(TOPIC, "set", changed)];
     let cases: Vec<(&str, Vec<AlterConfigsResource>)> = vec![
         ("set", on(&[("retention.ms", SET, Some("5000000"))])),
@@ -148,21 +148,20 @@ fn incremental(pair: &mut Pair) {
         (format!("{name}={value} of a broker"), vec![changes(BROKER, "1", &[(*name, SET, Some(*value))])])
     };
     let cases = cases.into_iter().map(|(label, resources)| (label.to_owned(), resources));
-    for (label, resources) in cases.chain(REFUSED_WHILE_RUNNING.iter().map(of_broker)) {
+    for (label, resources) in cases.chain(REJECTED_AT_RUNTIME.iter().map(of_broker)) {
         for validate_only in [true, false] {
-            pair.every_version(&format!("change: {label}, validation only {validate_only}"), |_| {
+            pair.compare_all_versions(&format!("change: {label}, validation only {validate_only}"), |_| {
                 IncrementalAlterConfigsRequest { resources: resources.clone(), validate_only }
             });
-            pair.once(&format!("after change: {label}, validation only {validate_only}"), |_| DescribeConfigsRequest {
-                resources: vec![resource(TOPIC, "set", None)],
-                ..Default::default()
+            pair.compare_latest(&format!("after change: {label}, validation only {validate_only}"), |_| {
+                DescribeConfigsRequest { resources: vec![resource(TOPIC, "set", None)], ..Default::default() }
             });
         }
     }
 }
 
-fn replace(pair: &mut Pair) {
-    create(pair, "replaced", 1, &[("retention.ms", "1000000"), ("segment.bytes", "1048577")]);
+fn replace(pair: &mut BrokerPair) {
+    create_topic(pair, "replaced", 1, &[("retention.ms", "1000000"), ("segment.bytes", "1048577")]);
     let with = |resource_type: i8, name: &str, configs: &[(&str, Option<&str>)]| alter_configs::AlterConfigsResource {
         resource_type,
         resource_name: name.into(),
@@ -190,10 +189,10 @@ fn replace(pair: &mut Pair) {
     ];
     for (label, resources) in cases {
         for validate_only in [true, false] {
-            pair.every_version(&format!("replace: {label}, validation only {validate_only}"), |_| {
+            pair.compare_all_versions(&format!("replace: {label}, validation only {validate_only}"), |_| {
                 AlterConfigsRequest { resources: resources.clone(), validate_only }
             });
-            pair.once(&format!("after replace: {label}, validation only {validate_only}"), |_| {
+            pair.compare_latest(&format!("after replace: {label}, validation only {validate_only}"), |_| {
                 DescribeConfigsRequest { resources: vec![resource(TOPIC, "replaced", None)], ..Default::default() }
             });
         }

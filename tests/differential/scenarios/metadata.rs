@@ -5,25 +5,25 @@ use protocol::messages::describe_topic_partitions::{RequestedCursor, TopicReques
 use protocol::messages::metadata::MetadataRequestTopic;
 use protocol::messages::*;
 
-use super::create;
-use crate::pair::Pair;
+use super::create_topic;
+use crate::broker_pair::BrokerPair;
 
 /// A label, the topics, the partition limit and the cursor.
 type Page<'a> = (&'a str, &'a [&'a str], i32, Option<(&'a str, i32)>);
 
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, "meta.one", 1, &[]);
-    create(pair, "meta.three", 3, &[]);
-    names(pair);
-    ids(pair);
-    described(pair);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, "meta.one", 1, &[]);
+    create_topic(pair, "meta.three", 3, &[]);
+    by_name(pair);
+    by_id(pair);
+    describe_topic_partitions(pair);
 }
 
 fn named(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
 }
 
-fn names(pair: &mut Pair) {
+fn by_name(pair: &mut BrokerPair) {
     let long = "n".repeat(250);
     let cases: Vec<(&str, Option<Vec<MetadataRequestTopic>>)> = vec![
         ("everything", None),
@@ -37,18 +37,18 @@ fn names(pair: &mut Pair) {
         ("the topic of the offsets", Some(vec![named("__consumer_offsets_")])),
     ];
     for (label, topics) in cases {
-        for asked in [false, true] {
-            pair.every_version(&format!("{label}, creating and operations {asked}"), |_| MetadataRequest {
+        for flag in [false, true] {
+            pair.compare_all_versions(&format!("{label}, creating and operations {flag}"), |_| MetadataRequest {
                 topics: topics.clone(),
-                allow_auto_topic_creation: asked,
-                include_cluster_authorized_operations: asked,
-                include_topic_authorized_operations: asked,
+                allow_auto_topic_creation: flag,
+                include_cluster_authorized_operations: flag,
+                include_topic_authorized_operations: flag,
             });
         }
     }
 }
 
-fn ids(pair: &mut Pair) {
+fn by_id(pair: &mut BrokerPair) {
     let cases: &[(&str, Option<&str>, &str)] = &[
         ("a known id", None, "meta.one"),
         ("an unknown id", None, "missing"),
@@ -59,18 +59,18 @@ fn ids(pair: &mut Pair) {
         for version in 10..=pair.latest::<MetadataRequest>() {
             // The name is not nullable before version 12.
             let name = if version < 12 { Some(name.unwrap_or("")) } else { *name };
-            pair.ask(label, version, |side| MetadataRequest {
+            pair.compare(label, version, |side| MetadataRequest {
                 topics: Some(vec![MetadataRequestTopic { topic_id: side.topic_id(id_of), name: name.map(Into::into) }]),
                 ..Default::default()
             });
         }
     }
     for version in 10..=pair.latest::<MetadataRequest>() {
-        pair.ask("neither id nor name", version, |_| MetadataRequest {
+        pair.compare("neither id nor name", version, |_| MetadataRequest {
             topics: Some(vec![MetadataRequestTopic { topic_id: Uuid::ZERO, name: None }]),
             ..Default::default()
         });
-        pair.ask("by name and by id at once", version, |side| MetadataRequest {
+        pair.compare("by name and by id at once", version, |side| MetadataRequest {
             topics: Some(vec![
                 named("meta.one"),
                 MetadataRequestTopic { topic_id: side.topic_id("meta.three"), name: None },
@@ -80,7 +80,7 @@ fn ids(pair: &mut Pair) {
     }
 }
 
-fn described(pair: &mut Pair) {
+fn describe_topic_partitions(pair: &mut BrokerPair) {
     let topics = |names: &[&str]| names.iter().map(|name| TopicRequest { name: name.to_string() }).collect::<Vec<_>>();
     let cases: &[Page<'_>] = &[
         ("two topics", &["meta.three", "meta.one"], 2000, None),
@@ -100,7 +100,7 @@ fn described(pair: &mut Pair) {
         ("from a cursor behind them", &["meta.one"], 10, Some(("z", 0))),
     ];
     for (label, names, limit, cursor) in cases {
-        pair.every_version(&format!("describe {label}"), |_| DescribeTopicPartitionsRequest {
+        pair.compare_all_versions(&format!("describe {label}"), |_| DescribeTopicPartitionsRequest {
             topics: topics(names),
             response_partition_limit: *limit,
             cursor: cursor

@@ -1,15 +1,15 @@
 //! Hand-written scenarios, one area per file.
 
-mod access;
+mod authorization;
 mod brokers;
+mod classic_groups;
 mod client_metrics;
 mod cluster;
-mod commits;
 mod configs;
-mod consumers;
+mod consumer_protocol;
 mod fetch;
-mod groups;
 mod metadata;
+mod offset_commits;
 mod offsets;
 mod produce;
 mod quotas;
@@ -19,15 +19,15 @@ mod setup;
 mod topics;
 mod transactions;
 
-use crate::pair::Pair;
-pub(crate) use commits::wait_for_coordinator;
-pub(crate) use setup::{create, produce_to};
+use crate::broker_pair::BrokerPair;
+pub(crate) use offset_commits::wait_for_coordinator;
+pub(crate) use setup::{create_topic, produce_to};
 
 /// An area's name and entry point.
-type Area = (&'static str, fn(&mut Pair));
+type Area = (&'static str, fn(&mut BrokerPair));
 
 /// Runs the areas in order. Each creates its own topics and groups.
-pub(crate) fn run(pair: &mut Pair) {
+pub(crate) fn run(pair: &mut BrokerPair) {
     let areas: &[Area] = &[
         ("api_versions", brokers::run),
         ("topics", topics::run),
@@ -40,12 +40,12 @@ pub(crate) fn run(pair: &mut Pair) {
         ("client_metrics", client_metrics::run),
         ("quotas", quotas::run),
         ("security", security::run),
-        ("groups", groups::run),
-        ("commits", commits::run),
-        ("consumers", consumers::run),
+        ("groups", classic_groups::run),
+        ("commits", offset_commits::run),
+        ("consumers", consumer_protocol::run),
         ("cluster", cluster::run),
         ("transactions", transactions::run),
-        ("access", access::run),
+        ("access", authorization::run),
     ];
     let only = std::env::var("DIFFERENTIAL_ONLY").ok();
     let is_wanted = |name: &str| only.as_ref().is_none_or(|only| only.split(',').any(|wanted| wanted == name));

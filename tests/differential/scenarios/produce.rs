@@ -7,61 +7,63 @@ use protocol::messages::*;
 use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Records;
 
-use super::{create, produce_to};
+use super::{create_topic, produce_to};
 use crate::batch;
-use crate::pair::Pair;
-use crate::side::Side;
+use crate::broker_client::BrokerClient;
+use crate::broker_pair::BrokerPair;
 
 /// The first version with record batches. Apache Kafka no longer supports earlier ones.
 const FIRST_VERSION: i16 = 3;
 const DAY_MS: i64 = 86_400_000;
 /// Partitions of the main topic. Each case uses its own partition.
 const PARTITIONS: i32 = 100;
-const FIRST_OF_CASES: i32 = 20;
+const FIRST_CASE_PARTITION: i32 = 20;
 
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, "in", PARTITIONS, &[]);
-    create(pair, "in.compacted", 1, &[("cleanup.policy", "compact")]);
-    create(pair, "in.stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
-    create(pair, "in.small", 1, &[("max.message.bytes", "500")]);
-    create(pair, "in.recent", 1, &[("message.timestamp.before.max.ms", "3600000")]);
-    create(pair, "in.gzip", 1, &[("compression.type", "gzip")]);
-    create(pair, "in.old", 1, &[]);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, "in", PARTITIONS, &[]);
+    create_topic(pair, "in.compacted", 1, &[("cleanup.policy", "compact")]);
+    create_topic(pair, "in.stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
+    create_topic(pair, "in.small", 1, &[("max.message.bytes", "500")]);
+    create_topic(pair, "in.recent", 1, &[("message.timestamp.before.max.ms", "3600000")]);
+    create_topic(pair, "in.gzip", 1, &[("compression.type", "gzip")]);
+    create_topic(pair, "in.old", 1, &[]);
     for version in 0..FIRST_VERSION {
-        pair.ask("a format before record batches", version, |side| produce_to(side, "in.old", 0, &batch::plain(1)));
+        pair.compare("a format before record batches", version, |side| produce_to(side, "in.old", 0, &batch::plain(1)));
     }
     batches(pair);
     requests(pair);
-    acknowledged(pair);
+    acks_values(pair);
     sequences(pair);
     producer_ids(pair);
 }
 
 /// Sends a request in every version that uses record batches.
-pub(crate) fn every_version(pair: &mut Pair, label: &str, build: impl Fn(&Side) -> ProduceRequest) {
+pub(crate) fn every_version(pair: &mut BrokerPair, label: &str, build: impl Fn(&BrokerClient) -> ProduceRequest) {
     for version in FIRST_VERSION..=pair.latest::<ProduceRequest>() {
-        pair.ask(label, version, &build);
+        pair.compare(label, version, &build);
     }
 }
 
-fn header_field(at: usize, bytes: &[u8]) -> Bytes {
+fn with_patched_header(at: usize, bytes: &[u8]) -> Bytes {
     batch::patched(batch::plain(3), at, bytes)
 }
 
 /// A label, the topic and the record data.
 type Case = (&'static str, &'static str, Bytes);
 
-fn batches(pair: &mut Pair) {
-    let cases = [frames(), fields(), contents()].concat();
-    for (place, (label, topic, bytes)) in cases.into_iter().enumerate() {
-        let partition = if topic == "in" { FIRST_OF_CASES + place as i32 } else { 0 };
+fn batches(pair: &mut BrokerPair) {
+    let cases = [framing_cases(), field_cases(), content_cases()].concat();
+    for (index, (label, topic, bytes)) in cases.into_iter().enumerate() {
+        let partition = if topic == "in" { FIRST_CASE_PARTITION + index as i32 } else { 0 };
         every_version(pair, label, |side| produce_to(side, topic, partition, &bytes));
-        pair.once(&format!("{label}, as it is stored"), |side| super::fetch::fetch(side, topic, partition, 0));
+        pair.compare_latest(&format!("{label}, as it is stored"), |side| {
+            super::fetch::fetch(side, topic, partition, 0)
+        });
     }
 }
 
 /// Record data with one batch, several batches or no valid batch.
-fn frames() -> Vec<Case> {
+fn framing_cases() -> Vec<Case> {
     let plain = batch::plain(3);
     let two = [batch::plain(1), batch::plain(2)].concat().into();
     let corrupt = {
@@ -78,56 +80,56 @@ fn frames() -> Vec<Case> {
         ("a batch cut off in its header", "in", plain.slice(..40)),
         ("five bytes", "in", plain.slice(..5)),
         ("a batch and a few bytes", "in", [&plain[..], b"more"].concat().into()),
-        ("base offset 5", "in", header_field(0, &5_i64.to_be_bytes())),
-        ("a batch of negative length", "in", header_field(8, &(-1_i32).to_be_bytes())),
-        ("a batch length too small", "in", header_field(8, &10_i32.to_be_bytes())),
-        ("leader epoch 9", "in", header_field(12, &9_i32.to_be_bytes())),
-        ("magic 3", "in", header_field(16, &[3])),
-        ("magic 1", "in", header_field(16, &[1])),
-        ("magic -1", "in", header_field(16, &[0xff])),
-        ("checksum 0", "in", header_field(batch::CRC_AT, &[0; 4])),
+        ("base offset 5", "in", with_patched_header(0, &5_i64.to_be_bytes())),
+        ("a batch of negative length", "in", with_patched_header(8, &(-1_i32).to_be_bytes())),
+        ("a batch length too small", "in", with_patched_header(8, &10_i32.to_be_bytes())),
+        ("leader epoch 9", "in", with_patched_header(12, &9_i32.to_be_bytes())),
+        ("magic 3", "in", with_patched_header(16, &[3])),
+        ("magic 1", "in", with_patched_header(16, &[1])),
+        ("magic -1", "in", with_patched_header(16, &[0xff])),
+        ("checksum 0", "in", with_patched_header(batch::CRC_POSITION, &[0; 4])),
     ]
 }
 
 /// Batches with invalid header or record fields.
-fn fields() -> Vec<Case> {
+fn field_cases() -> Vec<Case> {
     let start = *batch::START_MS;
     let record_at = 61;
     vec![
-        ("codec 5", "in", header_field(22, &[5])),
-        ("codec 7", "in", header_field(22, &[7])),
-        ("the producer says append time", "in", header_field(22, &[0x08])),
-        ("a delete horizon", "in", header_field(22, &[0x40])),
-        ("an attribute nobody knows", "in", header_field(21, &[0x01])),
-        ("a control batch", "in", header_field(22, &[0x20])),
-        ("a last offset delta of -1", "in", header_field(23, &(-1_i32).to_be_bytes())),
-        ("a last offset delta too large", "in", header_field(23, &7_i32.to_be_bytes())),
-        ("a last offset delta too small", "in", header_field(23, &1_i32.to_be_bytes())),
-        ("a count of -1", "in", header_field(57, &(-1_i32).to_be_bytes())),
-        ("a count of 0", "in", header_field(57, &0_i32.to_be_bytes())),
-        ("a count too small", "in", header_field(57, &2_i32.to_be_bytes())),
-        ("a count too large", "in", header_field(57, &9_i32.to_be_bytes())),
+        ("codec 5", "in", with_patched_header(22, &[5])),
+        ("codec 7", "in", with_patched_header(22, &[7])),
+        ("the producer says append time", "in", with_patched_header(22, &[0x08])),
+        ("a delete horizon", "in", with_patched_header(22, &[0x40])),
+        ("an attribute nobody knows", "in", with_patched_header(21, &[0x01])),
+        ("a control batch", "in", with_patched_header(22, &[0x20])),
+        ("a last offset delta of -1", "in", with_patched_header(23, &(-1_i32).to_be_bytes())),
+        ("a last offset delta too large", "in", with_patched_header(23, &7_i32.to_be_bytes())),
+        ("a last offset delta too small", "in", with_patched_header(23, &1_i32.to_be_bytes())),
+        ("a count of -1", "in", with_patched_header(57, &(-1_i32).to_be_bytes())),
+        ("a count of 0", "in", with_patched_header(57, &0_i32.to_be_bytes())),
+        ("a count too small", "in", with_patched_header(57, &2_i32.to_be_bytes())),
+        ("a count too large", "in", with_patched_header(57, &9_i32.to_be_bytes())),
         (
             "a count too large with its delta",
             "in",
-            batch::patched(header_field(23, &8_i32.to_be_bytes()), 57, &9_i32.to_be_bytes()),
+            batch::patched(with_patched_header(23, &8_i32.to_be_bytes()), 57, &9_i32.to_be_bytes()),
         ),
         (
             "a count too small with its delta",
             "in",
-            batch::patched(header_field(23, &1_i32.to_be_bytes()), 57, &2_i32.to_be_bytes()),
+            batch::patched(with_patched_header(23, &1_i32.to_be_bytes()), 57, &2_i32.to_be_bytes()),
         ),
-        ("a record that is longer than the batch", "in", header_field(record_at, &[0x7e])),
-        ("a record of length 0", "in", header_field(record_at, &[0])),
-        ("a record with attributes", "in", header_field(record_at + 1, &[1])),
-        ("records out of order", "in", header_field(record_at + 3, &[8])),
-        ("a wrong largest timestamp", "in", header_field(35, &(start + 50).to_be_bytes())),
-        ("a largest timestamp of -1", "in", header_field(35, &(-1_i64).to_be_bytes())),
+        ("a record that is longer than the batch", "in", with_patched_header(record_at, &[0x7e])),
+        ("a record of length 0", "in", with_patched_header(record_at, &[0])),
+        ("a record with attributes", "in", with_patched_header(record_at + 1, &[1])),
+        ("records out of order", "in", with_patched_header(record_at + 3, &[8])),
+        ("a wrong largest timestamp", "in", with_patched_header(35, &(start + 50).to_be_bytes())),
+        ("a largest timestamp of -1", "in", with_patched_header(35, &(-1_i64).to_be_bytes())),
     ]
 }
 
 /// Valid batches that violate a topic's config, and the compression codecs.
-fn contents() -> Vec<Case> {
+fn content_cases() -> Vec<Case> {
     let plain = batch::plain(3);
     let start = *batch::START_MS;
     vec![
@@ -147,7 +149,7 @@ fn contents() -> Vec<Case> {
         ("a batch just too large", "in.small", batch::of_size(500 - 61 - 10)),
         ("too large for any topic", "in", batch::of_size(1_100_000)),
         ("append time", "in.stamped", plain.clone()),
-        ("append time, the producer says so too", "in.stamped", header_field(22, &[0x08])),
+        ("append time, the producer says so too", "in.stamped", with_patched_header(22, &[0x08])),
         ("append time, compressed", "in.stamped", batch::compressed(Codec::Gzip)),
         ("recompressed", "in.gzip", plain),
         ("as compressed as the topic", "in.gzip", batch::compressed(Codec::Gzip)),
@@ -155,18 +157,18 @@ fn contents() -> Vec<Case> {
         ("snappy", "in", batch::compressed(Codec::Snappy)),
         ("lz4", "in", batch::compressed(Codec::Lz4)),
         ("zstd", "in", batch::compressed(Codec::Zstd)),
-        ("gzip that is none", "in", header_field(22, &[1])),
-        ("snappy that is none", "in", header_field(22, &[2])),
-        ("lz4 that is none", "in", header_field(22, &[3])),
-        ("zstd that is none", "in", header_field(22, &[4])),
-        ("base sequence without a producer", "in", header_field(53, &0_i32.to_be_bytes())),
+        ("gzip that is none", "in", with_patched_header(22, &[1])),
+        ("snappy that is none", "in", with_patched_header(22, &[2])),
+        ("lz4 that is none", "in", with_patched_header(22, &[3])),
+        ("zstd that is none", "in", with_patched_header(22, &[4])),
+        ("base sequence without a producer", "in", with_patched_header(53, &0_i32.to_be_bytes())),
         ("a producer without a base sequence", "in", batch::sequenced(4000, 0, -1, 2)),
         ("a producer epoch of -1", "in", batch::sequenced(4001, -1, 0, 2)),
-        ("a transactional batch without a producer", "in", header_field(22, &[0x10])),
+        ("a transactional batch without a producer", "in", with_patched_header(22, &[0x10])),
     ]
 }
 
-fn requests(pair: &mut Pair) {
+fn requests(pair: &mut BrokerPair) {
     let plain = batch::plain(1);
     every_version(pair, "an unknown topic", |side| produce_to(side, "missing", 0, &plain));
     every_version(pair, "an invalid topic", |side| produce_to(side, "a/b", 0, &plain));
@@ -191,8 +193,10 @@ fn requests(pair: &mut Pair) {
         let bytes = batch::records(BatchBuilder::new(0).producer(4002, 0, 0).transactional(), 0..1);
         produce_to(side, "in", 0, &bytes)
     });
-    every_version(pair, "good and bad partitions", |side| several(side, &[("in", 0), ("in", -7), ("missing", 0)]));
-    every_version(pair, "one partition twice", |side| several(side, &[("in", 5), ("in", 5)]));
+    every_version(pair, "good and bad partitions", |side| {
+        multi_partition_request(side, &[("in", 0), ("in", -7), ("missing", 0)])
+    });
+    every_version(pair, "one partition twice", |side| multi_partition_request(side, &[("in", 5), ("in", 5)]));
     every_version(pair, "one topic in two parts", |side| {
         let mut request = produce_to(side, "in", 6, &plain);
         request.topic_data.extend(produce_to(side, "in", 7, &plain).topic_data);
@@ -200,7 +204,7 @@ fn requests(pair: &mut Pair) {
     });
 }
 
-fn several(side: &Side, partitions: &[(&str, i32)]) -> ProduceRequest {
+fn multi_partition_request(side: &BrokerClient, partitions: &[(&str, i32)]) -> ProduceRequest {
     let mut request = ProduceRequest { acks: 1, timeout_ms: 1000, ..Default::default() };
     for (name, index) in partitions {
         let data = PartitionProduceData { index: *index, records: Some(Records::from(batch::plain(1))) };
@@ -216,7 +220,7 @@ fn several(side: &Side, partitions: &[(&str, i32)]) -> ProduceRequest {
     request
 }
 
-fn acknowledged(pair: &mut Pair) {
+fn acks_values(pair: &mut BrokerPair) {
     for acks in [1, 2, -2, i16::MAX] {
         every_version(pair, &format!("acks {acks}"), |side| ProduceRequest {
             acks,
@@ -229,10 +233,10 @@ fn acknowledged(pair: &mut Pair) {
             ("acks 0, an unknown topic", "missing", 0, batch::plain(1)),
             ("acks 0, an unknown partition", "in", PARTITIONS, batch::plain(1)),
             ("acks 0, too large", "in.small", 0, batch::of_size(600)),
-            ("acks 0, a bad checksum", "in", 0, header_field(batch::CRC_AT, &[0; 4])),
+            ("acks 0, a bad checksum", "in", 0, with_patched_header(batch::CRC_POSITION, &[0; 4])),
         ];
         for (label, topic, index, bytes) in cases {
-            pair.ask_silently(label, version, |side| ProduceRequest {
+            pair.compare_no_response(label, version, |side| ProduceRequest {
                 acks: 0,
                 ..produce_to(side, topic, *index, bytes)
             });
@@ -240,8 +244,8 @@ fn acknowledged(pair: &mut Pair) {
     }
 }
 
-fn sequences(pair: &mut Pair) {
-    create(pair, "in.sequence", 1, &[]);
+fn sequences(pair: &mut BrokerPair) {
+    create_topic(pair, "in.sequence", 1, &[]);
     init_producer(pair, "a");
     init_producer(pair, "b");
     // A label, then the producer, epoch, base sequence and record count of each batch.
@@ -276,7 +280,7 @@ fn sequences(pair: &mut Pair) {
         ("after the end", "d", 0, 2, 1),
     ];
     for (label, producer, epoch, sequence, count) in steps {
-        pair.once(&format!("sequence: {label}"), |side| {
+        pair.compare_latest(&format!("sequence: {label}"), |side| {
             let id = match side.number(producer) {
                 -1 => 5000 + i64::from(producer.as_bytes()[0]),
                 id => id,
@@ -284,26 +288,26 @@ fn sequences(pair: &mut Pair) {
             produce_to(side, "in.sequence", 0, &batch::sequenced(id, *epoch, *sequence, *count))
         });
     }
-    pair.once("two producers in one request", |side| {
+    pair.compare_latest("two producers in one request", |side| {
         let mut request = produce_to(side, "in", 0, &batch::sequenced(6000, 0, 0, 1));
         let other = produce_to(side, "in", 1, &batch::sequenced(6001, 0, 0, 1));
         request.topic_data[0].partition_data.extend(other.topic_data[0].partition_data.clone());
         request
     });
-    pair.once("sequences read back", |side| super::fetch::fetch(side, "in.sequence", 0, 0));
+    pair.compare_latest("sequences read back", |side| super::fetch::fetch(side, "in.sequence", 0, 0));
 }
 
-fn init_producer(pair: &mut Pair, alias: &str) {
+fn init_producer(pair: &mut BrokerPair, alias: &str) {
     super::setup::wait_for_producer_ids(pair);
-    let both = pair.once("a producer id", |_| InitProducerIdRequest::default());
-    for (side, answer) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
-        let answer = answer.expect("both give out producer ids");
-        assert_eq!(answer.error_code, ErrorCode::NONE);
-        side.set_number(alias, answer.producer_id);
+    let both = pair.compare_latest("a producer id", |_| InitProducerIdRequest::default());
+    for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
+        let response = response.expect("both give out producer ids");
+        assert_eq!(response.error_code, ErrorCode::NONE);
+        side.set_number(alias, response.producer_id);
     }
 }
 
-fn producer_ids(pair: &mut Pair) {
+fn producer_ids(pair: &mut BrokerPair) {
     let cases: &[(&str, Option<&str>, i32, i64, i16)] = &[
         ("idempotent", None, 0, -1, -1),
         ("idempotent with a timeout", None, 60_000, -1, -1),
@@ -315,7 +319,7 @@ fn producer_ids(pair: &mut Pair) {
         ("idempotent, negative", None, 0, -5, -5),
     ];
     for (label, transactional_id, transaction_timeout_ms, producer_id, producer_epoch) in cases {
-        pair.every_version(&format!("producer id: {label}"), |_| InitProducerIdRequest {
+        pair.compare_all_versions(&format!("producer id: {label}"), |_| InitProducerIdRequest {
             transactional_id: transactional_id.map(Into::into),
             transaction_timeout_ms: *transaction_timeout_ms,
             producer_id: *producer_id,

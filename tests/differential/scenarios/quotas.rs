@@ -5,7 +5,7 @@ use protocol::messages::describe_client_quotas::ComponentData;
 use protocol::messages::describe_user_scram_credentials::UserName;
 use protocol::messages::*;
 
-use crate::pair::Pair;
+use crate::broker_pair::BrokerPair;
 
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
@@ -21,8 +21,8 @@ const BOTH_DEFAULTS: Entity = &[("client-id", None), ("user", None)];
 const ADDRESS: Entity = &[("ip", Some("192.0.2.1"))];
 const ADDRESSES: Entity = &[("ip", None)];
 
-pub(crate) fn run(pair: &mut Pair) {
-    refused(pair);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    invalid_quotas(pair);
     duplicates(pair);
     set(pair);
     describe(pair);
@@ -43,16 +43,16 @@ fn entry(entity: Entity, ops: &[(&str, Option<f64>)]) -> RequestedEntryData {
     RequestedEntryData { entity: entity.iter().map(part).collect(), ops: ops.iter().map(op).collect() }
 }
 
-fn alter(pair: &mut Pair, label: &str, entity: Entity, ops: &[(&str, Option<f64>)]) {
+fn alter(pair: &mut BrokerPair, label: &str, entity: Entity, ops: &[(&str, Option<f64>)]) {
     for validate_only in [true, false] {
-        pair.every_version(&format!("{label}, validate only {validate_only}"), |_| AlterClientQuotasRequest {
+        pair.compare_all_versions(&format!("{label}, validate only {validate_only}"), |_| AlterClientQuotasRequest {
             entries: vec![entry(entity, ops)],
             validate_only,
         });
     }
 }
 
-fn refused(pair: &mut Pair) {
+fn invalid_quotas(pair: &mut BrokerPair) {
     let cases: &[(&str, Entity, &str, f64)] = &[
         ("of nobody", &[], "producer_byte_rate", 1.0),
         ("of a type nobody knows", &[("group", Some("g"))], "producer_byte_rate", 1.0),
@@ -72,19 +72,19 @@ fn refused(pair: &mut Pair) {
         alter(pair, label, entity, &[(key, Some(*value))]);
     }
     alter(pair, "removed that is not there", CLIENT, &[("no_such_rate", None)]);
-    pair.every_version("none", |_| AlterClientQuotasRequest::default());
+    pair.compare_all_versions("none", |_| AlterClientQuotasRequest::default());
 }
 
-fn duplicates(pair: &mut Pair) {
+fn duplicates(pair: &mut BrokerPair) {
     alter(pair, "one key twice", USER, &[("producer_byte_rate", Some(1e9)), ("producer_byte_rate", Some(2e9))]);
-    pair.every_version("one entity twice", |_| AlterClientQuotasRequest {
+    pair.compare_all_versions("one entity twice", |_| AlterClientQuotasRequest {
         entries: vec![
             entry(USER, &[("producer_byte_rate", Some(3e9))]),
             entry(USER, &[("producer_byte_rate", Some(4e9))]),
         ],
         validate_only: false,
     });
-    pair.every_version("good and bad ones", |_| AlterClientQuotasRequest {
+    pair.compare_all_versions("good and bad ones", |_| AlterClientQuotasRequest {
         entries: vec![
             entry(CLIENTS, &[("producer_byte_rate", Some(5e9))]),
             entry(CLIENT, &[("no_such_rate", Some(1.0))]),
@@ -93,7 +93,7 @@ fn duplicates(pair: &mut Pair) {
     });
 }
 
-fn set(pair: &mut Pair) {
+fn set(pair: &mut BrokerPair) {
     alter(pair, "of a client", CLIENT, &[("producer_byte_rate", Some(1e9)), ("request_percentage", Some(1e6))]);
     alter(pair, "of a user", USER, &[("consumer_byte_rate", Some(1e9)), ("controller_mutation_rate", Some(1e6))]);
     alter(pair, "of both", BOTH, &[("producer_byte_rate", Some(1e12))]);
@@ -105,7 +105,7 @@ fn set(pair: &mut Pair) {
 /// Entity type, match type and name.
 type Component<'a> = (&'a str, i8, Option<&'a str>);
 
-fn describe(pair: &mut Pair) {
+fn describe(pair: &mut BrokerPair) {
     let cases: &[(&str, &[Component<'_>])] = &[
         ("of all", &[]),
         ("of the client", &[("client-id", EXACT, Some("c"))]),
@@ -130,7 +130,7 @@ fn describe(pair: &mut Pair) {
     ];
     for (label, components) in cases {
         for strict in [false, true] {
-            pair.every_version(&format!("{label}, strict {strict}"), |_| DescribeClientQuotasRequest {
+            pair.compare_all_versions(&format!("{label}, strict {strict}"), |_| DescribeClientQuotasRequest {
                 components: components
                     .iter()
                     .map(|(kind, match_type, name)| ComponentData {
@@ -146,7 +146,7 @@ fn describe(pair: &mut Pair) {
 }
 
 /// Removes all quotas so that later scenarios are unaffected.
-fn remove(pair: &mut Pair) {
+fn remove(pair: &mut BrokerPair) {
     let all: [(Entity, &[&str]); 7] = [
         (CLIENT, &["producer_byte_rate", "request_percentage"]),
         (CLIENTS, &["producer_byte_rate"]),
@@ -160,11 +160,11 @@ fn remove(pair: &mut Pair) {
         let ops: Vec<_> = keys.iter().map(|key| (*key, None)).collect();
         alter(pair, "removed", entity, &ops);
     }
-    pair.every_version("of all, when there are none", |_| DescribeClientQuotasRequest::default());
+    pair.compare_all_versions("of all, when there are none", |_| DescribeClientQuotasRequest::default());
 }
 
 /// DescribeUserScramCredentials, which is requested along with user quotas.
-fn credentials(pair: &mut Pair) {
+fn credentials(pair: &mut BrokerPair) {
     let user = |name: &str| UserName { name: name.into() };
     let cases = [
         ("of all users", None),
@@ -173,7 +173,7 @@ fn credentials(pair: &mut Pair) {
         ("of one user twice", Some(vec![user("u"), user("u")])),
     ];
     for (label, users) in cases {
-        pair.every_version(&format!("credentials {label}"), |_| DescribeUserScramCredentialsRequest {
+        pair.compare_all_versions(&format!("credentials {label}"), |_| DescribeUserScramCredentialsRequest {
             users: users.clone(),
         });
     }

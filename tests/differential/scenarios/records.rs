@@ -5,9 +5,9 @@ use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::*;
 use protocol::records::{Codec, compress};
 
-use super::{create, produce_to};
-use crate::batch::{self, Crafted, crafted, packed, stream};
-use crate::pair::Pair;
+use super::{create_topic, produce_to};
+use crate::batch::{self, RawRecord, raw_record, stream, with_raw_records};
+use crate::broker_pair::BrokerPair;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Each case uses its own partition.
@@ -16,31 +16,38 @@ const PARTITIONS: i32 = 200;
 /// A label and the batch.
 type Case = (String, Bytes);
 
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, "inside", PARTITIONS, &[]);
-    create(pair, "inside.recent", 1, &[("message.timestamp.before.max.ms", "3600000")]);
-    create(pair, "inside.compacted", 1, &[("cleanup.policy", "compact")]);
-    create(pair, "inside.both", 1, &[("cleanup.policy", "compact"), ("message.timestamp.before.max.ms", "3600000")]);
-    create(pair, "inside.stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
-    create(pair, "inside.plain", 1, &[("compression.type", "uncompressed"), ("max.message.bytes", "20000")]);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, "inside", PARTITIONS, &[]);
+    create_topic(pair, "inside.recent", 1, &[("message.timestamp.before.max.ms", "3600000")]);
+    create_topic(pair, "inside.compacted", 1, &[("cleanup.policy", "compact")]);
+    create_topic(
+        pair,
+        "inside.both",
+        1,
+        &[("cleanup.policy", "compact"), ("message.timestamp.before.max.ms", "3600000")],
+    );
+    create_topic(pair, "inside.stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
+    create_topic(pair, "inside.plain", 1, &[("compression.type", "uncompressed"), ("max.message.bytes", "20000")]);
     let mut partition = 0;
     for codec in Codec::ALL {
-        let shapes = [shapes(codec), headers(codec)].concat();
-        for (label, bytes) in shapes.into_iter().chain(streams(codec)) {
-            pair.once(&label, |side| produce_to(side, "inside", partition, &bytes));
-            pair.once(&format!("{label}, as it is stored"), |side| super::fetch::fetch(side, "inside", partition, 0));
-            find(pair, &label, partition);
+        let malformed_records = [malformed_records(codec), inconsistent_headers(codec)].concat();
+        for (label, bytes) in malformed_records.into_iter().chain(compressed_streams(codec)) {
+            pair.compare_latest(&label, |side| produce_to(side, "inside", partition, &bytes));
+            pair.compare_latest(&format!("{label}, as it is stored"), |side| {
+                super::fetch::fetch(side, "inside", partition, 0)
+            });
+            find_by_timestamp(pair, &label, partition);
             partition += 1;
         }
-        rules(pair, codec);
+        topic_config_validation(pair, codec);
     }
 }
 
 /// Looks up the second record by timestamp.
-fn find(pair: &mut Pair, label: &str, partition_index: i32) {
+fn find_by_timestamp(pair: &mut BrokerPair, label: &str, partition_index: i32) {
     let timestamp = *batch::START_MS + 1;
     let partition = ListOffsetsPartition { partition_index, current_leader_epoch: -1, timestamp, ..Default::default() };
-    pair.once(&format!("{label}, found by time"), |_| ListOffsetsRequest {
+    pair.compare_latest(&format!("{label}, found by time"), |_| ListOffsetsRequest {
         replica_id: -1,
         topics: vec![ListOffsetsTopic { name: "inside".into(), partitions: vec![partition.clone()] }],
         timeout_ms: 1000,
@@ -49,18 +56,18 @@ fn find(pair: &mut Pair, label: &str, partition_index: i32) {
 }
 
 fn case(codec: Codec, label: &str, count: i32, records: &[u8]) -> Case {
-    (format!("{label}, {}", codec.name()), packed(codec, count, &compress(codec, None, records)))
+    (format!("{label}, {}", codec.name()), with_raw_records(codec, count, &compress(codec, None, records)))
 }
 
 /// Malformed records.
-fn shapes(codec: Codec) -> Vec<Case> {
-    let three = [crafted(0), crafted(1), crafted(2)];
+fn malformed_records(codec: Codec) -> Vec<Case> {
+    let three = [raw_record(0), raw_record(1), raw_record(2)];
     let all = stream(&three);
     let offsets = |deltas: [i64; 3]| {
-        let record = |place: usize| Crafted { offset_delta: deltas[place], ..three[place] };
+        let record = |index: usize| RawRecord { offset_delta: deltas[index], ..three[index] };
         stream(&[record(0), record(1), record(2)])
     };
-    let second = |change: fn(&mut Crafted)| {
+    let second = |change: fn(&mut RawRecord)| {
         let mut records = three;
         change(&mut records[1]);
         stream(&records)
@@ -78,9 +85,9 @@ fn shapes(codec: Codec) -> Vec<Case> {
         case("a byte behind the last", 3, &[&all[..], &[0]].concat()),
         case("a byte missing", 3, &all[..all.len() - 1]),
         case("attributes", 3, &second(|record| record.attributes = 0x7f)),
-        case("a length too small", 3, &second(|record| record.lie = -1)),
-        case("a length too large", 3, &second(|record| record.lie = 1)),
-        case("a negative length", 3, &second(|record| record.lie = -100)),
+        case("a length too small", 3, &second(|record| record.length_error = -1)),
+        case("a length too large", 3, &second(|record| record.length_error = 1)),
+        case("a negative length", 3, &second(|record| record.length_error = -100)),
         case("a null header key", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 2, 1, 2, b'x'])),
         case("a null header value", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 2, 2, b'x', 1])),
         case("a negative header count", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 1])),
@@ -91,11 +98,12 @@ fn shapes(codec: Codec) -> Vec<Case> {
 }
 
 /// Batch headers that contradict their records.
-fn headers(codec: Codec) -> Vec<Case> {
+fn inconsistent_headers(codec: Codec) -> Vec<Case> {
     let start = *batch::START_MS;
-    let right = packed(codec, 3, &compress(codec, None, &stream(&[crafted(0), crafted(1), crafted(2)])));
+    let valid =
+        with_raw_records(codec, 3, &compress(codec, None, &stream(&[raw_record(0), raw_record(1), raw_record(2)])));
     let case = |label: &str, at: usize, bytes: &[u8]| {
-        (format!("{label}, {}", codec.name()), batch::patched(right.clone(), at, bytes))
+        (format!("{label}, {}", codec.name()), batch::patched(valid.clone(), at, bytes))
     };
     let flag = |flag: u8| [0, flag | codec.id()];
     vec![
@@ -103,25 +111,25 @@ fn headers(codec: Codec) -> Vec<Case> {
         case("a largest timestamp too small", 35, &(start + 1).to_be_bytes()),
         case("a largest timestamp too large", 35, &(start + 100).to_be_bytes()),
         case("a largest timestamp of next week", 35, &(start + 168 * HOUR_MS).to_be_bytes()),
-        case("append time", batch::ATTRIBUTES_AT, &flag(0x08)),
-        case("a control batch", batch::ATTRIBUTES_AT, &flag(0x20)),
-        case("a delete horizon", batch::ATTRIBUTES_AT, &flag(0x40)),
-        case("an attribute nobody knows", batch::ATTRIBUTES_AT, &flag(0x80)),
+        case("append time", batch::ATTRIBUTES_POSITION, &flag(0x08)),
+        case("a control batch", batch::ATTRIBUTES_POSITION, &flag(0x20)),
+        case("a delete horizon", batch::ATTRIBUTES_POSITION, &flag(0x40)),
+        case("an attribute nobody knows", batch::ATTRIBUTES_POSITION, &flag(0x80)),
     ]
 }
 
 /// Corrupt compressed streams, and valid but unusual ones.
-fn streams(codec: Codec) -> Vec<Case> {
+fn compressed_streams(codec: Codec) -> Vec<Case> {
     if codec == Codec::None {
         return Vec::new();
     }
-    let (one, two) = (stream(&[crafted(0)]), stream(&[crafted(1), crafted(2)]));
+    let (one, two) = (stream(&[raw_record(0)]), stream(&[raw_record(1), raw_record(2)]));
     let all = compress(codec, None, &[&one[..], &two].concat());
     let both = [compress(codec, None, &one), compress(codec, None, &two)].concat();
     let mut flipped = all.clone();
     let middle = flipped.len() - 6;
     flipped[middle] ^= 0x55;
-    let case = |label: &str, stream: &[u8]| (format!("{label}, {}", codec.name()), packed(codec, 3, stream));
+    let case = |label: &str, stream: &[u8]| (format!("{label}, {}", codec.name()), with_raw_records(codec, 3, stream));
     vec![
         case("no stream", b"this is none"),
         case("a stream cut short", &all[..all.len() - 5]),
@@ -132,26 +140,26 @@ fn streams(codec: Codec) -> Vec<Case> {
 }
 
 /// Per-record validation that depends on topic configs.
-fn rules(pair: &mut Pair, codec: Codec) {
-    let old = |place: i64| Crafted { timestamp_delta: -2 * HOUR_MS, ..crafted(place) };
-    let future = |place: i64| Crafted { timestamp_delta: 2 * HOUR_MS, ..crafted(place) };
-    let keyless = |place: i64| Crafted { content: &[1, 2, b'v', 0], ..crafted(place) };
-    let cases: [(&str, &str, [Crafted; 3]); 7] = [
-        ("one old record", "inside.recent", [crafted(0), old(1), crafted(2)]),
-        ("one from the future", "inside.recent", [crafted(0), crafted(1), future(2)]),
-        ("one without a key", "inside.compacted", [crafted(0), keyless(1), crafted(2)]),
+fn topic_config_validation(pair: &mut BrokerPair, codec: Codec) {
+    let old = |index: i64| RawRecord { timestamp_delta: -2 * HOUR_MS, ..raw_record(index) };
+    let future = |index: i64| RawRecord { timestamp_delta: 2 * HOUR_MS, ..raw_record(index) };
+    let keyless = |index: i64| RawRecord { content: &[1, 2, b'v', 0], ..raw_record(index) };
+    let cases: [(&str, &str, [RawRecord; 3]); 7] = [
+        ("one old record", "inside.recent", [raw_record(0), old(1), raw_record(2)]),
+        ("one from the future", "inside.recent", [raw_record(0), raw_record(1), future(2)]),
+        ("one without a key", "inside.compacted", [raw_record(0), keyless(1), raw_record(2)]),
         ("old ones and one without a key", "inside.both", [old(0), keyless(1), old(2)]),
         (
             "one without a key and too old",
             "inside.both",
-            [crafted(0), Crafted { content: &[1, 2, b'v', 0], ..old(1) }, crafted(2)],
+            [raw_record(0), RawRecord { content: &[1, 2, b'v', 0], ..old(1) }, raw_record(2)],
         ),
-        ("old ones where time is the broker's", "inside.stamped", [old(0), future(1), crafted(2)]),
-        ("for a topic without compression", "inside.plain", [crafted(0), crafted(1), crafted(2)]),
+        ("old ones where time is the broker's", "inside.stamped", [old(0), future(1), raw_record(2)]),
+        ("for a topic without compression", "inside.plain", [raw_record(0), raw_record(1), raw_record(2)]),
     ];
     for (label, topic, records) in cases {
         let (label, bytes) = case(codec, label, 3, &stream(&records));
-        pair.once(&label, |side| produce_to(side, topic, 0, &bytes));
+        pair.compare_latest(&label, |side| produce_to(side, topic, 0, &bytes));
     }
     // Small when compressed, but above the topic's size limit when decompressed.
     let value = vec![0; 30_000];
@@ -159,5 +167,5 @@ fn rules(pair: &mut Pair, codec: Codec) {
     builder.append(*batch::START_MS, None, Some(&value), &[]);
     let bytes = builder.build().freeze();
     let label = format!("zeros for a topic without compression, {}", codec.name());
-    pair.once(&label, |side| produce_to(side, "inside.plain", 0, &bytes));
+    pair.compare_latest(&label, |side| produce_to(side, "inside.plain", 0, &bytes));
 }

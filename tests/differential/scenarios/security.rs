@@ -10,7 +10,7 @@ use protocol::messages::describe_delegation_token::DescribeDelegationTokenOwner;
 use protocol::messages::describe_user_scram_credentials::UserName;
 use protocol::messages::*;
 
-use crate::pair::Pair;
+use crate::broker_pair::BrokerPair;
 
 pub(crate) const ANY: i8 = 1;
 const MATCH: i8 = 2;
@@ -31,9 +31,9 @@ const WRITE: i8 = 4;
 pub(crate) const DENY: i8 = 2;
 pub(crate) const ALLOW: i8 = 3;
 
-pub(crate) fn run(pair: &mut Pair) {
-    refused(pair);
-    rules(pair);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    invalid_acls(pair);
+    acl_lifecycle(pair);
     credentials(pair);
     tokens(pair);
 }
@@ -51,7 +51,7 @@ pub(crate) fn acl(resource_type: i8, name: &str) -> AclCreation {
     }
 }
 
-fn refused(pair: &mut Pair) {
+fn invalid_acls(pair: &mut BrokerPair) {
     let good = || acl(TOPIC, "never");
     let cases = [
         ("of any type", AclCreation { resource_type: ANY, ..good() }),
@@ -66,13 +66,13 @@ fn refused(pair: &mut Pair) {
     for (label, creation) in cases {
         // Version 1 can express all of these cases.
         for version in 1..=pair.latest::<CreateAclsRequest>() {
-            pair.ask(&format!("create a rule {label}"), version, |_| CreateAclsRequest {
+            pair.compare(&format!("create a rule {label}"), version, |_| CreateAclsRequest {
                 creations: vec![creation.clone()],
             });
         }
     }
-    pair.every_version("create no rules", |_| CreateAclsRequest::default());
-    pair.every_version("delete by no filters", |_| DeleteAclsRequest::default());
+    pair.compare_all_versions("create no rules", |_| CreateAclsRequest::default());
+    pair.compare_all_versions("delete by no filters", |_| DeleteAclsRequest::default());
 }
 
 fn filter(resource_type: i8, name: Option<&str>, pattern: i8) -> DeleteAclsFilter {
@@ -86,7 +86,7 @@ fn filter(resource_type: i8, name: Option<&str>, pattern: i8) -> DeleteAclsFilte
     }
 }
 
-fn rules(pair: &mut Pair) {
+fn acl_lifecycle(pair: &mut BrokerPair) {
     let creations = vec![
         acl(TOPIC, "rules.topic"),
         AclCreation { operation: WRITE, ..acl(TOPIC, "rules.topic") },
@@ -97,7 +97,7 @@ fn rules(pair: &mut Pair) {
         AclCreation { operation: 13, ..acl(USER, "User:another") },
     ];
     for again in ["", " again"] {
-        pair.once(&format!("create rules{again}"), |_| CreateAclsRequest { creations: creations.clone() });
+        pair.compare_latest(&format!("create rules{again}"), |_| CreateAclsRequest { creations: creations.clone() });
     }
     let (all, of_name) = (filter(ANY, None, ANY), filter(ANY, Some("rules.topic"), ANY));
     let of_writes = DeleteAclsFilter { operation: WRITE, ..filter(ANY, None, ANY) };
@@ -121,7 +121,7 @@ fn rules(pair: &mut Pair) {
     ];
     for (label, filter) in &filters {
         for version in 1..=pair.latest::<DescribeAclsRequest>() {
-            pair.ask(&format!("describe {label}"), version, |_| DescribeAclsRequest {
+            pair.compare(&format!("describe {label}"), version, |_| DescribeAclsRequest {
                 resource_type_filter: filter.resource_type_filter,
                 resource_name_filter: filter.resource_name_filter.clone(),
                 pattern_type_filter: filter.pattern_type_filter,
@@ -138,7 +138,7 @@ fn rules(pair: &mut Pair) {
         ("the others", vec![all]),
     ];
     for (label, filters) in deletions {
-        pair.once(&format!("delete {label}"), |_| DeleteAclsRequest { filters: filters.clone() });
+        pair.compare_latest(&format!("delete {label}"), |_| DeleteAclsRequest { filters: filters.clone() });
     }
 }
 
@@ -157,7 +157,7 @@ fn upsertion(name: &str, mechanism: i8, iterations: i32) -> ScramCredentialUpser
     }
 }
 
-fn credentials(pair: &mut Pair) {
+fn credentials(pair: &mut BrokerPair) {
     let cases = [
         ("one that is missing", vec![deletion("a", 1)], vec![]),
         ("too few iterations", vec![], vec![upsertion("a", 1, 4095)]),
@@ -175,14 +175,14 @@ fn credentials(pair: &mut Pair) {
         ("nothing", vec![], vec![]),
     ];
     for (label, deletions, upsertions) in cases {
-        pair.once(&format!("credentials: {label}"), |_| AlterUserScramCredentialsRequest {
+        pair.compare_latest(&format!("credentials: {label}"), |_| AlterUserScramCredentialsRequest {
             deletions: deletions.clone(),
             upsertions: upsertions.clone(),
         });
     }
     let users = |names: &[&str]| names.iter().map(|name| UserName { name: name.to_string() }).collect::<Vec<_>>();
     for (label, names) in [("some users", &["a", "b=c,d%20", "missing"][..]), ("one twice", &["a", "a"])] {
-        pair.once(&format!("credentials of {label}"), |_| DescribeUserScramCredentialsRequest {
+        pair.compare_latest(&format!("credentials of {label}"), |_| DescribeUserScramCredentialsRequest {
             users: Some(users(names)),
         });
     }
@@ -195,29 +195,34 @@ fn credentials(pair: &mut Pair) {
             drop(side.receive::<AlterUserScramCredentialsRequest>(0, 0));
         }
     }
-    pair.once("credentials of everybody, when there are none", |_| DescribeUserScramCredentialsRequest { users: None });
+    pair.compare_latest("credentials of everybody, when there are none", |_| DescribeUserScramCredentialsRequest {
+        users: None,
+    });
 }
 
-fn tokens(pair: &mut Pair) {
+fn tokens(pair: &mut BrokerPair) {
     let (kind, name) = (|| "User".to_owned(), || "somebody".to_owned());
-    pair.every_version("token for oneself", |_| CreateDelegationTokenRequest {
+    pair.compare_all_versions("token for oneself", |_| CreateDelegationTokenRequest {
         max_lifetime_ms: -1,
         ..Default::default()
     });
-    pair.every_version("token for another", |_| CreateDelegationTokenRequest {
+    pair.compare_all_versions("token for another", |_| CreateDelegationTokenRequest {
         owner_principal_type: Some(kind()),
         owner_principal_name: Some(name()),
         renewers: vec![CreatableRenewers { principal_type: kind(), principal_name: name() }],
         max_lifetime_ms: 1,
     });
     let hmac = Bytes::from_static(b"of no token");
-    pair.every_version("token renewed", |_| RenewDelegationTokenRequest { hmac: hmac.clone(), renew_period_ms: -1 });
-    pair.every_version("token expired", |_| ExpireDelegationTokenRequest {
+    pair.compare_all_versions("token renewed", |_| RenewDelegationTokenRequest {
+        hmac: hmac.clone(),
+        renew_period_ms: -1,
+    });
+    pair.compare_all_versions("token expired", |_| ExpireDelegationTokenRequest {
         hmac: hmac.clone(),
         expiry_time_period_ms: -1,
     });
     let owner = DescribeDelegationTokenOwner { principal_type: kind(), principal_name: name() };
     for owners in [None, Some(Vec::new()), Some(vec![owner])] {
-        pair.every_version("tokens", |_| DescribeDelegationTokenRequest { owners: owners.clone() });
+        pair.compare_all_versions("tokens", |_| DescribeDelegationTokenRequest { owners: owners.clone() });
     }
 }

@@ -12,13 +12,13 @@ use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::messages::*;
 use protocol::wire::Records;
 
-use crate::pair::Pair;
-use crate::side::{Answer, Side};
+use crate::broker_client::{BrokerClient, Outcome};
+use crate::broker_pair::BrokerPair;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a topic on both brokers and waits until its partitions have leaders.
-pub(crate) fn create(pair: &mut Pair, name: &str, partitions: i32, configs: &[(&str, &str)]) {
+pub(crate) fn create_topic(pair: &mut BrokerPair, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
         .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
@@ -32,19 +32,19 @@ pub(crate) fn create(pair: &mut Pair, name: &str, partitions: i32, configs: &[(&
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, 7, &request);
-        let Answer::Response(answer) = side.receive::<CreateTopicsRequest>(0, 7) else { panic!("no answer") };
-        assert!(!answer.topics[0].error_code.is_error(), "{name} was not created: {answer:?}");
+        let Outcome::Response(response) = side.receive::<CreateTopicsRequest>(0, 7) else { panic!("no answer") };
+        assert!(!response.topics[0].error_code.is_error(), "{name} was not created: {response:?}");
     }
-    settle(pair, name, partitions);
+    await_leaders(pair, name, partitions);
 }
 
 /// Waits until all partitions have leaders on both brokers, and stores the topic ID.
-pub(crate) fn settle(pair: &mut Pair, name: &str, partitions: i32) {
+pub(crate) fn await_leaders(pair: &mut BrokerPair, name: &str, partitions: i32) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let (id, leaders) = describe(side, name);
-            if leaders == partitions as usize && leads(side, name, partitions) {
+            if leaders == partitions as usize && is_leader(side, name, partitions) {
                 side.set_topic_id(name, id);
                 break;
             }
@@ -55,7 +55,7 @@ pub(crate) fn settle(pair: &mut Pair, name: &str, partitions: i32) {
 }
 
 /// Checks leadership with ListOffsets, because Metadata names a leader before that broker has become leader.
-fn leads(side: &mut Side, name: &str, partitions: i32) -> bool {
+fn is_leader(side: &mut BrokerClient, name: &str, partitions: i32) -> bool {
     let wanted = (0..partitions).map(|partition_index| ListOffsetsPartition {
         partition_index,
         timestamp: -1,
@@ -63,14 +63,14 @@ fn leads(side: &mut Side, name: &str, partitions: i32) -> bool {
     });
     let topic = ListOffsetsTopic { name: name.to_string(), partitions: wanted.collect() };
     side.send(0, 4, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
-    let Answer::Response(answer) = side.receive::<ListOffsetsRequest>(0, 4) else { panic!("no answer") };
-    answer.topics[0].partitions.iter().all(|partition| !partition.error_code.is_error())
+    let Outcome::Response(response) = side.receive::<ListOffsetsRequest>(0, 4) else { panic!("no answer") };
+    response.topics[0].partitions.iter().all(|partition| !partition.error_code.is_error())
 }
 
 /// Waits until the topic is gone from both brokers.
-pub(crate) fn settle_gone(pair: &mut Pair, name: &str) {
+pub(crate) fn await_deleted(pair: &mut BrokerPair, name: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         while !describe(side, name).0.is_zero() {
             assert!(Instant::now() < deadline, "{name} does not go");
             sleep(Duration::from_millis(10));
@@ -78,18 +78,18 @@ pub(crate) fn settle_gone(pair: &mut Pair, name: &str) {
     }
 }
 
-fn describe(side: &mut Side, name: &str) -> (Uuid, usize) {
+fn describe(side: &mut BrokerClient, name: &str) -> (Uuid, usize) {
     let topic = MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
     side.send(0, 12, &request);
-    let Answer::Response(answer) = side.receive::<MetadataRequest>(0, 12) else { panic!("no answer") };
-    let topic = &answer.topics[0];
+    let Outcome::Response(response) = side.receive::<MetadataRequest>(0, 12) else { panic!("no answer") };
+    let topic = &response.topics[0];
     let id = if topic.error_code.is_error() { Uuid::ZERO } else { topic.topic_id };
     (id, topic.partitions.iter().filter(|partition| partition.leader_id >= 0).count())
 }
 
 /// A Produce request for one partition, with both the topic name and ID set.
-pub(crate) fn produce_to(side: &Side, topic: &str, index: i32, batch: &Bytes) -> ProduceRequest {
+pub(crate) fn produce_to(side: &BrokerClient, topic: &str, index: i32, batch: &Bytes) -> ProduceRequest {
     let data = PartitionProduceData { index, records: Some(Records::from(batch.clone())) };
     ProduceRequest {
         acks: -1,
@@ -104,16 +104,16 @@ pub(crate) fn produce_to(side: &Side, topic: &str, index: i32, batch: &Bytes) ->
 }
 
 /// Waits until both brokers allocate producer IDs. Kafka's broker must first get a block from its controller.
-pub(crate) fn wait_for_producer_ids(pair: &mut Pair) {
+pub(crate) fn wait_for_producer_ids(pair: &mut BrokerPair) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             side.send(0, 4, &InitProducerIdRequest::default());
-            let Answer::Response(answer) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
-            if !answer.error_code.is_error() {
+            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
+            if !response.error_code.is_error() {
                 break;
             }
-            assert!(Instant::now() < deadline, "no producer ids: {answer:?}");
+            assert!(Instant::now() < deadline, "no producer ids: {response:?}");
             sleep(Duration::from_millis(10));
         }
     }

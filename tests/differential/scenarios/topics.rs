@@ -6,14 +6,14 @@ use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTop
 use protocol::messages::delete_topics::DeleteTopicState;
 use protocol::messages::*;
 
-use super::create;
-use super::setup::{settle, settle_gone};
-use crate::pair::Pair;
+use super::create_topic;
+use super::setup::{await_deleted, await_leaders};
+use crate::broker_pair::BrokerPair;
 
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, "here", 2, &[]);
-    refused(pair);
-    accepted(pair);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, "here", 2, &[]);
+    rejected_creations(pair);
+    accepted_creations(pair);
     partitions(pair);
     delete(pair);
 }
@@ -38,7 +38,7 @@ fn configured(name: &str, configs: &[(&str, Option<&str>)]) -> CreatableTopic {
     CreatableTopic { configs: configs.iter().map(config).collect(), ..topic(name, 1, 1) }
 }
 
-fn refused(pair: &mut Pair) {
+fn rejected_creations(pair: &mut BrokerPair) {
     let long = "n".repeat(250);
     let cases: Vec<(&str, Vec<CreatableTopic>)> = vec![
         ("no name", vec![topic("", 1, 1)]),
@@ -93,20 +93,20 @@ fn refused(pair: &mut Pair) {
             if validate_only || label == "a name that exists but for its punctuation" {
                 let build =
                     |_: &_| CreateTopicsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only: true };
-                pair.once(&format!("create, validation only: {label}"), build);
+                pair.compare_latest(&format!("create, validation only: {label}"), build);
                 continue;
             }
-            pair.every_version(&format!("create: {label}"), |_| CreateTopicsRequest {
+            pair.compare_all_versions(&format!("create: {label}"), |_| CreateTopicsRequest {
                 topics: topics.clone(),
                 timeout_ms: 5000,
                 validate_only,
             });
         }
     }
-    pair.every_version("create nothing", |_| CreateTopicsRequest::default());
+    pair.compare_all_versions("create nothing", |_| CreateTopicsRequest::default());
 }
 
-fn accepted(pair: &mut Pair) {
+fn accepted_creations(pair: &mut BrokerPair) {
     let shapes: Vec<(&str, CreatableTopic)> = vec![
         ("plain", topic("", 2, 1)),
         ("defaults", topic("", -1, -1)),
@@ -131,24 +131,24 @@ fn accepted(pair: &mut Pair) {
                 if validate_only && version == 0 {
                     continue;
                 }
-                pair.ask(&format!("create {label}, validation only {validate_only}"), version, |_| {
+                pair.compare(&format!("create {label}, validation only {validate_only}"), version, |_| {
                     CreateTopicsRequest { topics: vec![created.clone()], timeout_ms: 5000, validate_only }
                 });
             }
             let partitions = if *label == "plain" || *label == "assigned" { 2 } else { 1 };
-            settle(pair, &name, partitions);
+            await_leaders(pair, &name, partitions);
         }
     }
-    pair.once("create several, one wrong", |_| CreateTopicsRequest {
+    pair.compare_latest("create several, one wrong", |_| CreateTopicsRequest {
         topics: vec![topic("several.1", 1, 1), topic("several.2", 0, 1), topic("several.3", 1, 1)],
         timeout_ms: 5000,
         validate_only: false,
     });
-    settle(pair, "several.1", 1);
-    settle(pair, "several.3", 1);
+    await_leaders(pair, "several.1", 1);
+    await_leaders(pair, "several.3", 1);
 }
 
-fn partitions(pair: &mut Pair) {
+fn partitions(pair: &mut BrokerPair) {
     let more = |name: &str, count: i32, assignments: Option<&[&[i32]]>| CreatePartitionsTopic {
         name: name.into(),
         count,
@@ -174,33 +174,33 @@ fn partitions(pair: &mut Pair) {
     for (label, topics) in cases {
         for validate_only in [true, false] {
             let build = |_: &_| CreatePartitionsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only };
-            pair.every_version(&format!("partitions: {label}, validation only {validate_only}"), build);
+            pair.compare_all_versions(&format!("partitions: {label}, validation only {validate_only}"), build);
         }
     }
     for version in pair.versions::<CreatePartitionsRequest>() {
         let name = format!("grows.{version}");
-        create(pair, &name, 1, &[]);
+        create_topic(pair, &name, 1, &[]);
         for (validate_only, count) in [(true, 3), (false, 3)] {
             let topic = more(&name, count, None);
-            pair.ask(&format!("more partitions, validation only {validate_only}"), version, |_| {
+            pair.compare(&format!("more partitions, validation only {validate_only}"), version, |_| {
                 CreatePartitionsRequest { topics: vec![topic.clone()], timeout_ms: 5000, validate_only }
             });
         }
-        settle(pair, &name, 3);
+        await_leaders(pair, &name, 3);
         let topic = more(&name, 4, Some(&[&[1]]));
-        pair.ask("more partitions where they are put", version, |_| CreatePartitionsRequest {
+        pair.compare("more partitions where they are put", version, |_| CreatePartitionsRequest {
             topics: vec![topic.clone()],
             timeout_ms: 5000,
             validate_only: false,
         });
-        settle(pair, &name, 4);
+        await_leaders(pair, &name, 4);
     }
 }
 
-fn delete(pair: &mut Pair) {
+fn delete(pair: &mut BrokerPair) {
     let by_name = |name: &str| DeleteTopicState { name: Some(name.into()), topic_id: Uuid::ZERO };
     for names in [vec!["missing"], vec![""], vec!["a/b"], vec!["missing", "missing"], vec![]] {
-        pair.every_version(&format!("delete {names:?}"), |_| DeleteTopicsRequest {
+        pair.compare_all_versions(&format!("delete {names:?}"), |_| DeleteTopicsRequest {
             topics: names.iter().map(|name| by_name(name)).collect(),
             topic_names: names.iter().map(ToString::to_string).collect(),
             timeout_ms: 5000,
@@ -208,14 +208,14 @@ fn delete(pair: &mut Pair) {
     }
     for version in pair.versions::<DeleteTopicsRequest>() {
         let name = format!("goes.{version}");
-        create(pair, &name, 1, &[]);
-        pair.ask("delete one, and one that is not there", version, |_| DeleteTopicsRequest {
+        create_topic(pair, &name, 1, &[]);
+        pair.compare("delete one, and one that is not there", version, |_| DeleteTopicsRequest {
             topics: vec![by_name(&name), by_name("missing")],
             topic_names: vec![name.clone(), "missing".into()],
             timeout_ms: 5000,
         });
-        settle_gone(pair, &name);
-        pair.ask("delete it again", version, |_| DeleteTopicsRequest {
+        await_deleted(pair, &name);
+        pair.compare("delete it again", version, |_| DeleteTopicsRequest {
             topics: vec![by_name(&name)],
             topic_names: vec![name.clone()],
             timeout_ms: 5000,
@@ -224,44 +224,44 @@ fn delete(pair: &mut Pair) {
     delete_by_id(pair);
 }
 
-fn delete_by_id(pair: &mut Pair) {
-    create(pair, "goes.by.id", 1, &[]);
+fn delete_by_id(pair: &mut BrokerPair) {
+    create_topic(pair, "goes.by.id", 1, &[]);
     let state = |name: Option<&str>, topic_id: Uuid| DeleteTopicState { name: name.map(Into::into), topic_id };
-    pair.once("delete an unknown id", |side| DeleteTopicsRequest {
+    pair.compare_latest("delete an unknown id", |side| DeleteTopicsRequest {
         topics: vec![state(None, side.topic_id("missing"))],
         timeout_ms: 5000,
         ..Default::default()
     });
-    pair.once("delete neither name nor id", |_| DeleteTopicsRequest {
+    pair.compare_latest("delete neither name nor id", |_| DeleteTopicsRequest {
         topics: vec![state(None, Uuid::ZERO)],
         timeout_ms: 5000,
         ..Default::default()
     });
-    pair.once("delete by name and id", |side| DeleteTopicsRequest {
+    pair.compare_latest("delete by name and id", |side| DeleteTopicsRequest {
         topics: vec![state(Some("goes.by.id"), side.topic_id("goes.by.id"))],
         timeout_ms: 5000,
         ..Default::default()
     });
-    pair.once("delete one topic by its name and by its id", |side| DeleteTopicsRequest {
+    pair.compare_latest("delete one topic by its name and by its id", |side| DeleteTopicsRequest {
         topics: vec![state(Some("goes.by.id"), Uuid::ZERO), state(None, side.topic_id("goes.by.id"))],
         timeout_ms: 5000,
         ..Default::default()
     });
-    create_again(pair);
-    pair.once("delete by id", |side| DeleteTopicsRequest {
+    ensure_topic_exists(pair);
+    pair.compare_latest("delete by id", |side| DeleteTopicsRequest {
         topics: vec![state(None, side.topic_id("goes.by.id"))],
         timeout_ms: 5000,
         ..Default::default()
     });
-    settle_gone(pair, "goes.by.id");
+    await_deleted(pair, "goes.by.id");
 }
 
 /// Ensures that the topic exists, whatever the previous request did.
-fn create_again(pair: &mut Pair) {
+fn ensure_topic_exists(pair: &mut BrokerPair) {
     let request = CreateTopicsRequest { topics: vec![topic("goes.by.id", 1, 1)], ..Default::default() };
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, 7, &request);
         let _ = side.receive::<CreateTopicsRequest>(0, 7);
     }
-    settle(pair, "goes.by.id", 1);
+    await_leaders(pair, "goes.by.id", 1);
 }

@@ -13,42 +13,42 @@ use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarker
 use protocol::messages::*;
 use protocol::records::BatchBuilder;
 
-use super::{create, produce_to};
+use super::{create_topic, produce_to};
 use crate::batch;
-use crate::pair::Pair;
-use crate::side::{Answer, Side};
+use crate::broker_client::{BrokerClient, Outcome};
+use crate::broker_pair::BrokerPair;
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const TOPIC: &str = "in.transactions";
 
 /// Must run last, because it makes Apache Kafka create the transaction state topic.
-pub(crate) fn run(pair: &mut Pair) {
-    create(pair, TOPIC, 3, &[]);
+pub(crate) fn run(pair: &mut BrokerPair) {
+    create_topic(pair, TOPIC, 3, &[]);
     super::setup::wait_for_producer_ids(pair);
     super::wait_for_coordinator(pair);
     coordinators(pair);
     init(pair, "first", "first");
     producers(pair);
-    what_is_added(pair);
-    ends(pair);
+    add_partitions_and_offsets(pair);
+    invalid_end_txn(pair);
     for (partition, produce, end) in [(0, 11, 4), (1, 12, 5)] {
-        whole(pair, partition, produce, end);
+        commit_and_abort(pair, partition, produce, end);
     }
     offsets(pair, "older", 4, 4);
     offsets(pair, "newer", 5, 5);
-    super::consumers::in_transactions(pair);
-    told(pair);
+    super::consumer_protocol::in_transactions(pair);
+    admin_apis(pair);
 }
 
-fn coordinators(pair: &mut Pair) {
+fn coordinators(pair: &mut BrokerPair) {
     // Apache Kafka creates the topic asynchronously.
     init(pair, "transactional", "transactional");
-    pair.every_version("coordinator of a transaction", |_| FindCoordinatorRequest {
+    pair.compare_all_versions("coordinator of a transaction", |_| FindCoordinatorRequest {
         key: "transactional".into(),
         key_type: 1,
         coordinator_keys: vec!["transactional".into()],
     });
-    pair.every_version("coordinator of no transaction", |_| FindCoordinatorRequest {
+    pair.compare_all_versions("coordinator of no transaction", |_| FindCoordinatorRequest {
         key_type: 1,
         coordinator_keys: vec![String::new()],
         ..Default::default()
@@ -56,52 +56,52 @@ fn coordinators(pair: &mut Pair) {
 }
 
 /// Initializes a producer for `id` and stores its producer ID and epoch under `alias`.
-pub(crate) fn init(pair: &mut Pair, id: &str, alias: &str) {
+pub(crate) fn init(pair: &mut BrokerPair, id: &str, alias: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let keys = vec![id.into()];
             side.send(0, 4, &FindCoordinatorRequest { key_type: 1, coordinator_keys: keys, ..Default::default() });
             drop(side.receive::<FindCoordinatorRequest>(0, 4));
-            side.send(0, 4, &init_of(id, 60_000, -1, -1));
-            let Answer::Response(answer) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
-            if answer.error_code == ErrorCode::NONE {
-                side.set_number(alias, answer.producer_id);
-                side.set_number(&format!("{alias}.epoch"), i64::from(answer.producer_epoch));
+            side.send(0, 4, &init_request(id, 60_000, -1, -1));
+            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
+            if response.error_code == ErrorCode::NONE {
+                side.set_number(alias, response.producer_id);
+                side.set_number(&format!("{alias}.epoch"), i64::from(response.producer_epoch));
                 break;
             }
-            assert!(Instant::now() < deadline, "no producer: {answer:?}");
+            assert!(Instant::now() < deadline, "no producer: {response:?}");
             sleep(Duration::from_millis(20));
         }
     }
 }
 
-fn init_of(id: &str, transaction_timeout_ms: i32, producer_id: i64, producer_epoch: i16) -> InitProducerIdRequest {
+fn init_request(id: &str, transaction_timeout_ms: i32, producer_id: i64, producer_epoch: i16) -> InitProducerIdRequest {
     InitProducerIdRequest { transactional_id: Some(id.into()), transaction_timeout_ms, producer_id, producer_epoch }
 }
 
-pub(crate) fn epoch(side: &Side, alias: &str) -> i16 {
+pub(crate) fn epoch(side: &BrokerClient, alias: &str) -> i16 {
     side.number(&format!("{alias}.epoch")) as i16
 }
 
 /// Waits until both brokers have written all markers of the transaction of `id`.
-fn complete(pair: &mut Pair, id: &str) {
+fn await_markers(pair: &mut BrokerPair, id: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             side.send(0, 0, &DescribeTransactionsRequest { transactional_ids: vec![id.into()] });
             let found = side.receive::<DescribeTransactionsRequest>(0, 0);
-            let Answer::Response(answer) = found else { panic!("no answer") };
-            if !answer.transaction_states[0].transaction_state.starts_with("Prepare") {
+            let Outcome::Response(response) = found else { panic!("no answer") };
+            if !response.transaction_states[0].transaction_state.starts_with("Prepare") {
                 break;
             }
-            assert!(Instant::now() < deadline, "it does not end: {answer:?}");
+            assert!(Instant::now() < deadline, "it does not end: {response:?}");
             sleep(Duration::from_millis(10));
         }
     }
 }
 
-fn producers(pair: &mut Pair) {
+fn producers(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, i32, i64, i16)] = &[
         ("no time", "timed", 0, -1, -1),
         ("less than no time", "timed", -1, -1, -1),
@@ -113,21 +113,29 @@ fn producers(pair: &mut Pair) {
         ("an epoch that is to come", "first", 1_000, 123_456, 99),
     ];
     for (label, id, timeout_ms, producer_id, producer_epoch) in cases {
-        pair.every_version(&format!("init: {label}"), |_| init_of(id, *timeout_ms, *producer_id, *producer_epoch));
+        pair.compare_all_versions(&format!("init: {label}"), |_| {
+            init_request(id, *timeout_ms, *producer_id, *producer_epoch)
+        });
     }
     init(pair, "first", "first");
-    pair.once("init: goes on with what it has", |side| {
-        init_of("first", 60_000, side.number("first"), epoch(side, "first"))
+    pair.compare_latest("init: goes on with what it has", |side| {
+        init_request("first", 60_000, side.number("first"), epoch(side, "first"))
     });
     init(pair, "first", "first");
 }
 
-fn add(side: &Side, id: &str, alias: &str, later: i16, topics: &[(&str, &[i32])]) -> AddPartitionsToTxnRequest {
+fn add(
+    side: &BrokerClient,
+    id: &str,
+    alias: &str,
+    epoch_delta: i16,
+    topics: &[(&str, &[i32])],
+) -> AddPartitionsToTxnRequest {
     let topics: Vec<_> = topics
         .iter()
         .map(|(name, partitions)| AddPartitionsToTxnTopic { name: name.to_string(), partitions: partitions.to_vec() })
         .collect();
-    let (producer_id, producer_epoch) = (side.number(alias), epoch(side, alias) + later);
+    let (producer_id, producer_epoch) = (side.number(alias), epoch(side, alias) + epoch_delta);
     let transaction = AddPartitionsToTxnTransaction {
         transactional_id: id.into(),
         producer_id,
@@ -144,7 +152,7 @@ fn add(side: &Side, id: &str, alias: &str, later: i16, topics: &[(&str, &[i32])]
     }
 }
 
-fn what_is_added(pair: &mut Pair) {
+fn add_partitions_and_offsets(pair: &mut BrokerPair) {
     init(pair, "added", "added");
     type Case = (&'static str, &'static str, &'static str, i16, &'static [(&'static str, &'static [i32])]);
     let cases: &[Case] = &[
@@ -158,36 +166,38 @@ fn what_is_added(pair: &mut Pair) {
         ("two partitions", "added", "added", 0, &[(TOPIC, &[0, 1])]),
         ("again", "added", "added", 0, &[(TOPIC, &[1])]),
     ];
-    for (label, id, alias, later, topics) in cases {
-        pair.every_version(&format!("add: {label}"), |side| add(side, id, alias, *later, topics));
+    for (label, id, alias, epoch_delta, topics) in cases {
+        pair.compare_all_versions(&format!("add: {label}"), |side| add(side, id, alias, *epoch_delta, topics));
     }
     for verified in [0, 2] {
-        pair.ask(&format!("verify: partition {verified}"), 4, |side| {
+        pair.compare(&format!("verify: partition {verified}"), 4, |side| {
             let mut request = add(side, "added", "added", 0, &[(TOPIC, &[verified])]);
             request.transactions[0].verify_only = true;
             request
         });
     }
-    for (label, id, later) in [("an unknown id", "nobody", 0), ("a later epoch", "added", 1), ("right", "added", 0)] {
-        pair.every_version(&format!("add offsets: {label}"), |side| AddOffsetsToTxnRequest {
+    for (label, id, epoch_delta) in
+        [("an unknown id", "nobody", 0), ("a later epoch", "added", 1), ("right", "added", 0)]
+    {
+        pair.compare_all_versions(&format!("add offsets: {label}"), |side| AddOffsetsToTxnRequest {
             transactional_id: id.into(),
             producer_id: side.number("added"),
-            producer_epoch: epoch(side, "added") + later,
+            producer_epoch: epoch(side, "added") + epoch_delta,
             group_id: "group".into(),
         });
     }
 }
 
-fn end(side: &Side, id: &str, alias: &str, later: i16, committed: bool) -> EndTxnRequest {
+fn end(side: &BrokerClient, id: &str, alias: &str, epoch_delta: i16, committed: bool) -> EndTxnRequest {
     EndTxnRequest {
         transactional_id: id.into(),
         producer_id: side.number(alias),
-        producer_epoch: epoch(side, alias) + later,
+        producer_epoch: epoch(side, alias) + epoch_delta,
         committed,
     }
 }
 
-fn ends(pair: &mut Pair) {
+fn invalid_end_txn(pair: &mut BrokerPair) {
     init(pair, "ended", "ended");
     let cases = [
         ("an unknown id", "nobody", 0, true),
@@ -195,15 +205,15 @@ fn ends(pair: &mut Pair) {
         ("a later epoch", "ended", 1, true),
         ("nothing to commit", "ended", 0, true),
     ];
-    for (label, id, later, committed) in cases {
-        pair.every_version(&format!("end: {label}"), |side| end(side, id, "ended", later, committed));
+    for (label, id, epoch_delta, committed) in cases {
+        pair.compare_all_versions(&format!("end: {label}"), |side| end(side, id, "ended", epoch_delta, committed));
     }
     for version in 0..=4 {
-        pair.ask("end: nothing to abort", version, |side| end(side, "ended", "ended", 0, false));
+        pair.compare("end: nothing to abort", version, |side| end(side, "ended", "ended", 0, false));
     }
 }
 
-fn transactional(side: &Side, alias: &str, partition: i32, sequence: i32, produce: i16) -> ProduceRequest {
+fn transactional(side: &BrokerClient, alias: &str, partition: i32, sequence: i32, produce: i16) -> ProduceRequest {
     let builder = BatchBuilder::new(0).producer(side.number(alias), epoch(side, alias), sequence).transactional();
     let mut request = produce_to(side, TOPIC, partition, &batch::records(builder, 0..2));
     request.transactional_id = Some(alias.into());
@@ -212,40 +222,42 @@ fn transactional(side: &Side, alias: &str, partition: i32, sequence: i32, produc
 }
 
 /// A commit and an abort, with reads before and after each.
-fn whole(pair: &mut Pair, partition: i32, produce: i16, end_version: i16) {
+fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce: i16, end_version: i16) {
     let id = format!("whole-{produce}");
     init(pair, &id, &id);
-    let place = |text: &str| format!("v{produce}: {text}");
-    pair.ask(&place("records of a transaction that nobody began"), 11, |side| {
+    let label = |text: &str| format!("v{produce}: {text}");
+    pair.compare(&label("records of a transaction that nobody began"), 11, |side| {
         transactional(side, &id, partition, 0, 11)
     });
     for committed in [true, false] {
         if produce < 12 {
-            pair.ask(&place("add"), 3, |side| add(side, &id, &id, 0, &[(TOPIC, &[partition])]));
+            pair.compare(&label("add"), 3, |side| add(side, &id, &id, 0, &[(TOPIC, &[partition])]));
         }
         // Sequence numbers continue if the epoch is not bumped.
         let sequence = if produce < 12 && !committed { 2 } else { 0 };
-        pair.ask(&place("records"), produce, |side| transactional(side, &id, partition, sequence, produce));
-        pair.ask(&place("the same records"), produce, |side| transactional(side, &id, partition, sequence, produce));
-        reads(pair, &place("while it is open"), partition);
-        let both = pair.ask(&place("end"), end_version, |side| end(side, &id, &id, 0, committed));
-        complete(pair, &id);
-        pair.ask(&place("end again"), end_version, |side| end(side, &id, &id, 0, committed));
-        pair.ask(&place("end otherwise"), end_version, |side| end(side, &id, &id, 0, !committed));
-        reads(pair, &place("when it has ended"), partition);
+        pair.compare(&label("records"), produce, |side| transactional(side, &id, partition, sequence, produce));
+        pair.compare(&label("the same records"), produce, |side| {
+            transactional(side, &id, partition, sequence, produce)
+        });
+        reads(pair, &label("while it is open"), partition);
+        let both = pair.compare(&label("end"), end_version, |side| end(side, &id, &id, 0, committed));
+        await_markers(pair, &id);
+        pair.compare(&label("end again"), end_version, |side| end(side, &id, &id, 0, committed));
+        pair.compare(&label("end otherwise"), end_version, |side| end(side, &id, &id, 0, !committed));
+        reads(pair, &label("when it has ended"), partition);
         if end_version >= 5 {
-            for (side, answer) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
-                let answer = answer.expect("both end it");
-                side.set_number(&id, answer.producer_id);
-                side.set_number(&format!("{id}.epoch"), i64::from(answer.producer_epoch));
+            for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
+                let response = response.expect("both end it");
+                side.set_number(&id, response.producer_id);
+                side.set_number(&format!("{id}.epoch"), i64::from(response.producer_epoch));
             }
         }
     }
 }
 
-fn reads(pair: &mut Pair, place: &str, partition: i32) {
+fn reads(pair: &mut BrokerPair, label: &str, partition: i32) {
     for isolation_level in [0, 1] {
-        pair.once(&format!("{place}: offsets, isolation {isolation_level}"), |_| ListOffsetsRequest {
+        pair.compare_latest(&format!("{label}: offsets, isolation {isolation_level}"), |_| ListOffsetsRequest {
             replica_id: -1,
             isolation_level,
             topics: vec![ListOffsetsTopic {
@@ -259,7 +271,7 @@ fn reads(pair: &mut Pair, place: &str, partition: i32) {
             }],
             ..Default::default()
         });
-        pair.once(&format!("{place}: fetch, isolation {isolation_level}"), |side| {
+        pair.compare_latest(&format!("{label}: fetch, isolation {isolation_level}"), |side| {
             let mut request = super::fetch::fetch(side, TOPIC, partition, 0);
             request.isolation_level = isolation_level;
             request
@@ -268,14 +280,14 @@ fn reads(pair: &mut Pair, place: &str, partition: i32) {
 }
 
 /// Transactional offset commits and their visibility to OffsetFetch.
-fn offsets(pair: &mut Pair, id: &str, commit_version: i16, end_version: i16) {
+fn offsets(pair: &mut BrokerPair, id: &str, commit_version: i16, end_version: i16) {
     init(pair, id, id);
-    let place = |text: &str| format!("offsets v{commit_version}: {text}");
-    let commit = |side: &Side, topic: &str, later: i16| TxnOffsetCommitRequest {
+    let label = |text: &str| format!("offsets v{commit_version}: {text}");
+    let commit = |side: &BrokerClient, topic: &str, epoch_delta: i16| TxnOffsetCommitRequest {
         transactional_id: id.into(),
         group_id: format!("group-{id}"),
         producer_id: side.number(id),
-        producer_epoch: epoch(side, id) + later,
+        producer_epoch: epoch(side, id) + epoch_delta,
         topics: vec![TxnOffsetCommitRequestTopic {
             name: topic.into(),
             partitions: vec![TxnOffsetCommitRequestPartition {
@@ -286,18 +298,18 @@ fn offsets(pair: &mut Pair, id: &str, commit_version: i16, end_version: i16) {
         }],
         ..Default::default()
     };
-    pair.ask(&place("not added"), 4, |side| commit(side, TOPIC, 0));
+    pair.compare(&label("not added"), 4, |side| commit(side, TOPIC, 0));
     if commit_version < 5 {
-        pair.ask(&place("add"), 3, |side| AddOffsetsToTxnRequest {
+        pair.compare(&label("add"), 3, |side| AddOffsetsToTxnRequest {
             transactional_id: id.into(),
             producer_id: side.number(id),
             producer_epoch: epoch(side, id),
             group_id: format!("group-{id}"),
         });
     }
-    pair.ask(&place("an unknown topic"), commit_version, |side| commit(side, "no.such", 0));
-    pair.ask(&place("a later epoch"), commit_version, |side| commit(side, TOPIC, 1));
-    pair.ask(&place("commit"), commit_version, |side| commit(side, TOPIC, 0));
+    pair.compare(&label("an unknown topic"), commit_version, |side| commit(side, "no.such", 0));
+    pair.compare(&label("a later epoch"), commit_version, |side| commit(side, TOPIC, 1));
+    pair.compare(&label("commit"), commit_version, |side| commit(side, TOPIC, 0));
     let fetch = |require_stable| OffsetFetchRequest {
         groups: vec![OffsetFetchRequestGroup {
             group_id: format!("group-{id}"),
@@ -312,17 +324,17 @@ fn offsets(pair: &mut Pair, id: &str, commit_version: i16, end_version: i16) {
         ..Default::default()
     };
     for require_stable in [true, false] {
-        pair.ask(&place(&format!("pending, stable {require_stable}")), 8, |_| fetch(require_stable));
+        pair.compare(&label(&format!("pending, stable {require_stable}")), 8, |_| fetch(require_stable));
     }
-    pair.ask(&place("end"), end_version, |side| end(side, id, id, 0, true));
-    complete(pair, id);
-    pair.ask(&place("committed"), 8, |_| fetch(true));
+    pair.compare(&label("end"), end_version, |side| end(side, id, id, 0, true));
+    await_markers(pair, id);
+    pair.compare(&label("committed"), 8, |_| fetch(true));
 }
 
 /// The transaction admin APIs.
-fn told(pair: &mut Pair) {
+fn admin_apis(pair: &mut BrokerPair) {
     for id in ["whole-12", "nobody", ""] {
-        pair.every_version(&format!("describe: {id:?}"), |_| DescribeTransactionsRequest {
+        pair.compare_all_versions(&format!("describe: {id:?}"), |_| DescribeTransactionsRequest {
             transactional_ids: vec![id.into()],
         });
     }
@@ -334,23 +346,23 @@ fn told(pair: &mut Pair) {
         ("by half a pattern", vec![], Some("whole")),
         ("by a pattern that is none", vec![], Some("(")),
     ] {
-        pair.every_version(&format!("list: {label}"), |_| ListTransactionsRequest {
+        pair.compare_all_versions(&format!("list: {label}"), |_| ListTransactionsRequest {
             state_filters: states.iter().map(|state| state.to_string()).collect(),
             transactional_id_pattern: pattern.map(Into::into),
             ..Default::default()
         });
     }
-    pair.every_version("producers", |_| DescribeProducersRequest {
+    pair.compare_all_versions("producers", |_| DescribeProducersRequest {
         topics: vec![
             TopicRequest { name: TOPIC.into(), partition_indexes: vec![0, 1, 9] },
             TopicRequest { name: "no.such".into(), partition_indexes: vec![0] },
         ],
     });
-    for (label, topic, later) in [("of an unknown topic", "no.such", 0), ("of an epoch before", TOPIC, -1)] {
-        pair.every_version(&format!("markers: {label}"), |side| WriteTxnMarkersRequest {
+    for (label, topic, epoch_delta) in [("of an unknown topic", "no.such", 0), ("of an epoch before", TOPIC, -1)] {
+        pair.compare_all_versions(&format!("markers: {label}"), |side| WriteTxnMarkersRequest {
             markers: vec![WritableTxnMarker {
                 producer_id: side.number("whole-12"),
-                producer_epoch: epoch(side, "whole-12") + later,
+                producer_epoch: epoch(side, "whole-12") + epoch_delta,
                 transaction_result: false,
                 topics: vec![WritableTxnMarkerTopic { name: topic.into(), partition_indexes: vec![1] }],
                 ..Default::default()

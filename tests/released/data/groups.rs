@@ -9,17 +9,20 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol}
 use protocol::messages::offset_commit::*;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
-use super::{CLASSIC, NUMBERED};
+use super::{CLASSIC_GROUP, IDEMPOTENT_TOPIC};
 use crate::broker_process::DEADLINE;
 
 /// The maximum session timeout, so that the members have not expired when the sample is read.
-const SESSION: Duration = Duration::from_secs(30 * 60);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The last OffsetCommit version that uses topic names.
 const COMMIT_VERSION: i16 = 9;
 
 pub(super) async fn fill(cluster: &Cluster) {
-    let group =
-        GroupConfig { start: StartOffset::Earliest, commit_interval: None, ..GroupConfig::new(CLASSIC, &[NUMBERED]) };
+    let group = GroupConfig {
+        start: StartOffset::Earliest,
+        commit_interval: None,
+        ..GroupConfig::new(CLASSIC_GROUP, &[IDEMPOTENT_TOPIC])
+    };
     let mut member = GroupConsumer::new(cluster, group);
     for _ in 0..5 {
         member.next(DEADLINE).await.unwrap().expect("there are more");
@@ -28,9 +31,9 @@ pub(super) async fn fill(cluster: &Cluster) {
     member.leave().await.unwrap();
     // A commit without a member, as from an admin client or a consumer with manual assignment.
     commit(cluster, "without members", "", -1).await;
-    classic_with_a_member(cluster).await;
-    consumer(cluster, "consumer, left", true).await;
-    consumer(cluster, "consumer", false).await;
+    create_classic_group_with_member(cluster).await;
+    create_consumer_group(cluster, "consumer, left", true).await;
+    create_consumer_group(cluster, "consumer", false).await;
 }
 
 async fn commit(cluster: &Cluster, group: &str, member_id: &str, epoch: i32) {
@@ -40,7 +43,8 @@ async fn commit(cluster: &Cluster, group: &str, member_id: &str, epoch: i32) {
         committed_metadata: Some("from here".into()),
         ..Default::default()
     };
-    let topic = OffsetCommitRequestTopic { name: NUMBERED.into(), partitions: vec![partition], ..Default::default() };
+    let topic =
+        OffsetCommitRequestTopic { name: IDEMPOTENT_TOPIC.into(), partitions: vec![partition], ..Default::default() };
     let request = OffsetCommitRequest {
         group_id: group.into(),
         generation_id_or_member_epoch: epoch,
@@ -49,14 +53,14 @@ async fn commit(cluster: &Cluster, group: &str, member_id: &str, epoch: i32) {
         ..Default::default()
     };
     let connection = cluster.coordinator(group).await.unwrap();
-    let answer = connection.send_version(&request, COMMIT_VERSION).await.unwrap();
-    assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
+    let response = connection.send_version(&request, COMMIT_VERSION).await.unwrap();
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
 /// Uses a static member, whose instance ID is stable.
-async fn classic_with_a_member(cluster: &Cluster) {
+async fn create_classic_group_with_member(cluster: &Cluster) {
     let group_id = "classic, alive";
-    let session_timeout_ms = i32::try_from(SESSION.as_millis()).unwrap();
+    let session_timeout_ms = i32::try_from(SESSION_TIMEOUT.as_millis()).unwrap();
     let instance = Some("instance".to_owned());
     let join = JoinGroupRequest {
         group_id: group_id.into(),
@@ -86,21 +90,21 @@ async fn classic_with_a_member(cluster: &Cluster) {
 }
 
 /// Creates a consumer-protocol (KIP-848) group, whose member leaves if `leaves` is set.
-async fn consumer(cluster: &Cluster, group_id: &str, leaves: bool) {
+async fn create_consumer_group(cluster: &Cluster, group_id: &str, leaves: bool) {
     let connection = cluster.coordinator(group_id).await.unwrap();
-    let beat = ConsumerGroupHeartbeatRequest {
+    let heartbeat = ConsumerGroupHeartbeatRequest {
         group_id: group_id.into(),
         member_id: "member".into(),
         rebalance_timeout_ms: 60_000,
-        subscribed_topic_names: Some(vec![NUMBERED.into()]),
+        subscribed_topic_names: Some(vec![IDEMPOTENT_TOPIC.into()]),
         topic_partitions: Some(Vec::new()),
         ..Default::default()
     };
-    let joined = connection.send(&beat).await.unwrap();
+    let joined = connection.send(&heartbeat).await.unwrap();
     assert_eq!(joined.error_code, ErrorCode::NONE, "{joined:?}");
     commit(cluster, group_id, "member", joined.member_epoch).await;
     if leaves {
-        let leave = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..beat };
+        let leave = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..heartbeat };
         assert_eq!(connection.send(&leave).await.unwrap().error_code, ErrorCode::NONE);
     }
 }

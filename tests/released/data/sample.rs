@@ -9,12 +9,12 @@ use std::sync::Arc;
 use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 
-use super::contents::{self, everything};
-use super::{KILLED, NUMBERED, STOPPED, compare, filling, patient, settings, three_nodes};
+use super::state_listing::{self, list_state};
+use super::{IDEMPOTENT_TOPIC, KILLED, STOPPED, compare, populate, settings, three_nodes, with_lenient_settings};
 use crate::broker_process::BrokerProcess;
 
 /// The highest zstd level that is reasonably fast.
-const LEVEL: i32 = 19;
+const ZSTD_LEVEL: i32 = 19;
 const SAMPLE_BYTES_MAX: usize = 1 << 30;
 /// Keeps the internal topics small.
 const SETTINGS: [&str; 3] =
@@ -22,7 +22,7 @@ const SETTINGS: [&str; 3] =
 
 /// A preload library that moves the clock 75 years ahead. Otherwise a sample's offsets, transactions and producers
 /// would expire.
-const CLOCK: &str = r"
+const CLOCK_SHIM_SOURCE: &str = r"
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -36,29 +36,29 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
-async fn a_sample_is_made() {
+async fn create_release_samples() {
     let program = PathBuf::from(std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN names the release's program"));
     let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE names the release's version");
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples").join(version);
     fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
     for ending in [STOPPED, KILLED] {
-        make(&program, &release, ending).await;
+        create_sample(&program, &release, ending).await;
     }
-    three_nodes::make(&program, &release).await;
+    three_nodes::create_samples(&program, &release).await;
 }
 
-async fn make(program: &Path, release: &Path, ending: &str) {
+async fn create_sample(program: &Path, release: &Path, ending: &str) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
-    let clock = later_clock(directory.path());
+    let clock = build_clock_shim(directory.path());
     let mut command = Command::new(program);
     command.env("LD_PRELOAD", &clock).args(SETTINGS.iter().flat_map(|setting| ["--set", setting]));
-    let mut broker = BrokerProcess::start_through(patient(command), Arc::clone(&directory));
+    let mut broker = BrokerProcess::start_in_directory(with_lenient_settings(command), Arc::clone(&directory));
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    let acknowledged = filling::fill(&broker, &cluster).await.0;
+    let acknowledged = populate::fill(&broker, &cluster).await.0;
     if ending == STOPPED {
-        settings::change_often(&cluster, "formats").await;
+        settings::force_metadata_snapshot(&cluster, "formats").await;
     }
-    let stored = everything(&cluster).await;
+    let stored = list_state(&cluster).await;
     let lost: Vec<_> = acknowledged.iter().filter(|line| stored.binary_search(line).is_err()).collect();
     assert!(lost.is_empty(), "acknowledged, and not there: {lost:#?}");
 
@@ -66,10 +66,10 @@ async fn make(program: &Path, release: &Path, ending: &str) {
     if ending == STOPPED {
         assert_eq!(broker.stop().code(), Some(0));
     } else {
-        let place = TopicPartition::new(NUMBERED, 0);
-        let batches = contents::read(&cluster.any().await.unwrap(), &place, 0).await;
+        let topic_partition = TopicPartition::new(IDEMPOTENT_TOPIC, 0);
+        let batches = state_listing::read_batches(&cluster.any().await.unwrap(), &topic_partition, 0).await;
         broker.crash();
-        tear(&broker.data_dir().join(place.to_string()), &batches[0]);
+        append_torn_batch(&broker.data_dir().join(topic_partition.to_string()), &batches[0]);
     }
     pack(&broker.data_dir(), &sample);
     fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
@@ -77,19 +77,19 @@ async fn make(program: &Path, release: &Path, ending: &str) {
     // The release must be able to read its own sample.
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    compare(&stored, &everything(&cluster).await, &sample);
+    compare(&stored, &list_state(&cluster).await, &sample);
 }
 
-pub(super) fn later_clock(directory: &Path) -> PathBuf {
+pub(super) fn build_clock_shim(directory: &Path) -> PathBuf {
     let (source, library) = (directory.join("clock.c"), directory.join("clock.so"));
-    fs::write(&source, CLOCK).unwrap();
+    fs::write(&source, CLOCK_SHIM_SOURCE).unwrap();
     let status = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status().unwrap();
     assert!(status.success());
     library
 }
 
 /// Appends half a batch to a log, as a power failure could.
-pub(super) fn tear(partition: &Path, batch: &[u8]) {
+pub(super) fn append_torn_batch(partition: &Path, batch: &[u8]) {
     let names = fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().path());
     let newest = names.filter(|path| path.extension().is_some_and(|found| found == "log")).max().unwrap();
     let mut log = OpenOptions::new().append(true).open(newest).unwrap();
@@ -101,7 +101,7 @@ pub(super) fn pack(data: &Path, sample: &Path) {
     tar.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--directory"]);
     let output = tar.arg(data.parent().unwrap()).arg(data.file_name().unwrap()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    fs::write(sample.with_extension("tar.zst"), compress(Codec::Zstd, Some(LEVEL), &output.stdout)).unwrap();
+    fs::write(sample.with_extension("tar.zst"), compress(Codec::Zstd, Some(ZSTD_LEVEL), &output.stdout)).unwrap();
 }
 
 /// Unpacks a sample's data directory into `directory`.

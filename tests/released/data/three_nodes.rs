@@ -10,8 +10,10 @@ use client::{Cluster, Connection, StartOffset, TopicPartition, list_offsets};
 use protocol::messages::{DescribeAclsRequest, DescribeUserScramCredentialsRequest};
 use security::ClientSecurity;
 
-use super::contents::{self, everything, leader};
-use super::{NUMBERED, PATIENT, compare, filling, goes_on, releases, sample, settings};
+use super::state_listing::{self, leader_connection, list_state};
+use super::{
+    IDEMPOTENT_TOPIC, LENIENT_SETTINGS, assert_clients_continue, compare, populate, releases, sample, settings,
+};
 use crate::broker_process::OTTLA;
 use crate::http_client::{get, send};
 use crate::supervisor::{Node, Supervisor};
@@ -36,26 +38,26 @@ const SETTINGS: [&str; 7] = [
 const ANY: i8 = 1;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_cluster_opens_whole() {
-    open_all(STOPPED).await;
+async fn cleanly_stopped_cluster_samples_load_completely() {
+    assert_all_samples_load(STOPPED).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_cluster_opens_whole() {
-    open_all(KILLED).await;
+async fn crashed_cluster_samples_load_completely() {
+    assert_all_samples_load(KILLED).await;
 }
 
 /// The oldest releases have no cluster samples.
-async fn open_all(name: &str) {
+async fn assert_all_samples_load(name: &str) {
     let mut samples: Vec<_> = releases().iter().map(|release| release.join(name)).collect();
     samples.retain(|sample| sample.with_extension("txt").exists());
     assert!(!samples.is_empty());
     for sample in samples {
-        opens_whole(&sample).await;
+        assert_sample_loads(&sample).await;
     }
 }
 
-async fn opens_whole(sample: &Path) {
+async fn assert_sample_loads(sample: &Path) {
     let mut nodes = Supervisor::new(3, Path::new(OTTLA), &SETTINGS);
     sample::unpack(sample, nodes.root());
     configure(&mut nodes);
@@ -67,7 +69,7 @@ async fn opens_whole(sample: &Path) {
         authenticate(node).await;
     }
 
-    goes_on(&nodes.client().await).await;
+    assert_clients_continue(&nodes.client().await).await;
     let schemas = expected.iter().filter(|line| line.starts_with("schema ")).count();
     assert_eq!(register_schema(&nodes.nodes[&2], "added-value", "Added"), schemas + 1, "schema ids are not reused");
     let changed = read_all(&mut nodes).await;
@@ -86,23 +88,23 @@ fn configure(nodes: &mut Supervisor) {
         let sasl = format!("{}:{SASL_PORT}", node.host);
         node.settings
             .push(format!("listeners=PLAINTEXT://{clients},SASL_PLAINTEXT://{sasl},CONTROLLER://{controller}"));
-        node.settings.extend(PATIENT.map(str::to_owned));
+        node.settings.extend(LENIENT_SETTINGS.map(str::to_owned));
     }
 }
 
 /// Writes the stopped and the killed sample of `program` into `release`.
-pub(super) async fn make(program: &Path, release: &Path) {
+pub(super) async fn create_samples(program: &Path, release: &Path) {
     for name in [STOPPED, KILLED] {
         let sample = release.join(name);
         let mut nodes = Supervisor::in_subnet(SAMPLE_SUBNET, 3, program, &SETTINGS);
-        let clock = sample::later_clock(nodes.root());
+        let clock = sample::build_clock_shim(nodes.root());
         nodes.nodes.values_mut().for_each(|node| node.preload = Some(clock.clone()));
         configure(&mut nodes);
         nodes.start_all();
         let acknowledged = fill(&mut nodes).await;
         let cluster = nodes.client().await;
         if name == STOPPED {
-            settings::change_often(&cluster, NUMBERED).await;
+            settings::force_metadata_snapshot(&cluster, IDEMPOTENT_TOPIC).await;
         }
         let stored = read_all(&mut nodes).await;
         let lost: Vec<_> = acknowledged.iter().filter(|line| !stored.contains(line)).collect();
@@ -110,10 +112,12 @@ pub(super) async fn make(program: &Path, release: &Path) {
         if name == STOPPED {
             nodes.stop_all();
         } else {
-            let place = TopicPartition::new(NUMBERED, 0);
-            let batches = contents::read(&*leader(&cluster, &place).await, &place, 0).await;
+            let topic_partition = TopicPartition::new(IDEMPOTENT_TOPIC, 0);
+            let batches =
+                state_listing::read_batches(&*leader_connection(&cluster, &topic_partition).await, &topic_partition, 0)
+                    .await;
             nodes.kill_all();
-            sample::tear(&nodes.node(2).data_dir.join(place.to_string()), &batches[0]);
+            sample::append_torn_batch(&nodes.node(2).data_dir.join(topic_partition.to_string()), &batches[0]);
         }
         sample::pack(&nodes.root().join("data"), &sample);
         fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
@@ -127,7 +131,7 @@ pub(super) async fn make(program: &Path, release: &Path) {
 /// Returns the lines of the acknowledged records.
 async fn fill(nodes: &mut Supervisor) -> Vec<String> {
     nodes.until_healthy().await;
-    let acknowledged = filling::fill_cluster(nodes).await.0;
+    let acknowledged = populate::fill_cluster(nodes).await.0;
     let node = &nodes.nodes[&1];
     for arguments in [
         &["user", "create", USER, "--password", PASSWORD][..],
@@ -160,7 +164,7 @@ async fn read_all(nodes: &mut Supervisor) -> Vec<String> {
     nodes.until_healthy().await;
     nodes.until("every leader serves its whole log", check_leaders).await;
     let cluster = nodes.client().await;
-    let mut lines = everything(&cluster).await;
+    let mut lines = list_state(&cluster).await;
     lines.extend(assignments(&cluster).await);
     let first = node_lines(&nodes.nodes[&1]).await;
     for node in nodes.nodes.values() {
@@ -234,5 +238,5 @@ async fn authenticate(node: &Node) {
     let cluster = Cluster::connect_as(&format!("{}:{SASL_PORT}", node.host), USER, security.unwrap()).await.unwrap();
     let topics = cluster.topics(None).await.unwrap();
     let names: Vec<String> = topics.into_iter().map(|topic| topic.unwrap().name.to_string()).collect();
-    assert_eq!(names, [NUMBERED]);
+    assert_eq!(names, [IDEMPOTENT_TOPIC]);
 }

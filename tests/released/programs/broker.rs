@@ -22,19 +22,19 @@ const TYPES: [&str; 8] = ["unknown", "boolean", "string", "int", "short", "long"
 pub(super) async fn lines() -> Vec<String> {
     let broker = BrokerProcess::start(&["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    use_everything(&cluster).await;
+    generate_activity(&cluster).await;
     let mut lines = client_metrics(&cluster).await;
     let address = broker.http_address();
     for path in get(&address, "/").body.lines() {
-        let answer = get(&address, path);
-        assert_eq!(answer.status, 200, "{path}");
-        let content_type = answer.head.lines().find_map(|line| line.strip_prefix("Content-Type: ")).unwrap();
+        let response = get(&address, path);
+        assert_eq!(response.status, 200, "{path}");
+        let content_type = response.head.lines().find_map(|line| line.strip_prefix("Content-Type: ")).unwrap();
         let (kind, _) = content_type.split_once(';').unwrap_or((content_type, ""));
         match kind {
-            "application/json" => lines.push(format!("http {path}: {kind}{}", keys(&answer.body))),
+            "application/json" => lines.push(format!("http {path}: {kind}{}", keys(&response.body))),
             _ => lines.push(format!("http {path}: {kind}")),
         }
-        lines.extend(metrics(&answer.body));
+        lines.extend(metrics(&response.body));
     }
     lines.extend(routes::lines(&broker));
     lines
@@ -71,7 +71,7 @@ fn labels_of(sample: &str) -> String {
 }
 
 /// Exercises the broker, because some series appear only after the event that they measure.
-async fn use_everything(cluster: &Cluster) {
+async fn generate_activity(cluster: &Cluster) {
     let connection = cluster.any().await.unwrap();
     let topic = CreatableTopic { name: TOPIC.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
@@ -80,8 +80,8 @@ async fn use_everything(cluster: &Cluster) {
     let keys = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
     let entity = vec![RequestedEntityData { entity_type: "client-id".into(), entity_name: None }];
     let entries = vec![RequestedEntryData { entity, ops: keys.map(limit).into() }];
-    let answer = connection.send(&AlterClientQuotasRequest { entries, validate_only: false }).await.unwrap();
-    assert!(!answer.entries[0].error_code.is_error(), "{answer:?}");
+    let response = connection.send(&AlterClientQuotasRequest { entries, validate_only: false }).await.unwrap();
+    assert!(!response.entries[0].error_code.is_error(), "{response:?}");
 
     let record = OutgoingRecord { value: Some("value".into()), timestamp_ms: 1, ..Default::default() };
     Producer::new(cluster, Acks::All, Codec::None).send(TOPIC, 0, std::slice::from_ref(&record)).await.unwrap();
@@ -107,11 +107,11 @@ async fn client_metrics(cluster: &Cluster) -> Vec<String> {
         configuration_keys: None,
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = cluster.any().await.unwrap().send(&request).await.unwrap();
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
     let of_key = |config: &protocol::messages::describe_configs::DescribeConfigsResourceResult| {
         let default = config.value.as_deref().unwrap_or_default();
         let kind = TYPES[usize::try_from(config.config_type).unwrap()];
         format!("setting client-metrics {}: {kind} default={default}", config.name)
     };
-    answer.results[0].configs.iter().map(of_key).collect()
+    response.results[0].configs.iter().map(of_key).collect()
 }

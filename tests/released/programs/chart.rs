@@ -5,19 +5,19 @@ use saphyr_parser::{Event, Parser};
 const VALUES: &str = include_str!("../../../k8s/chart/ottla/values.yaml");
 
 /// A YAML map or list that is still being parsed.
-struct Open {
+struct OpenContainer {
     path: String,
     /// The key of the next value in a map. List items use their index.
-    next: Option<String>,
+    next_key: Option<String>,
     count: usize,
     is_map: bool,
 }
 
-impl Open {
+impl OpenContainer {
     /// Returns the path of the next value.
-    fn place(&mut self) -> String {
+    fn next_path(&mut self) -> String {
         self.count += 1;
-        match self.next.take() {
+        match self.next_key.take() {
             Some(key) if self.path.is_empty() => key,
             Some(key) => format!("{}.{key}", self.path),
             None => format!("{}[{}]", self.path, self.count - 1),
@@ -26,24 +26,29 @@ impl Open {
 }
 
 pub(super) fn lines() -> Vec<String> {
-    let (mut lines, mut open) = (Vec::new(), Vec::<Open>::new());
-    let mut tell = |path: &str, default: &str| {
+    let (mut lines, mut open) = (Vec::new(), Vec::<OpenContainer>::new());
+    let mut add_line = |path: &str, default: &str| {
         lines.push(format!("chart {path}: default={}", default.replace(char::is_whitespace, "_")));
     };
     for event in Parser::new_from_str(VALUES) {
         match event.expect("Helm reads it too").0 {
             Event::Scalar(text, ..) => match open.last_mut().expect("the file is a map") {
-                map if map.is_map && map.next.is_none() => map.next = Some(text.into_owned()),
-                container => tell(&container.place(), &text),
+                map if map.is_map && map.next_key.is_none() => map.next_key = Some(text.into_owned()),
+                container => add_line(&container.next_path(), &text),
             },
             event @ (Event::MappingStart(..) | Event::SequenceStart(..)) => {
-                let path = open.last_mut().map(Open::place).unwrap_or_default();
-                open.push(Open { path, next: None, count: 0, is_map: matches!(event, Event::MappingStart(..)) });
+                let path = open.last_mut().map(OpenContainer::next_path).unwrap_or_default();
+                open.push(OpenContainer {
+                    path,
+                    next_key: None,
+                    count: 0,
+                    is_map: matches!(event, Event::MappingStart(..)),
+                });
             }
             Event::MappingEnd | Event::SequenceEnd => {
                 let ended = open.pop().expect("it has begun");
                 if ended.count == 0 {
-                    tell(&ended.path, if ended.is_map { "{}" } else { "[]" });
+                    add_line(&ended.path, if ended.is_map { "{}" } else { "[]" });
                 }
             }
             _ => {}

@@ -41,7 +41,9 @@ fn variables(script: &str) -> impl Iterator<Item = &str> {
 /// The runtime instructions of the Dockerfile's final stage, one per line.
 fn instructions(dockerfile: &str) -> Vec<String> {
     let (_, stage) = dockerfile.split_once("FROM scratch\n").expect("the image begins with nothing");
-    let told = |line: &&str| !line.starts_with([' ', '#']) && !line.starts_with("LABEL") && !line.starts_with("COPY");
-    let line = |line: &str| line.split_once(' ').map(|(instruction, words)| format!("image {instruction}: {words}"));
-    stage.lines().filter(told).filter_map(line).collect()
+    let is_runtime_instruction =
+        |line: &&str| !line.starts_with([' ', '#']) && !line.starts_with("LABEL") && !line.starts_with("COPY");
+    let line =
+        |line: &str| line.split_once(' ').map(|(instruction, arguments)| format!("image {instruction}: {arguments}"));
+    stage.lines().filter(is_runtime_instruction).filter_map(line).collect()
 }

@@ -1,12 +1,12 @@
 //! Lists the console's documented routes and the Schema Registry's routes, and checks that each exists.
 
 use crate::broker_process::BrokerProcess;
-use crate::http_client::{Answer, send};
+use crate::http_client::{HttpResponse, send};
 
 const MANUAL: &str = include_str!("../../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /// `*` stands for any name, which need not exist.
-const REGISTRY: [&str; 33] = [
+const REGISTRY_ROUTES: [&str; 33] = [
     "GET /",
     "GET /associations/resources/-/*",
     "GET /config",
@@ -45,22 +45,22 @@ const REGISTRY: [&str; 33] = [
 pub(super) fn lines(broker: &BrokerProcess) -> Vec<String> {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
     let registry = line.split_once("address=").unwrap().1.trim();
-    let of_console = console().into_iter().map(|route| ("http", broker.http_address(), route));
-    let of_registry = REGISTRY.iter().map(|route| ("registry", registry.to_owned(), (*route).to_owned()));
-    let is_there = |(service, address, route): (&str, String, String)| {
-        let answer = ask(&address, &route);
+    let of_console = console_routes().into_iter().map(|route| ("http", broker.http_address(), route));
+    let of_registry = REGISTRY_ROUTES.iter().map(|route| ("registry", registry.to_owned(), (*route).to_owned()));
+    let assert_exists = |(service, address, route): (&str, String, String)| {
+        let response = call_route(&address, &route);
         // A missing resource has a different error code and message than a missing route.
-        let is_missing = answer.status == 405
-            || answer.status == 404
-                && (answer.body.contains("no such route") || answer.body.contains("\"error_code\":404,"));
-        assert!(!is_missing, "{service} {route}: {} {}", answer.status, answer.body);
+        let is_missing = response.status == 405
+            || response.status == 404
+                && (response.body.contains("no such route") || response.body.contains("\"error_code\":404,"));
+        assert!(!is_missing, "{service} {route}: {} {}", response.status, response.body);
         format!("{service} {route}:")
     };
-    of_console.chain(of_registry).map(is_there).collect()
+    of_console.chain(of_registry).map(assert_exists).collect()
 }
 
 /// Extracts routes from the manual, turning `GET /api/topics/NAME` into `GET /api/topics/*`.
-fn console() -> Vec<String> {
+fn console_routes() -> Vec<String> {
     let is_name = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_uppercase());
     let route = |code: &str| {
         let (method, target) = code.split_once(' ').filter(|(method, _)| METHODS.contains(method))?;
@@ -74,7 +74,7 @@ fn console() -> Vec<String> {
 }
 
 /// Calls a route with a request that has no effect.
-fn ask(address: &str, route: &str) -> Answer {
+fn call_route(address: &str, route: &str) -> HttpResponse {
     let (method, path) = route.split_once(' ').unwrap();
     send(address, method, &path.replace('*', "nobody"), if ["GET", "DELETE"].contains(&method) { "" } else { "{}" })
 }

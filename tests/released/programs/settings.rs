@@ -25,8 +25,9 @@ pub(super) fn lines() -> Vec<String> {
     for variable in reference::special_variables() {
         // Some variables take effect only together with the advertised host name.
         let others = [HOST_NAME].into_iter().filter(|other| *other != variable);
-        let before = set_by(others.clone());
-        let changed = set_by(others.chain([variable])).into_iter().filter(|setting| !before.contains(setting));
+        let before = settings_from_variables(others.clone());
+        let changed =
+            settings_from_variables(others.chain([variable])).into_iter().filter(|setting| !before.contains(setting));
         let keys: String = changed.map(|(key, _)| format!(" sets={key}")).collect();
         lines.push(format!("variable {variable}:{keys}"));
     }
@@ -46,28 +47,29 @@ fn api(row: &[String]) -> String {
 }
 
 /// The row's cells are name, type, default, valid values, update mode and description.
-fn setting(of: &str, row: &[String]) -> String {
-    let mut words = vec![
+fn setting(scope: &str, row: &[String]) -> String {
+    let mut attributes = vec![
         row[1].clone(),
         format!("default={}", row[2].replace("depends on memory", "from memory").replace(' ', "-")),
     ];
-    words.extend(limits(&row[3]));
-    words.extend((row[4] == "dynamic").then(|| "dynamic".to_owned()));
-    words.extend(row[5].contains("Only the default is accepted").then(|| "default-only".to_owned()));
-    format!("setting {of} {}: {}", row[0], words.join(" "))
+    attributes.extend(limits(&row[3]));
+    attributes.extend((row[4] == "dynamic").then(|| "dynamic".to_owned()));
+    attributes.extend(row[5].contains("Only the default is accepted").then(|| "default-only".to_owned()));
+    format!("setting {scope} {}: {}", row[0], attributes.join(" "))
 }
 
 /// Parses `[1,...,9] or -1` or `[lz4, zstd]`. Free text cannot be compared and is ignored.
 fn limits(values: &str) -> Vec<String> {
     let Some((range, more)) = values.strip_prefix('[').and_then(|rest| rest.split_once(']')) else { return Vec::new() };
     let values: Vec<&str> = range.split(',').map(str::trim).collect();
-    let mut words: Vec<String> = more.strip_prefix(" or ").map(|other| format!("or={other}")).into_iter().collect();
+    let mut attributes: Vec<String> =
+        more.strip_prefix(" or ").map(|other| format!("or={other}")).into_iter().collect();
     match values[..] {
-        [from, "..."] => words.push(format!("from={from}")),
-        [from, "...", to] => words.extend([format!("from={from}"), format!("to={to}")]),
-        _ => words.push(format!("one-of={}", values.join(","))),
+        [from, "..."] => attributes.push(format!("from={from}")),
+        [from, "...", to] => attributes.extend([format!("from={from}"), format!("to={to}")]),
+        _ => attributes.push(format!("one-of={}", values.join(","))),
     }
-    words
+    attributes
 }
 
 /// The environment variable for a config key, in both spellings that images use.
@@ -79,7 +81,8 @@ fn variable_of(key: &str) -> Option<String> {
         c => c.to_ascii_uppercase().to_string(),
     };
     let name: String = key.chars().map(in_variable).collect();
-    let sets_it = |variable: &String| set_by([variable.as_str()]) == [(key.to_owned(), VALUE.to_owned())];
+    let sets_it =
+        |variable: &String| settings_from_variables([variable.as_str()]) == [(key.to_owned(), VALUE.to_owned())];
     if name.starts_with("OTTLA_") {
         return Some(name).filter(sets_it);
     }
@@ -88,7 +91,7 @@ fn variable_of(key: &str) -> Option<String> {
 }
 
 /// The config keys and values that the variables set.
-fn set_by<'a>(variables: impl IntoIterator<Item = &'a str>) -> Vec<(String, String)> {
+fn settings_from_variables<'a>(variables: impl IntoIterator<Item = &'a str>) -> Vec<(String, String)> {
     let environment = variables.into_iter().map(|variable| (variable.to_owned(), VALUE.to_owned())).collect();
     let settings = ConfigInput { environment, ..ConfigInput::default() }.settings().expect("it is no file");
     settings.into_iter().collect()

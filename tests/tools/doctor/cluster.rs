@@ -4,24 +4,24 @@ use std::net::TcpListener;
 
 use protocol::ErrorCode;
 
-use super::fake::{Kafka, log_dir, nobody, tls, topic};
-use super::{LIMIT_MS, doctor};
+use super::mock::{MockBroker, log_dir, tls_alert_server, topic, unused_address};
+use super::{TIMEOUT_MS, doctor};
 
-/// Serves one mock broker per entry of `disks`, with IDs from 1. Their metadata also lists the brokers in `elsewhere`.
-fn serve(cluster: &Kafka, disks: Vec<Kafka>, elsewhere: &[(i32, String)]) -> String {
+/// Serves one mock broker per entry of `disks`, with IDs from 1. Their metadata also lists the brokers in `other_brokers`.
+fn serve(cluster: &MockBroker, disks: Vec<MockBroker>, other_brokers: &[(i32, String)]) -> String {
     let listeners: Vec<TcpListener> = disks.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let own = (1..).zip(&listeners).map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
-    let brokers: Vec<(i32, String)> = own.chain(elsewhere.iter().cloned()).collect();
+    let brokers: Vec<(i32, String)> = own.chain(other_brokers.iter().cloned()).collect();
     let mut addresses = Vec::new();
     for (disk, listener) in disks.into_iter().zip(listeners) {
-        let broker = Kafka { brokers: brokers.clone(), topics: cluster.topics.clone(), ..disk };
+        let broker = MockBroker { brokers: brokers.clone(), topics: cluster.topics.clone(), ..disk };
         addresses.push(broker.serve_on(listener));
     }
     addresses.remove(0)
 }
 
-fn disk(free_gib: i64, error_code: ErrorCode) -> Kafka {
-    Kafka { log_dirs: vec![log_dir("/data", free_gib, error_code)], ..Kafka::default() }
+fn disk(free_gib: i64, error_code: ErrorCode) -> MockBroker {
+    MockBroker { log_dirs: vec![log_dir("/data", free_gib, error_code)], ..MockBroker::default() }
 }
 
 /// The report lines that begin with `start`.
@@ -30,11 +30,11 @@ fn lines<'a>(printed: &'a str, start: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn every_broker_of_the_metadata_is_visited() {
+fn every_broker_in_metadata_is_checked() {
     let two = || vec![disk(50, ErrorCode::NONE), disk(60, ErrorCode::NONE)];
-    let address = serve(&Kafka::default(), two(), &[]);
-    let (code, printed, complaint) = doctor(&address, &["--read-only"]);
-    assert_eq!((code, complaint.as_str()), (Some(0), ""), "{printed}");
+    let address = serve(&MockBroker::default(), two(), &[]);
+    let (code, printed, stderr) = doctor(&address, &["--read-only"]);
+    assert_eq!((code, stderr.as_str()), (Some(0), ""), "{printed}");
     for broker in 1..=2 {
         assert_eq!(
             lines(&printed, &format!("ok    advertised  broker {broker} is reachable at")).len(),
@@ -44,12 +44,13 @@ fn every_broker_of_the_metadata_is_visited() {
         assert_eq!(lines(&printed, &format!("ok    disk        broker {broker}: /data has")).len(), 1, "{printed}");
     }
 
-    let elsewhere = [(3, nobody()), (4, tls()), (5, address_of_nothing()), (6, "0.0.0.0:9092".into())];
-    let address = serve(&Kafka::default(), two(), &elsewhere);
-    let (code, printed, _) = doctor(&address, &["--timeout-ms", LIMIT_MS]);
+    let other_brokers =
+        [(3, unused_address()), (4, tls_alert_server()), (5, unresolvable_address()), (6, "0.0.0.0:9092".into())];
+    let address = serve(&MockBroker::default(), two(), &other_brokers);
+    let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
     assert_eq!(code, Some(1), "{printed}");
     assert_eq!(lines(&printed, "ok    advertised").len(), 2, "those that are well are told of too: {printed}");
-    for (broker, words) in [
+    for (broker, fragment) in [
         (3, "Connection refused"),
         (4, "requires TLS, but the client is not configured for it"),
         (5, "only inside a Kubernetes cluster"),
@@ -57,7 +58,7 @@ fn every_broker_of_the_metadata_is_visited() {
     ] {
         let start = format!("FAIL  advertised  broker {broker} advertises");
         let found = lines(&printed, &start);
-        assert!(found.len() == 1 && found[0].contains(words) && found[0].contains("; fix: "), "{broker}: {printed}");
+        assert!(found.len() == 1 && found[0].contains(fragment) && found[0].contains("; fix: "), "{broker}: {printed}");
     }
     let tls = lines(&printed, "FAIL  advertised  broker 4");
     assert!(tls[0].contains("authType: none") && tls[0].contains("KAFKA_ADVERTISED_LISTENERS"), "{}", tls[0]);
@@ -65,43 +66,43 @@ fn every_broker_of_the_metadata_is_visited() {
     assert!(!printed.contains("roundtrip") && !printed.contains("groups"), "{printed}");
 }
 
-fn address_of_nothing() -> String {
+fn unresolvable_address() -> String {
     "kafka-2.kafka-headless.ns.svc:9092".into()
 }
 
 #[test]
-fn two_brokers_at_one_address_are_one_too_few() {
+fn two_brokers_advertising_one_address_fail_the_check() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let own = listener.local_addr().unwrap().to_string();
     let brokers = vec![(1, own.clone()), (2, own.clone())];
-    Kafka { brokers, ..disk(50, ErrorCode::NONE) }.serve_on(listener);
-    let (code, printed, _) = doctor(&own, &["--timeout-ms", LIMIT_MS]);
+    MockBroker { brokers, ..disk(50, ErrorCode::NONE) }.serve_on(listener);
+    let (code, printed, _) = doctor(&own, &["--timeout-ms", TIMEOUT_MS]);
     let found = lines(&printed, "FAIL  advertised  broker 2");
     assert!(code == Some(1) && found[0].contains("another broker advertises the same address"), "{printed}");
 }
 
 #[test]
-fn a_cluster_without_brokers_is_no_cluster() {
-    let address = Kafka::default().serve();
-    let (code, printed, _) = doctor(&address, &["--timeout-ms", LIMIT_MS]);
+fn metadata_without_brokers_fails_the_check() {
+    let address = MockBroker::default().serve();
+    let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
     let found = lines(&printed, "FAIL  advertised");
     assert!(code == Some(1) && found[0].contains("lists no brokers"), "{printed}");
 }
 
 #[test]
-fn disks_are_told_of_broker_by_broker() {
-    let silent = Kafka { log_dirs_error: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ..Kafka::default() };
+fn disk_status_is_reported_per_broker() {
+    let unauthorized = MockBroker { log_dirs_error: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ..MockBroker::default() };
     let disks = vec![
         disk(50, ErrorCode::NONE),
         disk(10, ErrorCode::NONE),
         disk(1, ErrorCode::NONE),
         disk(50, ErrorCode::KAFKA_STORAGE_ERROR),
-        silent,
+        unauthorized,
     ];
-    let address = serve(&Kafka::default(), disks, &[]);
+    let address = serve(&MockBroker::default(), disks, &[]);
     let (code, printed, _) = doctor(&address, &["--read-only"]);
     assert_eq!(code, Some(1), "{printed}");
-    for (line, words) in [
+    for (line, fragment) in [
         ("ok    disk        broker 1: ", "50.0 GiB free of 100.0 GiB (50% free)"),
         ("warn  disk        broker 2: ", "retention.bytes"),
         ("FAIL  disk        broker 3: ", "1.0 GiB free of 100.0 GiB (1% free)"),
@@ -109,7 +110,7 @@ fn disks_are_told_of_broker_by_broker() {
         ("warn  disk        broker 5: ", "CLUSTER_AUTHORIZATION_FAILED"),
     ] {
         let found = lines(&printed, line);
-        assert!(found.len() == 1 && found[0].contains(words), "{line}: {printed}");
+        assert!(found.len() == 1 && found[0].contains(fragment), "{line}: {printed}");
         assert!(line.starts_with("ok") || found[0].contains("; fix: "), "{}", found[0]);
     }
 }
@@ -117,13 +118,13 @@ fn disks_are_told_of_broker_by_broker() {
 #[test]
 fn partitions_out_of_sync_warn_and_those_without_a_leader_fail() {
     let one = || vec![disk(50, ErrorCode::NONE)];
-    let behind = Kafka { topics: vec![topic("orders", &[(1, 3), (1, 2)])], ..Kafka::default() };
-    let (code, printed, _) = doctor(&serve(&behind, one(), &[]), &["--read-only"]);
+    let under_replicated = MockBroker { topics: vec![topic("orders", &[(1, 3), (1, 2)])], ..MockBroker::default() };
+    let (code, printed, _) = doctor(&serve(&under_replicated, one(), &[]), &["--read-only"]);
     let found = lines(&printed, "warn  partitions");
     assert!(code == Some(0) && found.len() == 1 && found[0].contains("under-replicated: orders-1"), "{printed}");
 
-    let headless = Kafka { topics: vec![topic("orders", &[(1, 3), (-1, 1)])], ..Kafka::default() };
-    let (code, printed, _) = doctor(&serve(&headless, one(), &[]), &["--read-only"]);
+    let leaderless = MockBroker { topics: vec![topic("orders", &[(1, 3), (-1, 1)])], ..MockBroker::default() };
+    let (code, printed, _) = doctor(&serve(&leaderless, one(), &[]), &["--read-only"]);
     let found = lines(&printed, "FAIL  partitions");
     assert!(code == Some(1) && found.len() == 1 && found[0].contains("orders-1"), "{printed}");
 }

@@ -1,7 +1,7 @@
 //! `ottla doctor` against a healthy broker and against common misconfigurations.
 
 mod cluster;
-pub(crate) mod fake;
+pub(crate) mod mock;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
@@ -12,17 +12,17 @@ use std::time::{Duration, Instant};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
 
-use self::fake::{Kafka, advertising, fake, nobody, tls};
+use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
 use crate::process::{Broker, DEADLINE, ottla};
 
 /// Long enough for a busy machine, short enough to wait for.
-const LIMIT_MS: &str = "2000";
+const TIMEOUT_MS: &str = "2000";
 
 /// Runs the doctor and returns its exit code, stdout and stderr.
-fn doctor(address: &str, words: &[&str]) -> (Option<i32>, String, String) {
+fn doctor(address: &str, args: &[&str]) -> (Option<i32>, String, String) {
     let Output { status, stdout, stderr } = ottla()
         .args(["doctor", "--bootstrap-server", address])
-        .args(words)
+        .args(args)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .output()
@@ -32,28 +32,28 @@ fn doctor(address: &str, words: &[&str]) -> (Option<i32>, String, String) {
 
 /// Returns the line of a failed check. Asserts that the doctor exits with code 1 in time and that the line suggests a
 /// remedy.
-fn failure(address: &str, check: &str) -> String {
-    let begun = Instant::now();
-    let (code, printed, complaint) = doctor(address, &["--timeout-ms", LIMIT_MS]);
-    assert!(begun.elapsed() < DEADLINE, "{:?}", begun.elapsed());
+fn failed_check(address: &str, check: &str) -> String {
+    let started = Instant::now();
+    let (code, printed, stderr) = doctor(address, &["--timeout-ms", TIMEOUT_MS]);
+    assert!(started.elapsed() < DEADLINE, "{:?}", started.elapsed());
     assert_eq!(code, Some(1), "{printed}");
-    assert!(complaint.contains("checks failed"), "{complaint}");
-    let is_it = |line: &&str| line.starts_with(&format!("FAIL  {check}"));
-    let line = printed.lines().find(is_it).unwrap_or_else(|| panic!("no {check}: {printed}"));
+    assert!(stderr.contains("checks failed"), "{stderr}");
+    let is_match = |line: &&str| line.starts_with(&format!("FAIL  {check}"));
+    let line = printed.lines().find(is_match).unwrap_or_else(|| panic!("no {check}: {printed}"));
     assert!(line.contains("; fix: "), "{line}");
     line.into()
 }
 
 #[test]
-fn a_broker_that_is_well_passes_and_keeps_nothing_of_it() {
+fn healthy_broker_passes_and_no_test_topic_remains() {
     let broker = Broker::start(&["broker"]);
-    let (code, printed, complaint) = doctor(&broker.address, &[]);
-    assert_eq!((code, complaint.as_str()), (Some(0), ""), "{printed}");
+    let (code, printed, stderr) = doctor(&broker.address, &[]);
+    assert_eq!((code, stderr.as_str()), (Some(0), ""), "{printed}");
     for check in
         ["name", "tcp", "protocol", "memory", "advertised", "disk", "partitions", "groups", "roundtrip", "clock"]
     {
-        let is_it = |line: &&str| line.split_whitespace().nth(1) == Some(check);
-        assert_eq!(printed.lines().filter(is_it).count(), 1, "{check}: {printed}");
+        let is_match = |line: &&str| line.split_whitespace().nth(1) == Some(check);
+        assert_eq!(printed.lines().filter(is_match).count(), 1, "{check}: {printed}");
     }
     let (_, json, _) = doctor(&broker.address, &["-o", "json"]);
     let findings: Value = serde_json::from_str(&json).unwrap();
@@ -68,18 +68,18 @@ fn a_broker_that_is_well_passes_and_keeps_nothing_of_it() {
 }
 
 #[test]
-fn a_group_that_nobody_reads_for_is_warned_of() {
+fn lagging_group_without_members_gives_a_warning() {
     let broker = Broker::start(&["broker"]);
-    let tool = |words: &[&str], input: &str| {
+    let tool = |args: &[&str], input: &str| {
         let mut process = ottla()
-            .args(words)
+            .args(args)
             .args(["-b", &broker.address])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
         process.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        assert!(process.wait().unwrap().success(), "{words:?}");
+        assert!(process.wait().unwrap().success(), "{args:?}");
     };
     tool(&["produce", "t"], "a\nb\nc\n");
     tool(&["consume", "t", "--group", "slow", "--from-beginning", "-n", "1"], "");
@@ -95,14 +95,14 @@ fn a_group_that_nobody_reads_for_is_warned_of() {
 }
 
 #[test]
-fn what_is_no_kafka_is_named_with_the_cure() {
-    let closing = fake(drop);
-    assert!(failure(&closing, "protocol").contains("closed it without a response"));
-    let silent = fake(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
-    assert!(failure(&silent, "protocol").contains("did not respond"));
+fn non_kafka_server_is_identified_with_remedy() {
+    let closing = mock_server(drop);
+    assert!(failed_check(&closing, "protocol").contains("closed it without a response"));
+    let unresponsive = mock_server(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
+    assert!(failed_check(&unresponsive, "protocol").contains("did not respond"));
     // One server sends an alert immediately, like OpenSSL. The other closes on plaintext, like Java.
-    let alerting = tls();
-    let java = fake(|mut stream| {
+    let alerting = tls_alert_server();
+    let java = mock_server(|mut stream| {
         let mut first = [0; 2];
         if stream.read_exact(&mut first).is_ok() && first == [0x16, 0x03] {
             let _ = stream.write_all(&[0x16, 0x03, 0x03, 0, 4, 14, 0, 0, 0]);
@@ -110,74 +110,74 @@ fn what_is_no_kafka_is_named_with_the_cure() {
         }
     });
     for tls in [alerting, java] {
-        let line = failure(&tls, "protocol");
+        let line = failed_check(&tls, "protocol");
         assert!(line.contains("requires TLS") && line.contains("authType: none"), "{line}");
     }
-    let web = fake(|mut stream| {
+    let web = mock_server(|mut stream| {
         let _ = stream.read(&mut [0; 512]);
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
     });
     // One HTTP server rejects the request immediately, and the other first waits for the end of the headers.
-    let patient = fake(|mut stream| {
-        let mut heard = Vec::new();
+    let waits_for_headers = mock_server(|mut stream| {
+        let mut received = Vec::new();
         let mut byte = [0];
         while stream.read_exact(&mut byte).is_ok() {
-            heard.push(byte[0]);
-            if heard.ends_with(b"\r\n\r\n") {
+            received.push(byte[0]);
+            if received.ends_with(b"\r\n\r\n") {
                 let _ = stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n");
                 return;
             }
         }
     });
-    for web in [web, patient] {
-        assert!(failure(&web, "protocol").contains("is an HTTP server"));
+    for web in [web, waits_for_headers] {
+        assert!(failed_check(&web, "protocol").contains("is an HTTP server"));
     }
-    let shell = fake(|mut stream| {
+    let shell = mock_server(|mut stream| {
         let _ = stream.write_all(b"SSH-2.0-OpenSSH_9.2\r\nFAIL  fake\r\n");
         let _ = stream.read_to_end(&mut Vec::new());
     });
-    assert!(failure(&shell, "protocol").contains("\"SSH-2.0-"));
+    assert!(failed_check(&shell, "protocol").contains("\"SSH-2.0-"));
 }
 
 #[test]
-fn addresses_that_lead_nowhere_are_named_with_the_cure() {
-    assert!(failure(&nobody(), "tcp").contains("nothing is listening"));
-    assert!(failure("no-such-host.invalid:9092", "name").contains("DNS"));
-    assert!(failure("kafka-0.kafka-headless.default.svc:9092", "name").contains("Kubernetes"));
-    assert!(failure("localhost", "name").contains("localhost:9092"));
-    assert!(failure("SSL://localhost:9093", "name").contains("host and port: localhost:9093"));
+fn unreachable_bootstrap_address_is_reported_with_remedy() {
+    assert!(failed_check(&unused_address(), "tcp").contains("nothing is listening"));
+    assert!(failed_check("no-such-host.invalid:9092", "name").contains("DNS"));
+    assert!(failed_check("kafka-0.kafka-headless.default.svc:9092", "name").contains("Kubernetes"));
+    assert!(failed_check("localhost", "name").contains("localhost:9092"));
+    assert!(failed_check("SSL://localhost:9093", "name").contains("host and port: localhost:9093"));
     let broker = Broker::start(&["broker"]);
-    let both = format!("{},{}", nobody(), broker.address);
-    let (code, printed, _) = doctor(&both, &["--timeout-ms", LIMIT_MS]);
+    let both = format!("{},{}", unused_address(), broker.address);
+    let (code, printed, _) = doctor(&both, &["--timeout-ms", TIMEOUT_MS]);
     assert!(code == Some(1) && printed.contains("ok    advertised"), "the rest is looked at all the same: {printed}");
 }
 
 #[test]
-fn advertised_addresses_that_cannot_be_used_are_named_with_the_cure() {
-    let dead = nobody().rsplit_once(':').unwrap().1.parse().unwrap();
-    for (host, port, words) in [
+fn unusable_advertised_address_is_reported_with_remedy() {
+    let dead = unused_address().rsplit_once(':').unwrap().1.parse().unwrap();
+    for (host, port, fragment) in [
         ("127.0.0.1", dead, "KAFKA_ADVERTISED_LISTENERS"),
         ("kafka-0.kafka-headless.ns.svc", 9092, "only inside a Kubernetes cluster"),
         ("0.0.0.0", 9092, "wildcard address"),
     ] {
-        let line = failure(&advertising(host, port), "advertised");
-        assert!(line.contains(&format!("broker 7 advertises {host}:{port}")) && line.contains(words), "{line}");
+        let line = failed_check(&broker_advertising(host, port), "advertised");
+        assert!(line.contains(&format!("broker 7 advertises {host}:{port}")) && line.contains(fragment), "{line}");
     }
-    let (port, _full) = unanswered();
-    let begun = Instant::now();
-    failure(&advertising("127.0.0.1", port), "advertised");
-    assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", begun.elapsed());
+    let (port, _full) = hanging_port();
+    let started = Instant::now();
+    failed_check(&broker_advertising("127.0.0.1", port), "advertised");
+    assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 
     let broker = Broker::start(&["broker"]);
     let port = broker.address.rsplit_once(':').unwrap().1.parse().unwrap();
-    let line = failure(&advertising("127.0.0.1", port), "advertised");
+    let line = failed_check(&broker_advertising("127.0.0.1", port), "advertised");
     assert!(line.contains("belongs to another cluster"), "{line}");
-    let line = failure(&Kafka { is_silent: true, ..Kafka::default() }.serve(), "metadata");
+    let line = failed_check(&MockBroker { requires_sasl: true, ..MockBroker::default() }.serve(), "metadata");
     assert!(line.contains("SASL"), "{line}");
 }
 
 /// A port where connection attempts hang, because its accept backlog is full.
-fn unanswered() -> (u16, (OwnedFd, TcpStream)) {
+fn hanging_port() -> (u16, (OwnedFd, TcpStream)) {
     let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
     bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).unwrap();
     listen(&socket, 0).unwrap();
@@ -187,9 +187,9 @@ fn unanswered() -> (u16, (OwnedFd, TcpStream)) {
 }
 
 #[test]
-fn a_round_trip_that_cannot_be_made_fails_with_its_reason() {
+fn failed_round_trip_reports_its_reason() {
     let broker = Broker::start(&["broker", "--set", "message.max.bytes=50"]);
-    let line = failure(&broker.address, "roundtrip");
+    let line = failed_check(&broker.address, "roundtrip");
     assert!(line.contains("MESSAGE_TOO_LARGE"), "{line}");
     let listed = ottla().args(["topic", "list", "--internal", "-b", &broker.address]).output().unwrap();
     assert!(!String::from_utf8(listed.stdout).unwrap().contains("doctor"), "it is removed all the same");

@@ -71,9 +71,9 @@ struct Row {
 }
 
 /// Timing-sensitive tests, which measure latency or progress between kills and run as a separate check.
-const STALLED: &str = "a_stalled_fsync_delays_only_who_needs_it";
-const KILLED: &str = "killed_again_and_again";
-const KILLED_IN_TRANSACTIONS: &str = "exactly_once_through_every_kill";
+const STALLED: &str = "stalled_fsync_does_not_delay_reads_or_memory_only_requests";
+const KILLED: &str = "repeated_kills_lose_no_acknowledged_data";
+const KILLED_IN_TRANSACTIONS: &str = "exactly_once_holds_when_killed_in_every_transaction_phase";
 
 /// A check is killed after this multiple of its budget.
 const TIMEOUT_BUDGETS: u32 = 4;

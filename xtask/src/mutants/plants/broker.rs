@@ -240,7 +240,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "&& charge_until_sent(&mut reads, &memory.fetches) || !reads.is_empty() {",
         package: "ottla",
         target: "system",
-        test: "readers::readers_that_do_not_read_hold_a_bounded_part_of_memory",
+        test: "large_fetches::stalled_consumers_stay_within_response_memory_budget",
         why: "readers that do not read hold as much memory as they ask for",
     },
 ];

@@ -260,7 +260,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "        if !adds {",
         package: "ottla",
         target: "system",
-        test: "transactions::what_was_not_added_is_refused",
+        test: "transactions::write_to_partition_not_in_transaction_is_rejected",
         why: "a late batch begins a transaction that nobody ends, and readers wait behind it for ever",
     },
     Plant {
@@ -270,7 +270,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "    pub(crate) fn start_existing(&self) {\n",
         package: "ottla",
         target: "system",
-        test: "transactions::a_crash_takes_nothing_back",
+        test: "transactions::open_and_committed_transactions_survive_broker_crash",
         why: "what was committed before a crash stays invisible until its producer comes back",
     },
     Plant {
@@ -280,7 +280,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "    transactions.completed.notify_waiters();\n    tokio::time::sleep(std::time::Duration::from_millis(4)).await;\n    transactions.write_local_markers(marker, &markers.partitions).await;\n",
         package: "ottla",
         target: "crash",
-        test: "transactions::exactly_once_through_every_kill",
+        test: "transactions::exactly_once_holds_when_killed_in_every_transaction_phase",
         why: "the end of one transaction ends the next one too, in the middle",
     },
     Plant {
@@ -290,7 +290,7 @@ pub(super) const PLANTS: &[Plant] = &[
         replace: "Isolation::LastStable => high_watermark,",
         package: "ottla",
         target: "crash",
-        test: "transactions::exactly_once_through_every_kill",
+        test: "transactions::exactly_once_holds_when_killed_in_every_transaction_phase",
         why: "a reader of committed records that begins at the end misses what is committed later",
     },
     Plant {

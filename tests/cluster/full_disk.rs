@@ -1,0 +1,56 @@
+//! One broker's disk fills up while the others have free space.
+
+use std::process::Command;
+
+use client::{OutgoingRecord, Producer};
+use protocol::records::Codec;
+use tokio::time::Instant;
+
+use crate::broker_failover::{PARTITIONS, TOPIC};
+use crate::broker_process::{DEADLINE, OTTLA};
+use crate::test_cluster::{TestCluster, create_topic};
+
+const SMALL_DISK_NODE: i32 = 2;
+const DISK_BYTES: usize = 48 << 20;
+const RECORD_BYTES: usize = 500_000;
+/// Mounts a small, private file system at `log.dirs` and then execs the broker.
+const SMALL_DISK_SCRIPT: &str = r#"
+size="$1"; shift
+for word; do case "$word" in log.dirs=*) dir="${word#log.dirs=}";; esac; done
+mkdir -p "$dir" && mount -t tmpfs -o size="$size" small "$dir" && exec "$@""#;
+
+/// Needs unshare (util-linux) and user namespaces.
+fn broker_command(id: i32) -> Command {
+    if id != SMALL_DISK_NODE {
+        return Command::new(OTTLA);
+    }
+    let mut broker_command = Command::new("unshare");
+    broker_command.args(["--user", "--map-root-user", "--mount", "sh", "-c", SMALL_DISK_SCRIPT, "sh"]);
+    broker_command.args([&DISK_BYTES.to_string(), OTTLA]);
+    broker_command
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn broker_with_full_disk_transfers_leadership() {
+    let nodes = TestCluster::prepared_with(3, broker_command)
+        .start_all(3, &["min.insync.replicas=2", "log.segment.bytes=1048576"]);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    let record = OutgoingRecord { value: Some(vec![b'x'; RECORD_BYTES].into()), ..Default::default() };
+    for _ in 0..2 * DISK_BYTES / RECORD_BYTES / PARTITIONS as usize {
+        for partition in 0..PARTITIONS {
+            let started = Instant::now();
+            while let Err(error) = producer.send(TOPIC, partition, std::slice::from_ref(&record)).await {
+                assert!(error.is_retriable() && started.elapsed() < 2 * DEADLINE, "{TOPIC}-{partition}: {error}");
+            }
+        }
+    }
+    nodes.up[&SMALL_DISK_NODE].await_line(&["WARN", "moved partition leadership to other brokers"]);
+    nodes
+        .until_partitions(1, TOPIC, |partitions| {
+            partitions.iter().all(|partition| ![SMALL_DISK_NODE, -1].contains(&partition.leader))
+        })
+        .await;
+}

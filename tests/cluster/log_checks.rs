@@ -1,0 +1,58 @@
+//! Compares acknowledged records with the contents of the logs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use client::Cluster;
+
+use crate::load::ProducerOutcome;
+use crate::partition_reader::{PartitionContents, read_partition};
+use crate::test_cluster::TestCluster;
+
+/// Checks that each acknowledged record is in its partition exactly once and in order.
+pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, all: &[ProducerOutcome]) {
+    for (partition, written) in (0..).zip(all) {
+        let contents = read_partition(cluster, topic, partition).await.unwrap();
+        check_contents(&format!("{topic}-{partition}"), &contents, written.acknowledged);
+    }
+}
+
+/// The records of a partition are numbered from 0 without a gap or a duplicate, and include all acknowledged ones.
+pub(crate) fn check_contents(partition: &str, contents: &PartitionContents, acknowledged: u64) {
+    let values = contents.records.iter().map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap());
+    let wrong = values.zip(0u64..).find(|(value, expected)| value.parse() != Ok(*expected));
+    assert!(wrong.is_none(), "{partition}: {wrong:?} is not the record that belongs there");
+    let stored = contents.records.len() as u64;
+    assert!(stored >= acknowledged, "{partition}: {acknowledged} records were acknowledged, {stored} are there");
+}
+
+/// Compares the bytes of every replica's log. All brokers must be stopped.
+pub(crate) fn check_replicas(nodes: &TestCluster, topic: &str, partitions: i32) {
+    for partition in 0..partitions {
+        let logs: BTreeMap<i32, Vec<u8>> = nodes
+            .data_dirs()
+            .into_iter()
+            .map(|(id, dir)| (id, log_bytes(&dir.join(format!("{topic}-{partition}")))))
+            .collect();
+        let (first, bytes) = logs.first_key_value().unwrap();
+        assert!(!bytes.is_empty(), "{topic}-{partition} has records");
+        for (id, other) in &logs {
+            let differs = bytes.iter().zip(other).position(|(one, other)| one != other);
+            let sizes = (bytes.len(), other.len());
+            assert!(
+                differs.is_none() && sizes.0 == sizes.1,
+                "{topic}-{partition}: brokers {first} and {id} differ from byte {differs:?} on, of {sizes:?}"
+            );
+        }
+    }
+}
+
+/// Concatenates a log's segments, because segment boundaries may differ between brokers.
+fn log_bytes(dir: &Path) -> Vec<u8> {
+    let files = fs::read_dir(dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
+    let mut segments: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    segments.sort();
+    segments.into_iter().flat_map(|path| fs::read(path).unwrap()).collect()
+}

@@ -1,0 +1,215 @@
+//! Replicas that lose records: the cluster keeps what one intact replica has, and repairs the others from it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use client::{Acks, Producer};
+use protocol::messages::CreateTopicsRequest;
+use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
+use protocol::records::Codec;
+use tokio::time::{Instant, sleep};
+
+use crate::broker_process::DEADLINE;
+use crate::fault_injection::record;
+use crate::http_client::get;
+use crate::log_checks::check_replicas;
+use crate::partition_reader::read_partition;
+use crate::test_cluster::TestCluster;
+
+const TOPIC: &str = "kept";
+/// Three of these fill a segment.
+const RECORD_BYTES: usize = 300_000;
+const RECORDS: usize = 8;
+
+/// Three brokers and one partition with these replicas.
+async fn start_with_partition(replicas: &[i32]) -> TestCluster {
+    let nodes = TestCluster::start(3, &["min.insync.replicas=2", "log.segment.bytes=1048576", "log.retention.ms=-1"]);
+    let assignment = CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
+    let topic = CreatableTopic {
+        name: TOPIC.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![assignment],
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let response = nodes.client().await.any().await.unwrap().send(&request).await.unwrap();
+    assert!(!response.topics[0].error_code.is_error(), "{response:?}");
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == replicas.len()).await;
+    nodes
+}
+
+/// Returns the number of records in the partition afterwards; a retry may add one.
+async fn produce(nodes: &TestCluster, count: usize) -> usize {
+    let cluster = nodes.client().await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for _ in 0..count {
+        producer.send(TOPIC, 0, &[record(RECORD_BYTES)]).await.unwrap();
+    }
+    count_records(nodes).await
+}
+
+async fn count_records(nodes: &TestCluster) -> usize {
+    read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records.len()
+}
+
+fn partition_dir(nodes: &TestCluster, id: i32) -> PathBuf {
+    nodes.data_dirs()[&id].join(format!("{TOPIC}-0"))
+}
+
+fn segments(nodes: &TestCluster, id: i32) -> Vec<PathBuf> {
+    let mut files: Vec<_> = fs::read_dir(partition_dir(nodes, id)).unwrap().map(|file| file.unwrap().path()).collect();
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+    files.sort();
+    files
+}
+
+/// Copies what a running broker keeps about the partition, as a snapshot of its volume would.
+fn snapshot(nodes: &TestCluster, id: i32, to: &Path) {
+    nodes.up[&id].pause();
+    let copied = Command::new("cp").arg("-a").args([&partition_dir(nodes, id), to]).status().unwrap();
+    nodes.up[&id].resume();
+    assert!(copied.success());
+}
+
+/// Restores the snapshot, and removes every file that would contradict it.
+fn roll_back(nodes: &TestCluster, id: i32, from: &Path) {
+    fs::remove_dir_all(partition_dir(nodes, id)).unwrap();
+    assert!(Command::new("cp").arg("-a").args([from, &partition_dir(nodes, id)]).status().unwrap().success());
+    for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint", "ottla-partition-inventory"] {
+        let path = nodes.data_dirs()[&id].join(name);
+        assert!(fs::remove_file(&path).is_ok() || !path.exists());
+    }
+}
+
+async fn assert_healed(mut nodes: TestCluster, records: usize) {
+    nodes.until_in_sync(1, TOPIC).await;
+    assert_eq!(count_records(&nodes).await, records);
+    (1..=3).for_each(|id| nodes.stop(id));
+    check_replicas(&nodes, TOPIC, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_leader_with_missing_directory_does_not_truncate_followers() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    let records = produce(&nodes, RECORDS).await;
+    [3, 2, 1].into_iter().for_each(|id| nodes.stop(id));
+    fs::remove_dir_all(partition_dir(&nodes, 1)).unwrap();
+    nodes.restart_all();
+    nodes.up[&1].await_line(&["ERROR", "the directory is missing"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_replicas_are_fetched_again() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    let records = produce(&nodes, RECORDS).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    [3, 2, 1].into_iter().for_each(|id| nodes.stop(id));
+    // Only broker 3 is intact, and it was the first to leave the ISR.
+    fs::remove_file(&segments(&nodes, 1)[0]).unwrap();
+    fs::remove_file(&segments(&nodes, 2)[1]).unwrap();
+    nodes.restart_all();
+    for id in [1, 2] {
+        nodes.up[&id].await_line(&["damaged log set aside", "-damaged"]);
+        nodes.up[&id].await_line(&["replica repaired"]);
+        let (started, address) = (Instant::now(), nodes.up[&id].http_address());
+        while !get(&address, "/metrics").body.contains("\nottla_replicas_repaired_total 1\n") {
+            assert!(started.elapsed() < DEADLINE, "broker {id} does not count its repair");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_removed_under_a_running_leader_is_fetched_again() {
+    let nodes = start_with_partition(&[1, 2, 3]).await;
+    let records = produce(&nodes, RECORDS).await;
+    let removed = nodes.data_dirs()[&1].join("removed");
+    fs::rename(partition_dir(&nodes, 1), removed).unwrap();
+    nodes.up[&1].await_line(&["replica repaired"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_undetectable_rollback_is_undone_by_a_replica_that_returns_late() {
+    let (mut nodes, backups) = (start_with_partition(&[1, 2, 3]).await, tempfile::tempdir().unwrap());
+    produce(&nodes, 2).await;
+    nodes.stop(3);
+    snapshot(&nodes, 1, &backups.path().join("older"));
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2).await;
+    let records = produce(&nodes, RECORDS).await;
+    [1, 2].into_iter().for_each(|id| nodes.kill(id));
+    roll_back(&nodes, 1, &backups.path().join("older"));
+    // Broker 2 is the only witness, and has no high watermark to prove it.
+    let checkpoint = nodes.data_dirs()[&2].join("replication-offset-checkpoint");
+    assert!(fs::remove_file(&checkpoint).is_ok() || !checkpoint.exists());
+    nodes.restart_some(&[1, 3]);
+    nodes
+        .until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2 && !partitions[0].isr.contains(&2))
+        .await;
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["not truncating", "the leader lacks records"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_with_corrupt_leader_epoch_is_not_elected() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    let records = produce(&nodes, 2).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.up.values().for_each(|node| node.pause());
+    for (id, dir) in nodes.data_dirs() {
+        nodes.kill(id);
+        let checkpoint = dir.join("replication-offset-checkpoint");
+        assert!(fs::remove_file(&checkpoint).is_ok() || !checkpoint.exists());
+    }
+    let segment = segments(&nodes, 1).remove(0);
+    let mut bytes = fs::read(&segment).unwrap();
+    // The first batch's leader epoch, which no checksum covers.
+    bytes[15] ^= 64;
+    fs::write(segment, bytes).unwrap();
+    nodes.restart_all();
+    nodes.up[&1].await_line(&["replica repaired"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_of_three_brokers_serve_all_records_after_power_loss() {
+    let mut nodes = start_with_partition(&[3, 1, 2]).await;
+    let records = produce(&nodes, RECORDS).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.up.values().for_each(|node| node.pause());
+    for (id, dir) in nodes.data_dirs() {
+        nodes.kill(id);
+        fs::write(dir.join(".machine-start"), "another boot").unwrap();
+    }
+    nodes.restart_some(&[1, 2]);
+    nodes
+        .until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2 && !partitions[0].isr.contains(&3))
+        .await;
+    assert_eq!(count_records(&nodes).await, records);
+    fs::remove_dir_all(&nodes.data_dirs()[&3]).unwrap();
+    nodes.restart_all();
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sole_replica_without_its_directory_waits_for_the_operator() {
+    let mut nodes = start_with_partition(&[1]).await;
+    let records = produce(&nodes, 2).await;
+    nodes.stop(1);
+    fs::remove_dir_all(partition_dir(&nodes, 1)).unwrap();
+    nodes.restart_all();
+    nodes.up[&1].await_line(&["ERROR", "the directory is missing", "kept-0.accept-loss"]);
+    assert!(crate::fault_injection::send_once(&nodes.client().await, TOPIC, b"refused").await.is_err());
+    nodes.stop(1);
+    fs::write(nodes.data_dirs()[&1].join("kept-0.accept-loss"), "").unwrap();
+    nodes.restart_all();
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].leader == 1).await;
+    produce(&nodes, 1).await;
+    assert_eq!(read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().start, records as i64);
+}

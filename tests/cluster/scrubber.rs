@@ -1,0 +1,121 @@
+//! On-disk corruption while a broker is running.
+
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+use protocol::ErrorCode;
+
+use crate::broker_process::BrokerProcess;
+use crate::fault_injection::create_topic_with_configs;
+use crate::log_checks::check_replicas;
+use crate::probes::{ACKS_ALL, ReplicaClient, eventually, metric};
+use crate::test_cluster::{TestCluster, create_topic};
+
+const TOPIC: &str = "scrubbed";
+const BATCHES: i64 = 5;
+/// Large enough to be sent directly from the file, without a CRC check.
+static VALUE: [u8; 50_000] = [7; 50_000];
+const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
+
+fn segment(broker: &BrokerProcess) -> PathBuf {
+    broker.data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"))
+}
+
+/// Changes a byte of the batch at offset 2, and returns where that batch starts.
+fn corrupt(broker: &BrokerProcess) -> u64 {
+    let length = fs::metadata(segment(broker)).unwrap().len();
+    OpenOptions::new().write(true).open(segment(broker)).unwrap().write_all_at(&[8], length / 2).unwrap();
+    2 * length / BATCHES as u64
+}
+
+async fn fill(leader: &ReplicaClient) {
+    for _ in 0..BATCHES {
+        assert_eq!(leader.produce(ACKS_ALL, &VALUE).await, ErrorCode::NONE);
+    }
+}
+
+#[tokio::test]
+async fn the_only_replica_reports_corruption_and_serves_the_rest() {
+    // The tail cache would serve its intact copy of the batch.
+    let broker = BrokerProcess::start(&[FREQUENT_PASSES, "ottla.tail.cache.bytes=0"]);
+    create_topic_with_configs(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
+    let replica = ReplicaClient::connect(&broker, TOPIC, 0).await;
+    fill(&replica).await;
+    let passes = metric(&broker, "ottla_scrub_passes_total");
+    eventually("a whole pass is done", async || metric(&broker, "ottla_scrub_passes_total") >= passes + 2.0).await;
+    assert!(metric(&broker, "ottla_scrub_bytes_total") > 250_000.0);
+    assert!(metric(&broker, "ottla_scrub_last_pass_timestamp_seconds") > 0.0);
+    assert_eq!(metric(&broker, "ottla_scrub_corruptions_total"), 0.0);
+
+    let damage_message = format!("00000000000000000000.log is damaged at byte {}", corrupt(&broker));
+    broker.await_line(&["ERROR", "corrupt records found", "first_offset=2 last_offset=2", &damage_message]);
+    assert_eq!(metric(&broker, "ottla_scrub_corruptions_total"), 1.0);
+    assert_eq!(metric(&broker, "ottla_partitions_corrupt"), 1.0);
+    assert_eq!(replica.offsets_from(0).await, Ok(vec![0, 1]));
+    assert_eq!(replica.offsets_from(2).await, Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    assert_eq!(replica.produce(ACKS_ALL, b"more").await, ErrorCode::NONE);
+    assert_eq!(replica.offsets_from(3).await, Ok(vec![3, 4, 5]));
+}
+
+/// Three nodes, and the id of the topic's leader.
+async fn start_replicated(settings: &[&str]) -> (TestCluster, i32) {
+    let nodes = TestCluster::start(3, settings);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, 1, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let leader = cluster.topic(TOPIC).await.unwrap().leader(0).unwrap();
+    (nodes, leader)
+}
+
+/// Waits until every node has exactly these bytes and is in the ISR.
+async fn until_repaired(nodes: &TestCluster, intact: &[u8]) {
+    let is_intact = |node: &BrokerProcess| fs::read(segment(node)).is_ok_and(|bytes| bytes == intact);
+    eventually("all replicas are intact", async || nodes.up.values().all(is_intact)).await;
+    nodes.until_in_sync(1, TOPIC).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_replica_is_repaired_from_a_peer() {
+    let (mut nodes, leader) = start_replicated(&[FREQUENT_PASSES, "min.insync.replicas=2"]).await;
+    fill(&ReplicaClient::connect(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    for id in [leader % 3 + 1, leader] {
+        corrupt(&nodes.up[&id]);
+        nodes.up[&id].await_line(&["ERROR", "corrupt records found"]);
+        until_repaired(&nodes, &intact).await;
+        assert_eq!(metric(&nodes.up[&id], "ottla_partitions_corrupt"), 0.0);
+    }
+    (1..=3).for_each(|id| nodes.stop(id));
+    check_replicas(&nodes, TOPIC, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_batch_a_follower_rejects_is_repaired_without_a_pass() {
+    let (mut nodes, leader) =
+        start_replicated(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]).await;
+    let follower = leader % 3 + 1;
+    nodes.stop(follower);
+    fill(&ReplicaClient::connect(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    corrupt(&nodes.up[&leader]);
+    nodes.restart_all();
+    nodes.up[&leader].await_line(&["ERROR", "corrupt records found", "first_offset=2"]);
+    until_repaired(&nodes, &intact).await;
+    assert_eq!(metric(&nodes.up[&follower], "ottla_scrub_corruptions_total"), 0.0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_that_are_all_corrupt_at_different_offsets_repair_each_other() {
+    let (nodes, leader) =
+        start_replicated(&[FREQUENT_PASSES, "min.insync.replicas=3", "ottla.tail.cache.bytes=0"]).await;
+    fill(&ReplicaClient::connect(&nodes.up[&leader], TOPIC, 0).await).await;
+    let intact = fs::read(segment(&nodes.up[&leader])).unwrap();
+    nodes.up.values().for_each(BrokerProcess::pause);
+    for (id, node) in &nodes.up {
+        let position = (intact.len() as u64 / BATCHES as u64) * *id as u64 + 1_000;
+        OpenOptions::new().write(true).open(segment(node)).unwrap().write_all_at(&[8], position).unwrap();
+    }
+    nodes.up.values().for_each(BrokerProcess::resume);
+    until_repaired(&nodes, &intact).await;
+}

@@ -1,0 +1,300 @@
+//! Starts and controls the broker processes of a test cluster.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use client::{Cluster, Connection};
+use protocol::ErrorCode;
+use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use protocol::messages::describe_quorum::{DescribeQuorumRequest, RequestedPartitionData, RequestedTopicData};
+use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use security::ClientSecurity;
+use tempfile::TempDir;
+use tokio::time::Instant;
+
+use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
+
+/// Number of clusters that this process has started.
+static CLUSTERS_STARTED: AtomicU32 = AtomicU32::new(0);
+/// Polling interval for cluster state.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Brokers with IDs from 1. Each has its own loopback address, so it can use Kafka's default ports across restarts.
+pub(crate) struct TestCluster {
+    pub(crate) up: BTreeMap<i32, BrokerProcess>,
+    /// Brokers that were killed or stopped, kept for restart.
+    down: BTreeMap<i32, BrokerProcess>,
+    /// The clients' bootstrap servers.
+    pub(crate) bootstrap: String,
+    /// Returns the command that starts the broker with a given ID.
+    program: fn(i32) -> Command,
+    credentials: Option<ClusterCredentials>,
+}
+
+/// The certificates shared by all nodes, and the client security settings.
+struct ClusterCredentials {
+    dir: TempDir,
+    security: Arc<ClientSecurity>,
+}
+
+/// The credentials that [`TestCluster::secured`] clusters accept.
+const USER: &str = "alice";
+const PASSWORD: &str = "her-secret";
+
+impl ClusterCredentials {
+    fn generate(hosts: &[String]) -> ClusterCredentials {
+        let dir = tempfile::tempdir().unwrap();
+        let output =
+            Command::new(OTTLA).args(["cert", "server", "--dir"]).arg(dir.path()).args(hosts).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let ca_path = dir.path().join("ca.crt").display().to_string();
+        let security = ClientSecurity::read(&|key| match key {
+            "security.protocol" => Some("SASL_SSL".to_owned()),
+            "sasl.mechanism" => Some("SCRAM-SHA-512".to_owned()),
+            "sasl.jaas.config" => Some(format!(
+                "org.apache.kafka.common.security.scram.ScramLoginModule required username={USER} \
+                 password=\"{PASSWORD}\";"
+            )),
+            "ssl.truststore.type" => Some("PEM".to_owned()),
+            "ssl.truststore.location" => Some(ca_path.clone()),
+            _ => None,
+        });
+        ClusterCredentials { dir, security: security.unwrap() }
+    }
+
+    fn settings(&self) -> Vec<String> {
+        let path = |name: &str| self.dir.path().join(name).display().to_string();
+        vec![
+            "listener.security.protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SSL".to_owned(),
+            format!("ssl.keystore.location={}", path("server.pem")),
+            format!("ssl.truststore.location={}", path("ca.crt")),
+            format!("ottla.users={USER}:{PASSWORD}"),
+            "ottla.cluster.secret=between-us".to_owned(),
+        ]
+    }
+}
+
+impl TestCluster {
+    /// Starts `count` brokers concurrently and waits until all are ready.
+    pub(crate) fn start(count: i32, settings: &[&str]) -> TestCluster {
+        TestCluster::prepared(count).start_all(count, settings)
+    }
+
+    /// Like `start`, with TLS, authentication and ACLs, including between brokers.
+    pub(crate) fn secured(count: i32, settings: &[&str]) -> TestCluster {
+        let mut nodes = TestCluster::prepared(count);
+        let hosts: Vec<String> = (1..=count).map(|id| nodes.host(id)).collect();
+        nodes.credentials = Some(ClusterCredentials::generate(&hosts));
+        nodes.start_all(count, settings)
+    }
+
+    /// Starts `count` brokers with a common voter list and waits until all are ready.
+    pub(crate) fn start_all(self, count: i32, settings: &[&str]) -> TestCluster {
+        let nodes = self;
+        let voters: Vec<_> = (1..=count).map(|id| format!("{id}@{}:9093", nodes.host(id))).collect();
+        let voters = format!("controller.quorum.voters={}", voters.join(","));
+        let all = (1..=count).map(|id| (id, [&[voters.as_str()], settings].concat())).collect();
+        nodes.join(all)
+    }
+
+    /// Allocates addresses without starting any broker.
+    pub(crate) fn prepared(count: i32) -> TestCluster {
+        TestCluster::prepared_with(count, |_| Command::new(OTTLA))
+    }
+
+    /// Like `prepared`, with a custom command per broker.
+    pub(crate) fn prepared_with(count: i32, program: fn(i32) -> Command) -> TestCluster {
+        let number = CLUSTERS_STARTED.fetch_add(1, Ordering::Relaxed);
+        // All of 127/8 is loopback. Concurrent tests use different subnets.
+        let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
+        TestCluster::in_subnet(&subnet, count, program)
+    }
+
+    /// Like `prepared_with`, in `subnet`. The commands must be able to bind its addresses.
+    pub(crate) fn in_subnet(subnet: &str, count: i32, program: fn(i32) -> Command) -> TestCluster {
+        let bootstrap: Vec<_> = (1..=count).map(|id| format!("{subnet}.{id}:9092")).collect();
+        TestCluster {
+            up: BTreeMap::new(),
+            down: BTreeMap::new(),
+            bootstrap: bootstrap.join(","),
+            program,
+            credentials: None,
+        }
+    }
+
+    /// The address of a broker.
+    pub(crate) fn host(&self, id: i32) -> String {
+        let (subnet, _) = self.bootstrap.split(',').next().unwrap().rsplit_once('.').unwrap();
+        format!("{subnet}.{id}")
+    }
+
+    /// Starts additional brokers, each with its own settings.
+    pub(crate) fn join<'s>(mut self, all: Vec<(i32, Vec<&'s str>)>) -> TestCluster {
+        let client_protocol = if self.credentials.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
+        let secured = self.credentials.as_ref().map(ClusterCredentials::settings).unwrap_or_default();
+        let started = std::thread::scope(|scope| {
+            let start = |(id, extra_settings): (i32, Vec<&'s str>)| {
+                let (host, program, secured) = (self.host(id), self.program, &secured);
+                scope.spawn(move || {
+                    let own = [
+                        format!("node.id={id}"),
+                        "process.roles=broker,controller".to_owned(),
+                        "controller.listener.names=CONTROLLER".to_owned(),
+                        format!("listeners={client_protocol}://{host}:9092,CONTROLLER://{host}:9093"),
+                    ];
+                    let settings: Vec<&str> =
+                        own.iter().chain(secured).map(String::as_str).chain(extra_settings).collect();
+                    (id, BrokerProcess::start_with_command(program(id), &settings))
+                })
+            };
+            let threads: Vec<_> = all.into_iter().map(start).collect();
+            threads.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Vec<_>>()
+        });
+        self.register_started(started);
+        self
+    }
+
+    /// Registers brokers that were started concurrently. If one failed to start, the other brokers' logs may show the
+    /// cause.
+    fn register_started(&mut self, started: Vec<std::thread::Result<(i32, BrokerProcess)>>) {
+        let failure = started.iter().find_map(|result| result.as_ref().err());
+        let failure = failure.map(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default());
+        let running: BTreeMap<i32, BrokerProcess> = started.into_iter().flatten().collect();
+        if let Some(failure) = failure {
+            let logs: Vec<String> = running.iter().map(|(id, node)| format!("broker {id}:\n{}", node.log())).collect();
+            panic!("{}\nthe other brokers' logs:\n{}", failure.lines().next().unwrap_or_default(), logs.join("\n"));
+        }
+        self.up.extend(running);
+    }
+
+    /// Sends SIGKILL.
+    pub(crate) fn kill(&mut self, id: i32) {
+        let mut node = self.up.remove(&id).unwrap();
+        node.crash();
+        self.down.insert(id, node);
+    }
+
+    /// Sends SIGTERM and waits for the broker to exit.
+    pub(crate) fn stop(&mut self, id: i32) {
+        let mut node = self.up.remove(&id).unwrap();
+        let status = node.stop();
+        assert!(status.success(), "broker {id} ended with {status}:\n{}", node.log());
+        self.down.insert(id, node);
+    }
+
+    /// Restarts all stopped brokers concurrently.
+    pub(crate) fn restart_all(&mut self) {
+        self.restart_some(&self.down.keys().copied().collect::<Vec<_>>());
+    }
+
+    /// Restarts the given brokers concurrently.
+    pub(crate) fn restart_some(&mut self, ids: &[i32]) {
+        let down: Vec<_> = ids.iter().map(|id| self.down.remove_entry(id).unwrap()).collect();
+        let started = std::thread::scope(|scope| {
+            let threads: Vec<_> =
+                down.into_iter().map(|(id, node)| scope.spawn(move || (id, node.restart()))).collect();
+            threads.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Vec<_>>()
+        });
+        self.register_started(started);
+    }
+
+    /// The data directories of all brokers, running or not.
+    pub(crate) fn data_dirs(&self) -> BTreeMap<i32, PathBuf> {
+        self.up.iter().chain(&self.down).map(|(id, node)| (*id, node.data_dir())).collect()
+    }
+
+    /// A client bootstrapped from all brokers.
+    pub(crate) async fn client(&self) -> Cluster {
+        Cluster::connect_as(&self.bootstrap, "test", self.security()).await.unwrap()
+    }
+
+    /// A connection to one broker.
+    async fn connection(&self, id: i32) -> Connection {
+        let address = format!("{}:9092", self.host(id));
+        Connection::connect_as(&address, "test", &self.security()).await.unwrap()
+    }
+
+    /// The client security settings.
+    fn security(&self) -> Arc<ClientSecurity> {
+        self.credentials
+            .as_ref()
+            .map_or_else(ClientSecurity::plaintext, |credentials| Arc::clone(&credentials.security))
+    }
+}
+
+impl TestCluster {
+    /// The active controller, as reported by a running broker.
+    pub(crate) async fn controller(&self) -> i32 {
+        let partition = RequestedPartitionData { partition_index: 0 };
+        let topic_name = "__cluster_metadata".to_owned();
+        let topics = vec![RequestedTopicData { topic_name, partitions: vec![partition] }];
+        let connection = self.connection(*self.up.keys().next().unwrap()).await;
+        let response = connection.send(&DescribeQuorumRequest { topics }).await.unwrap();
+        response.topics[0].partitions[0].leader_id
+    }
+}
+
+/// Creates a topic, which is then visible on every broker.
+pub(crate) async fn create_topic(cluster: &Cluster, name: &str, partitions: i32, replicas: i16) {
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: partitions,
+        replication_factor: replicas,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    let result = &response.topics[0];
+    assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
+}
+
+/// A partition, as a broker sees it.
+#[derive(Debug)]
+pub(crate) struct PartitionView {
+    pub(crate) leader: i32,
+    pub(crate) isr: Vec<i32>,
+}
+
+impl TestCluster {
+    /// Waits until `condition` holds for the topic's partitions as seen by the healthy broker `node_id`.
+    pub(crate) async fn until_partitions(
+        &self,
+        node_id: i32,
+        topic: &str,
+        condition: impl Fn(&[PartitionView]) -> bool,
+    ) {
+        let started = Instant::now();
+        let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
+        let request = MetadataRequest { topics, ..Default::default() };
+        let connection = self.connection(node_id).await;
+        loop {
+            let mut response = connection.send(&request).await.unwrap();
+            let mut partitions = response.topics.remove(0).partitions;
+            partitions.sort_by_key(|partition| partition.partition_index);
+            let seen = partitions
+                .into_iter()
+                .map(|partition| PartitionView { leader: partition.leader_id, isr: partition.isr_nodes });
+            let seen: Vec<PartitionView> = seen.collect();
+            if !seen.is_empty() && condition(&seen) {
+                return;
+            }
+            assert!(started.elapsed() < DEADLINE, "[timeout] broker {node_id} still sees {seen:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until all replicas of all partitions are in sync.
+    pub(crate) async fn until_in_sync(&self, node_id: i32, topic: &str) {
+        self.until_partitions(node_id, topic, |seen| seen.iter().all(|partition| partition.isr.len() == 3)).await;
+    }
+
+    /// Waits until every partition has a leader other than `old_leader`.
+    pub(crate) async fn until_leader_replaced(&self, old_leader: i32, topic: &str) {
+        let is_other = |partition: &PartitionView| partition.leader >= 0 && partition.leader != old_leader;
+        self.until_partitions(old_leader % 3 + 1, topic, |seen| seen.iter().all(is_other)).await;
+    }
+}

@@ -1,0 +1,118 @@
+//! Injects disk delays and errors with strace.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use client::{Acks, ClientError, Cluster, OutgoingRecord, ProduceAck, Producer};
+use protocol::messages::CreateTopicsRequest;
+use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
+use protocol::records::{BatchBuilder, Codec};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::broker_process::BrokerProcess;
+
+/// Timeout for strace to detach, which normally takes milliseconds.
+const DETACH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A fault injected into a broker's system calls until this is dropped.
+pub(crate) struct InjectedFault {
+    strace: Child,
+}
+
+impl InjectedFault {
+    /// Starts injecting for `path`, or for all files. `injection` uses strace's `inject=` syntax, such as
+    /// `fdatasync:error=EIO`. Returns `None` if strace is missing or not permitted to trace, which is not allowed in
+    /// CI.
+    pub(crate) fn inject(broker: &BrokerProcess, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
+        InjectedFault::attach(broker.pid(), injection, path)
+    }
+
+    /// Like `inject`, for the process `pid`.
+    pub(crate) fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
+        let (calls, _) = injection.split_once(':').expect("calls, and what becomes of them");
+        let mut command = Command::new("strace");
+        command.args(["-f", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
+        command.args(["-e", &format!("inject={injection}"), "-p", &pid.to_string()]);
+        if let Some(path) = path {
+            command.arg("-P").arg(path);
+        }
+        let attached = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().and_then(|mut strace| {
+            let mut first_line = String::new();
+            let mut lines = BufReader::new(strace.stderr.take().expect("it is piped"));
+            lines.read_line(&mut first_line)?;
+            // Drain strace's messages about threads, so that it never blocks on the pipe.
+            std::thread::spawn(move || for _ in lines.lines() {});
+            if first_line.contains("attached") {
+                Ok(InjectedFault { strace })
+            } else {
+                Err(std::io::Error::other(first_line))
+            }
+        });
+        let attached = attached.inspect_err(|error| {
+            assert!(std::env::var_os("CI").is_none(), "strace cannot be used: {error}");
+            eprintln!("skipped: strace cannot be used: {error}");
+        });
+        attached.ok()
+    }
+
+    /// Kills strace after the broker was sent SIGKILL. Otherwise strace would hold up the exit for the injected delay.
+    #[allow(dead_code, reason = "tests of several brokers use it")]
+    pub(crate) fn remove_after_kill(mut self) {
+        let _ = self.strace.kill();
+    }
+
+    /// Removes the fault.
+    pub(crate) fn remove(self) {}
+}
+
+impl Drop for InjectedFault {
+    fn drop(&mut self) {
+        if let Some(id) = i32::try_from(self.strace.id()).ok().and_then(Pid::from_raw) {
+            // SIGTERM lets strace detach cleanly; SIGKILL could leave a system call unfinished.
+            let _ = kill_process(id, Signal::TERM);
+        }
+        // strace can hang on a thread of a process that is exiting, so kill it after a timeout.
+        let deadline = Instant::now() + DETACH_TIMEOUT;
+        while self.strace.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        let _ = self.strace.kill();
+        let _ = self.strace.wait();
+    }
+}
+
+/// Creates a topic with these configs.
+pub(crate) async fn create_topic_with_configs(
+    cluster: &Cluster,
+    name: &str,
+    partitions: i32,
+    configs: &[(&str, &str)],
+) {
+    let configs = configs
+        .iter()
+        .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: partitions,
+        replication_factor: 1,
+        configs: configs.collect(),
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
+}
+
+/// A record with a value of `bytes` bytes.
+pub(crate) fn record(bytes: usize) -> OutgoingRecord {
+    OutgoingRecord { value: Some(vec![b'x'; bytes].into()), timestamp_ms: 1, ..Default::default() }
+}
+
+/// Sends one record with acks=all, without retries.
+pub(crate) async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<ProduceAck, ClientError> {
+    let mut batch = BatchBuilder::new(0).codec(Codec::None, None);
+    batch.append(1, None, Some(value), &[]);
+    Producer::new(cluster, Acks::All, Codec::None).send_batch(topic, 0, batch.build().freeze()).await
+}

@@ -1,0 +1,158 @@
+//! Transactional list-append: each transaction appends unique values to several lists.
+
+use std::collections::BTreeMap;
+
+use protocol::ErrorCode;
+
+use super::context::{ClientContext, backoff};
+use super::history::PartitionKey;
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason, TransactionProtocol};
+
+pub(crate) const LISTS_TOPIC: &str = "lists";
+pub(crate) const PARTITIONS: i32 = 3;
+/// Maximum records per partition in one request.
+const RECORDS_MAX: u32 = 4;
+const REQUESTS_MAX: u32 = 4;
+/// Timeout of abandoned transactions.
+const ABANDONED_TIMEOUT_MS: i32 = 150;
+
+/// How a transaction ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ending {
+    Commit,
+    Abort,
+    /// The instance stops mid-transaction, and a new one takes over.
+    Abandon,
+    /// A new instance takes over, and the zombie keeps writing.
+    ZombieWrite,
+    /// A new instance takes over, and the zombie then tries to commit.
+    ZombieCommit,
+    /// The zombie tries to commit while a new instance takes over.
+    ConcurrentCommit,
+}
+
+/// The planned writes and ending of a transaction.
+struct Plan {
+    writes: Vec<BTreeMap<PartitionKey, Vec<String>>>,
+    ending: Ending,
+    retries: bool,
+}
+
+impl Plan {
+    fn draw(random: &mut fastrand::Rng) -> Plan {
+        let requests = random.u32(1..=REQUESTS_MAX);
+        let writes = (0..requests).map(|_| random_writes(random)).collect();
+        let ending = match random.u32(..20) {
+            0..11 => Ending::Commit,
+            11..14 => Ending::Abort,
+            14 | 15 => Ending::Abandon,
+            16 => Ending::ZombieWrite,
+            17 => Ending::ZombieCommit,
+            _ => Ending::ConcurrentCommit,
+        };
+        Plan { writes, ending, retries: random.u32(..4) > 0 }
+    }
+}
+
+fn random_writes(random: &mut fastrand::Rng) -> BTreeMap<PartitionKey, Vec<String>> {
+    let partitions = (0..PARTITIONS).filter(|_| random.bool());
+    let mut partitions: Vec<PartitionKey> = partitions.map(|partition| (LISTS_TOPIC, partition)).collect();
+    if partitions.is_empty() {
+        partitions.push((LISTS_TOPIC, random.i32(0..PARTITIONS)));
+    }
+    let payloads = |random: &mut fastrand::Rng| vec![String::new(); random.u32(1..=RECORDS_MAX) as usize];
+    partitions.into_iter().map(|key| (key, payloads(random))).collect()
+}
+
+/// Runs list-append transactions until stopped.
+pub(crate) async fn append(context: ClientContext, transactional_id: String, mut random: fastrand::Rng) {
+    let protocol = if random.bool() { TransactionProtocol::V2 } else { TransactionProtocol::V1 };
+    let config = ProducerConfig { transactional_id, protocol, timeout_ms: LONG_TIMEOUT_MS };
+    'instances: while !context.is_stopped() {
+        let mut producer = Producer::init(context.with_own_connections().await, &config).await;
+        while !context.is_stopped() {
+            let plan = Plan::draw(&mut random);
+            match transact(&mut producer, &plan).await {
+                Ok(()) => {}
+                Err(StopReason::GaveUp) => continue 'instances,
+                Err(StopReason::Rejected(api, code)) => {
+                    panic!("{}: nobody fenced it, and {api} says {code}", config.transactional_id)
+                }
+            }
+            match plan.ending {
+                Ending::Commit | Ending::Abort => {}
+                Ending::Abandon => continue 'instances,
+                ending => {
+                    producer = replace_with_zombie(&context, &config, producer, ending).await;
+                }
+            }
+        }
+    }
+}
+
+async fn transact(producer: &mut Producer, plan: &Plan) -> Result<(), StopReason> {
+    producer.retries = plan.retries;
+    for writes in &plan.writes {
+        producer.write(writes).await?;
+    }
+    match plan.ending {
+        Ending::Commit => producer.end(true).await,
+        Ending::Abort => producer.end(false).await,
+        _ => Ok(()),
+    }
+}
+
+/// Starts a new instance while the old one carries on as a zombie.
+async fn replace_with_zombie(
+    context: &ClientContext,
+    config: &ProducerConfig,
+    mut zombie: Producer,
+    ending: Ending,
+) -> Producer {
+    zombie.retries = true;
+    let init = Producer::init(context.with_own_connections().await, config);
+    if ending == Ending::ConcurrentCommit {
+        let (producer, ended) = tokio::join!(init, zombie.end(true));
+        if let Err(stopped) = ended {
+            assert!(is_fenced(stopped), "{}: {stopped:?}", config.transactional_id);
+        }
+        return producer;
+    }
+    let producer = init.await;
+    let result = match ending {
+        Ending::ZombieWrite => zombie.write(&BTreeMap::from([((LISTS_TOPIC, 0), vec![String::new()])])).await,
+        _ => zombie.end(true).await,
+    };
+    let rejected = result.expect_err("another instance has taken over");
+    assert!(is_fenced(rejected), "{}: {rejected:?}", config.transactional_id);
+    producer
+}
+
+fn is_fenced(stopped: StopReason) -> bool {
+    matches!(
+        stopped,
+        StopReason::Rejected(
+            _,
+            // With the new protocol, the stale epoch looks like a retried EndTxn of the aborted transaction, which
+            // gives INVALID_TXN_STATE.
+            ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE
+        )
+    )
+}
+
+/// Starts transactions and leaves them to time out.
+pub(crate) async fn abandon(context: ClientContext, name: String, mut random: fastrand::Rng) {
+    let mut started = 0;
+    while !context.is_stopped() {
+        let protocol = if random.bool() { TransactionProtocol::V2 } else { TransactionProtocol::V1 };
+        let transactional_id = format!("{name}-{started}");
+        let config = ProducerConfig { transactional_id, protocol, timeout_ms: ABANDONED_TIMEOUT_MS };
+        let mut producer = Producer::init(context.clone(), &config).await;
+        // The transaction may time out during the write.
+        let _ = producer.write(&random_writes(&mut random)).await;
+        started += 1;
+        for _ in 0..random.u32(20..60) {
+            backoff().await;
+        }
+    }
+}

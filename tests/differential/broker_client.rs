@@ -1,0 +1,168 @@
+//! One of the two brokers: its connections and the IDs that it generated.
+
+use std::collections::BTreeMap;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::Uuid;
+use protocol::api::{Message, Request};
+use protocol::frame;
+use protocol::messages::ApiVersionsRequest;
+use protocol::wire::Decoder;
+
+/// The client ID of every request, and therefore the prefix of generated member IDs.
+pub(crate) const CLIENT_ID: &str = "differential";
+/// Longer than any wait that a request asks for.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The outcome of a request.
+#[derive(Debug)]
+pub(crate) enum Outcome<R> {
+    Response(R),
+    Closed,
+    /// The request timed out with the connection still open.
+    Late,
+    /// The broker did not respond to this request, but responded to the next.
+    Silent,
+    Unreadable(String),
+}
+
+/// The client-side state for one broker.
+pub(crate) struct BrokerClient {
+    address: SocketAddr,
+    connections: BTreeMap<u8, TcpStream>,
+    correlation_id: i32,
+    topic_ids: BTreeMap<String, Uuid>,
+    /// Broker-generated names, by alias.
+    names: BTreeMap<String, String>,
+    numbers: BTreeMap<String, i64>,
+}
+
+impl BrokerClient {
+    pub(crate) fn new(address: SocketAddr) -> BrokerClient {
+        BrokerClient {
+            address,
+            connections: BTreeMap::new(),
+            correlation_id: 0,
+            topic_ids: BTreeMap::new(),
+            names: BTreeMap::new(),
+            numbers: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the ID of a created topic, or an unused ID for any other name.
+    pub(crate) fn topic_id(&self, name: &str) -> Uuid {
+        self.topic_ids.get(name).copied().unwrap_or(Uuid(*b"no topic has it!"))
+    }
+
+    pub(crate) fn topic_name(&self, id: &str) -> Option<&str> {
+        self.topic_ids.iter().find(|(_, known)| known.to_string() == id).map(|(name, _)| name.as_str())
+    }
+
+    pub(crate) fn set_topic_id(&mut self, name: &str, id: Uuid) {
+        self.topic_ids.insert(name.to_string(), id);
+    }
+
+    /// Returns the generated name stored under `alias`.
+    pub(crate) fn name(&self, alias: &str) -> String {
+        self.names.get(alias).cloned().unwrap_or_else(|| alias.to_string())
+    }
+
+    pub(crate) fn alias_of(&self, name: &str) -> Option<&str> {
+        self.names.iter().find(|(_, known)| known.as_str() == name).map(|(alias, _)| alias.as_str())
+    }
+
+    pub(crate) fn set_name(&mut self, alias: &str, name: &str) {
+        self.names.insert(alias.to_string(), name.to_string());
+    }
+
+    /// Returns a stored number from this broker, such as a producer ID or session ID.
+    pub(crate) fn number(&self, name: &str) -> i64 {
+        self.numbers.get(name).copied().unwrap_or(-1)
+    }
+
+    pub(crate) fn set_number(&mut self, name: &str, value: i64) {
+        self.numbers.insert(name.to_string(), value);
+    }
+
+    /// Sends a request on the numbered connection, opening it if necessary.
+    pub(crate) fn send<R: Request>(&mut self, connection: u8, version: i16, request: &R) {
+        self.correlation_id += 1;
+        let frame = frame::encode_request(request, version, self.correlation_id, Some(CLIENT_ID)).concat();
+        self.write(connection, &frame);
+    }
+
+    pub(crate) fn write(&mut self, connection: u8, frame: &[u8]) {
+        let address = self.address;
+        let stream = self.connections.entry(connection).or_insert_with(|| {
+            let stream = TcpStream::connect(address).expect("the broker accepts connections");
+            stream.set_nodelay(true).expect("an option of an open socket");
+            stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).expect("an option of an open socket");
+            stream
+        });
+        if stream.write_all(frame).is_err() {
+            // The next read detects a closed connection.
+        }
+    }
+
+    /// Reads the response to the connection's last request.
+    pub(crate) fn receive<R: Request>(&mut self, connection: u8, version: i16) -> Outcome<R::Response> {
+        match self.read_frame(connection) {
+            Ok(frame) => decode::<R>(version, frame),
+            Err(ReadError::Closed) => Outcome::Closed,
+            Err(ReadError::Late) => Outcome::Late,
+        }
+    }
+
+    /// Checks whether the broker responds to a request that expects no response.
+    pub(crate) fn receive_nothing<R: Request>(&mut self, connection: u8, version: i16) -> Outcome<R::Response> {
+        self.send(connection, 0, &ApiVersionsRequest::default());
+        let next = self.correlation_id;
+        match self.read_frame(connection) {
+            Err(ReadError::Closed) => Outcome::Closed,
+            Err(ReadError::Late) => Outcome::Late,
+            Ok(frame) if frame[..4] == next.to_be_bytes() => Outcome::Silent,
+            Ok(frame) => {
+                let _ = self.read_frame(connection);
+                decode::<R>(version, frame)
+            }
+        }
+    }
+
+    /// Reads the next frame. After a failure, the next request opens a new connection.
+    pub(crate) fn read_frame(&mut self, connection: u8) -> Result<Bytes, ReadError> {
+        let stream = self.connections.get_mut(&connection).ok_or(ReadError::Closed)?;
+        let mut size = [0; 4];
+        let read = stream.read_exact(&mut size).and_then(|()| {
+            let mut frame = vec![0; u32::from_be_bytes(size) as usize];
+            stream.read_exact(&mut frame).map(|()| frame)
+        });
+        read.map(Bytes::from).map_err(|error| {
+            self.connections.remove(&connection);
+            match error.kind() {
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => ReadError::Late,
+                _ => ReadError::Closed,
+            }
+        })
+    }
+}
+
+/// The reason that no frame was read.
+#[derive(Debug)]
+pub(crate) enum ReadError {
+    Closed,
+    Late,
+}
+
+fn decode<R: Request>(version: i16, frame: Bytes) -> Outcome<R::Response> {
+    let mut decoder = Decoder::new(frame);
+    let decoded = frame::skip_response_header(R::KEY, version, &mut decoder)
+        .and_then(|()| R::Response::decode(&mut decoder, version));
+    match decoded {
+        Ok(response) if decoder.remaining() == 0 => Outcome::Response(response),
+        Ok(_) => Outcome::Unreadable(format!("{} bytes too many", decoder.remaining())),
+        Err(error) => Outcome::Unreadable(error.to_string()),
+    }
+}
