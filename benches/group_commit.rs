@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use broker_process::BrokerProcess;
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer};
-use lines::Words;
+use lines::NameFilter;
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::records::{BatchBuilder, Codec};
@@ -23,57 +23,57 @@ const PRODUCERS: usize = 16;
 /// In-flight requests per producer: the `max.in.flight.requests.per.connection` of most clients.
 const IN_FLIGHT: usize = 5;
 const ROUNDS: usize = 7;
-const ROUND: Duration = Duration::from_secs(3);
+const ROUND_DURATION: Duration = Duration::from_secs(3);
 
-struct Shape {
+struct Workload {
     name: &'static str,
     partitions: i32,
     batch_bytes: usize,
 }
 
-const SHAPES: &[Shape] = &[
-    Shape { name: "16 partitions, 16 KiB batches", partitions: 16, batch_bytes: 16 << 10 },
-    Shape { name: "16 partitions, 64 KiB batches", partitions: 16, batch_bytes: 64 << 10 },
-    Shape { name: "1 partition, 16 KiB batches", partitions: 1, batch_bytes: 16 << 10 },
-    Shape { name: "1 partition, 1 KiB batches", partitions: 1, batch_bytes: 1 << 10 },
-    Shape { name: "16 partitions, 1 KiB batches", partitions: 16, batch_bytes: 1 << 10 },
+const WORKLOADS: &[Workload] = &[
+    Workload { name: "16 partitions, 16 KiB batches", partitions: 16, batch_bytes: 16 << 10 },
+    Workload { name: "16 partitions, 64 KiB batches", partitions: 16, batch_bytes: 64 << 10 },
+    Workload { name: "1 partition, 16 KiB batches", partitions: 1, batch_bytes: 16 << 10 },
+    Workload { name: "1 partition, 1 KiB batches", partitions: 1, batch_bytes: 1 << 10 },
+    Workload { name: "16 partitions, 1 KiB batches", partitions: 16, batch_bytes: 1 << 10 },
 ];
 
 fn main() {
-    let words = Words::given();
+    let filter = NameFilter::from_args();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
-    for shape in SHAPES {
-        if words.pick(shape.name) {
-            runtime.block_on(measure(shape));
+    for workload in WORKLOADS {
+        if filter.matches(workload.name) {
+            runtime.block_on(measure(workload));
         }
     }
 }
 
-async fn measure(shape: &Shape) {
+async fn measure(workload: &Workload) {
     let broker = BrokerProcess::start(&["log.segment.bytes=67108864"]);
-    let batch = batch(shape.batch_bytes);
+    let batch = batch(workload.batch_bytes);
     // Warm-up round: the first access to memory and disk is slower than later ones.
-    round(&broker, shape, &batch, Acks::Leader).await;
+    round(&broker, workload, &batch, Acks::Leader).await;
     let (mut cached, mut durable, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
-    for turn in 0..ROUNDS {
-        let order = if turn % 2 == 0 { [Acks::Leader, Acks::All] } else { [Acks::All, Acks::Leader] };
+    for round_index in 0..ROUNDS {
+        let order = if round_index % 2 == 0 { [Acks::Leader, Acks::All] } else { [Acks::All, Acks::Leader] };
         let mut rates = [0.0; 2];
         for acks in order {
-            rates[usize::from(acks == Acks::All)] = round(&broker, shape, &batch, acks).await;
+            rates[usize::from(acks == Acks::All)] = round(&broker, workload, &batch, acks).await;
         }
         cached.push(rates[0]);
         durable.push(rates[1]);
         ratios.push(100.0 * rates[1] / rates[0]);
     }
-    report(shape.name, "acks=1", cached, "MB/s");
-    report(shape.name, "acks=all", durable, "MB/s");
-    report(shape.name, "acks=all of acks=1", ratios, "%");
+    report(workload.name, "acks=1", cached, "MB/s");
+    report(workload.name, "acks=all", durable, "MB/s");
+    report(workload.name, "acks=all of acks=1", ratios, "%");
 }
 
-fn report(shape: &str, name: &str, mut values: Vec<f64>, unit: &str) {
+fn report(workload: &str, name: &str, mut values: Vec<f64>, unit: &str) {
     values.sort_by(f64::total_cmp);
-    let (least, median, most) = (values[0], values[values.len() / 2], values[values.len() - 1]);
-    println!("{shape:<32} {name:<20} {median:>8.1} {unit:<4} (min {least:.1}, max {most:.1})");
+    let (min, median, max) = (values[0], values[values.len() / 2], values[values.len() - 1]);
+    println!("{workload:<32} {name:<20} {median:>8.1} {unit:<4} (min {min:.1}, max {max:.1})");
 }
 
 fn batch(bytes: usize) -> Bytes {
@@ -86,29 +86,29 @@ fn batch(bytes: usize) -> Bytes {
 }
 
 /// Runs one round on a new topic and returns the acknowledged throughput in MB/s.
-async fn round(broker: &BrokerProcess, shape: &Shape, batch: &Bytes, acks: Acks) -> f64 {
+async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks: Acks) -> f64 {
     const TOPIC: &str = "measured";
     let admin = Cluster::connect(&broker.address, "bench").await.expect("it listens");
     let topic = CreatableTopic {
         name: TOPIC.into(),
-        num_partitions: shape.partitions,
+        num_partitions: workload.partitions,
         replication_factor: 1,
         ..Default::default()
     };
     let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = admin.any().await.expect("a broker").send(&create).await.expect("an answer");
-    assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
-    let begun = Instant::now();
+    let response = admin.any().await.expect("a broker").send(&create).await.expect("an answer");
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
+    let started = Instant::now();
     let mut tasks = Vec::new();
     for producer in 0..PRODUCERS {
         let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-        let partition = producer as i32 % shape.partitions;
+        let partition = producer as i32 % workload.partitions;
         for _ in 0..IN_FLIGHT {
             let (cluster, batch) = (cluster.clone(), batch.clone());
             tasks.push(tokio::spawn(async move {
                 let producer = Producer::new(&cluster, acks, Codec::None);
                 let mut sent = 0;
-                while begun.elapsed() < ROUND {
+                while started.elapsed() < ROUND_DURATION {
                     producer.send_batch(TOPIC, partition, batch.clone()).await.expect("acknowledged");
                     sent += batch.len();
                 }
@@ -120,7 +120,7 @@ async fn round(broker: &BrokerProcess, shape: &Shape, batch: &Bytes, acks: Acks)
     for task in tasks {
         sent += task.await.expect("no panic");
     }
-    let rate = sent as f64 / begun.elapsed().as_secs_f64() / 1e6;
+    let rate = sent as f64 / started.elapsed().as_secs_f64() / 1e6;
     let topic = DeleteTopicState { name: Some(TOPIC.into()), ..Default::default() };
     let delete = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
     admin.any().await.expect("a broker").send(&delete).await.expect("an answer");

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use broker_process::BrokerProcess;
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer};
-use lines::{Words, ms, report};
+use lines::{NameFilter, ms, report};
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::records::Codec;
 
@@ -24,31 +24,31 @@ const ROUNDS: usize = 11;
 const TOPIC: &str = "measured";
 
 fn main() {
-    let words = Words::given();
+    let filter = NameFilter::from_args();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
     runtime.block_on(async {
-        if words.pick("start") {
+        if filter.matches("start") {
             start().await;
         }
-        if words.pick("idle") {
+        if filter.matches("idle") {
             idle().await;
         }
-        if words.pick("partitions") {
+        if filter.matches("partitions") {
             partitions().await;
         }
-        if words.pick("scrape") {
+        if filter.matches("scrape") {
             scrape().await;
         }
-        if words.pick("connections") {
+        if filter.matches("connections") {
             connections().await;
         }
-        if words.pick("topic") {
+        if filter.matches("topic") {
             topics().await;
         }
-        if words.pick("group") {
+        if filter.matches("group") {
             groups().await;
         }
-        if words.pick("load") {
+        if filter.matches("load") {
             load().await;
         }
     });
@@ -60,12 +60,12 @@ fn record(bytes: usize) -> OutgoingRecord {
     OutgoingRecord { value, timestamp_ms: now.as_millis() as i64, ..Default::default() }
 }
 
-async fn create(cluster: &Cluster, name: &str, partitions: i32) {
+async fn create_topic(cluster: &Cluster, name: &str, partitions: i32) {
     let topic =
         CreatableTopic { name: name.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
-    assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
+    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
 /// Measures the time from process start to the first acks=all acknowledgement, including topic auto-creation.
@@ -73,13 +73,13 @@ async fn start() {
     let mut first_produce = Vec::new();
     let mut restart = Vec::new();
     for _ in 0..ROUNDS {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut broker = BrokerProcess::start(&[]);
         let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
         cluster.topic_or_create(TOPIC).await.expect("created on first use");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
         producer.send(TOPIC, 0, &[record(100)]).await.expect("acknowledged");
-        first_produce.push(ms(begun.elapsed()));
+        first_produce.push(ms(started.elapsed()));
         broker.stop();
         let broker = broker.restart();
         restart.push(ms(broker.ready_after));
@@ -102,13 +102,13 @@ async fn idle() {
 async fn partitions() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-    create(&cluster, TOPIC, 1).await;
+    create_topic(&cluster, TOPIC, 1).await;
     let before = broker.resident_bytes();
     for topic in 0..1000 {
-        create(&cluster, &format!("{TOPIC}-{topic}"), 1).await;
+        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 1).await;
     }
-    let grown = (broker.resident_bytes() as f64 - before as f64) / MIB;
-    report("RSS of 1,000 empty partitions, each a topic", vec![grown], "MiB", "8");
+    let growth = (broker.resident_bytes() as f64 - before as f64) / MIB;
+    report("RSS of 1,000 empty partitions, each a topic", vec![growth], "MiB", "8");
     broker.stop();
     let broker = broker.restart();
     report("start with 1,000 partitions", vec![ms(broker.ready_after)], "ms", "1000");
@@ -119,7 +119,7 @@ async fn scrape() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
     for topic in 0..10 {
-        create(&cluster, &format!("{TOPIC}-{topic}"), 100).await;
+        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 100).await;
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for topic in 0..10 {
@@ -133,20 +133,20 @@ async fn scrape() {
     let before = broker.resident_bytes();
     let mut times = Vec::new();
     for _ in 0..101 {
-        let begun = Instant::now();
+        let started = Instant::now();
         http_client::exchange(&address, request);
-        times.push(ms(begun.elapsed()));
+        times.push(ms(started.elapsed()));
     }
     report("scrape of 1,000 partitions with records", times, "ms", "20");
-    let grown = (broker.resident_bytes() as f64 - before as f64).max(0.0) / MIB;
-    report("RSS that 101 scrapes left behind", vec![grown], "MiB", "1");
+    let growth = (broker.resident_bytes() as f64 - before as f64).max(0.0) / MIB;
+    report("RSS that 101 scrapes left behind", vec![growth], "MiB", "1");
 }
 
 async fn connections() {
     const COUNT: usize = 1000;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-    create(&cluster, TOPIC, 1).await;
+    create_topic(&cluster, TOPIC, 1).await;
     let before = broker.resident_bytes();
     let connections: Vec<TcpStream> =
         (0..COUNT).map(|_| TcpStream::connect(&broker.address).expect("accepted")).collect();
@@ -157,8 +157,8 @@ async fn connections() {
         connection.read_exact(&mut size).expect("answered");
         connection.read_exact(&mut vec![0; u32::from_be_bytes(size) as usize]).expect("answered");
     }
-    let each = (broker.resident_bytes() as f64 - before as f64) / COUNT as f64 / 1024.0;
-    report("RSS of an idle connection, of 1,000", vec![each], "KiB", "16");
+    let kib_per_connection = (broker.resident_bytes() as f64 - before as f64) / COUNT as f64 / 1024.0;
+    report("RSS of an idle connection, of 1,000", vec![kib_per_connection], "KiB", "16");
 }
 
 async fn topics() {
@@ -166,9 +166,9 @@ async fn topics() {
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
     let mut times = Vec::new();
     for round in 0..101 {
-        let begun = Instant::now();
-        create(&cluster, &format!("{TOPIC}-{round}"), 3).await;
-        times.push(ms(begun.elapsed()));
+        let started = Instant::now();
+        create_topic(&cluster, &format!("{TOPIC}-{round}"), 3).await;
+        times.push(ms(started.elapsed()));
     }
     report("topic creation, 3 partitions", times, "ms", "20");
 }
@@ -177,11 +177,11 @@ async fn topics() {
 async fn groups() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-    create(&cluster, TOPIC, 3).await;
+    create_topic(&cluster, TOPIC, 3).await;
     let mut times = Vec::new();
     for round in 0..ROUNDS {
         let (sender, mut stable) = tokio::sync::mpsc::unbounded_channel();
-        let begun = Instant::now();
+        let started = Instant::now();
         let tasks: Vec<_> = (0..3)
             .map(|_| {
                 let (cluster, sender) = (cluster.clone(), sender.clone());
@@ -212,7 +212,7 @@ async fn groups() {
                 break;
             }
         }
-        times.push(ms(begun.elapsed()));
+        times.push(ms(started.elapsed()));
         drop(stable);
         for task in tasks {
             task.abort();
@@ -227,8 +227,8 @@ async fn load() {
     const BATCH: usize = 64;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-    create(&cluster, TOPIC, 4).await;
-    let begun = Instant::now();
+    create_topic(&cluster, TOPIC, 4).await;
+    let started = Instant::now();
     let mut tasks = Vec::new();
     for partition in 0..4 {
         let cluster = cluster.clone();
@@ -236,11 +236,11 @@ async fn load() {
             let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
             let records = vec![record(1024); BATCH];
             let mut sent = 0_u64;
-            while begun.elapsed().as_secs() < SECONDS {
+            while started.elapsed().as_secs() < SECONDS {
                 producer.send(TOPIC, partition, &records).await.expect("acknowledged");
                 sent += (BATCH * 1024) as u64;
                 let due = Duration::from_secs_f64(sent as f64 / (50e6 / 4.0));
-                tokio::time::sleep(due.saturating_sub(begun.elapsed())).await;
+                tokio::time::sleep(due.saturating_sub(started.elapsed())).await;
             }
             sent
         }));
@@ -254,7 +254,7 @@ async fn load() {
     for task in tasks {
         sent += task.await.expect("no panic");
     }
-    let rate = sent as f64 / begun.elapsed().as_secs_f64() / 1e6;
+    let rate = sent as f64 / started.elapsed().as_secs_f64() / 1e6;
     report("peak RSS under 50 MB/s", vec![peak as f64 / MIB], "MiB", "64");
     report("  rate reached", vec![rate], "MB/s", "50");
 }

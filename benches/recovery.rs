@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use broker_process::BrokerProcess;
 use client::{Acks, Cluster, OutgoingRecord, Producer};
-use lines::{Words, ms};
+use lines::{NameFilter, ms};
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::CreatableTopic;
 use protocol::records::Codec;
@@ -28,20 +28,20 @@ const BATCH_RECORDS: usize = 900;
 const RECORD_BYTES: usize = 1000;
 
 fn main() {
-    let words = Words::given();
+    let filter = NameFilter::from_args();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
     runtime.block_on(async {
-        if words.pick("large") {
+        if filter.matches("large") {
             measure("1 GB in 10 partitions", 10, 114, BATCH_RECORDS, "300").await;
         }
-        if words.pick("many") {
+        if filter.matches("many") {
             measure("1,000 partitions with 100 kB each", 1000, 10, 10, "2000").await;
         }
     });
 }
 
 /// Writes `batches` batches of `records` records to each partition, then kills and restarts the broker.
-async fn measure(name: &str, partitions: i32, batches: usize, records: usize, bar: &str) {
+async fn measure(name: &str, partitions: i32, batches: usize, records: usize, target: &str) {
     let mut broker = BrokerProcess::start(&[]);
     fill(&broker.address, partitions, batches, records).await;
     let kinds = [
@@ -56,7 +56,7 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ba
             if cold {
                 drop_from_cache(&broker.data_dir());
             }
-            let begun = Instant::now();
+            let started = Instant::now();
             broker = broker.restart();
             ready.push(ms(broker.ready_after));
             let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
@@ -65,11 +65,11 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ba
                 false => Producer::new(&cluster, Acks::All, Codec::None),
             };
             producer.send(TOPIC, partitions - 1, &[record(100)]).await.expect("acknowledged");
-            acknowledged.push(ms(begun.elapsed()));
+            acknowledged.push(ms(started.elapsed()));
             resident.push(status_mib(&broker, "VmHWM:"));
             anonymous.push(status_mib(&broker, "RssAnon:"));
         }
-        report(&format!("{name}, {kind}: first produce"), acknowledged, "ms", bar);
+        report(&format!("{name}, {kind}: first produce"), acknowledged, "ms", target);
         report(&format!("{name}, {kind}: ready"), ready, "ms", "-");
         report(&format!("{name}, {kind}: peak RSS, maps included"), resident, "MiB", "-");
         report(&format!("{name}, {kind}: RSS without maps"), anonymous, "MiB", "-");
@@ -79,22 +79,22 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ba
     report(&format!("{name}, stopped: ready"), vec![ms(broker.ready_after)], "ms", "-");
 }
 
-fn report(name: &str, mut values: Vec<f64>, unit: &str, bar: &str) {
+fn report(name: &str, mut values: Vec<f64>, unit: &str, target: &str) {
     let first = values[0];
     values.sort_by(f64::total_cmp);
-    let (least, median, most) = (values[0], values[values.len() / 2], values[values.len() - 1]);
-    println!("{name:<74} {median:>8.1} {unit:<4} (first {first:.1}, min {least:.1}, max {most:.1}; bar {bar})");
+    let (min, median, max) = (values[0], values[values.len() / 2], values[values.len() - 1]);
+    println!("{name:<74} {median:>8.1} {unit:<4} (first {first:.1}, min {min:.1}, max {max:.1}; bar {target})");
 }
 
 /// Flushes the files under `directory` and evicts them from the page cache, so that reads go to disk.
 fn drop_from_cache(directory: &Path) {
-    for entry in fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("a name")) {
+    for entry in fs::read_dir(directory).expect("the directory exists").map(|entry| entry.expect("a name")) {
         if entry.file_type().expect("a type").is_dir() {
             drop_from_cache(&entry.path());
         } else {
             let file = fs::File::open(entry.path()).expect("it can be read");
             file.sync_all().expect("the disk works");
-            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("a hint is taken");
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("fadvise succeeds");
         }
     }
 }
@@ -102,7 +102,7 @@ fn drop_from_cache(directory: &Path) {
 /// Reads a field of `/proc/PID/status` and converts it from kB to MiB.
 fn status_mib(broker: &BrokerProcess, key: &str) -> f64 {
     let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("it runs");
-    let value = status.lines().find_map(|line| line.strip_prefix(key)).expect("Linux says so");
+    let value = status.lines().find_map(|line| line.strip_prefix(key)).expect("the status file has the field");
     value.trim().trim_end_matches(" kB").parse::<f64>().expect("a number") * 1024.0 / MIB
 }
 
@@ -117,8 +117,8 @@ async fn fill(address: &str, partitions: i32, batches: usize, records: usize) {
     let topic =
         CreatableTopic { name: TOPIC.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
-    assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
+    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
     let batch = vec![record(RECORD_BYTES); records];
     let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
     for _ in 0..batches {

@@ -14,36 +14,36 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use lines::{Words, ms, report};
+use lines::{NameFilter, ms, report};
 
 const MB: f64 = 1e6;
 /// Number of concurrent clients, each with a persistent connection.
 const CONNECTIONS: usize = 16;
-const LENGTH: Duration = Duration::from_secs(3);
+const DURATION: Duration = Duration::from_secs(3);
 const REGISTRATIONS: usize = 2000;
-const STORED: usize = 100_000;
+const STORED_SCHEMAS: usize = 100_000;
 const ROUNDS: usize = 11;
 
 fn main() {
-    let words = Words::given();
-    if words.pick("requests") {
+    let filter = NameFilter::from_args();
+    if filter.matches("requests") {
         let broker = BrokerProcess::start(&[]);
-        requests("Ottla", &registry(&broker), REGISTRATIONS);
+        requests("Ottla", &registry_address(&broker), REGISTRATIONS);
         if let Ok(karapace) = std::env::var("KARAPACE") {
             requests("Karapace", &karapace, REGISTRATIONS / 10);
         }
     }
-    if words.pick("load") {
+    if filter.matches("load") {
         load();
     }
-    if words.pick("idle") {
+    if filter.matches("idle") {
         idle();
     }
 }
 
-fn registry(broker: &BrokerProcess) -> String {
+fn registry_address(broker: &BrokerProcess) -> String {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").expect("it was looked for").1.trim().to_owned()
+    line.split_once("address=").expect("the line has an address").1.trim().to_owned()
 }
 
 /// A persistent HTTP connection.
@@ -58,7 +58,7 @@ impl Connection {
     }
 
     /// Sends a request and returns the response body. Panics unless the status is 200.
-    fn ask(&mut self, request: &[u8]) -> String {
+    fn send(&mut self, request: &[u8]) -> String {
         self.0.get_mut().write_all(request).expect("it listens");
         let (mut status, mut length) = (String::new(), 0);
         self.0.read_line(&mut status).expect("an answer");
@@ -97,10 +97,10 @@ fn register(name: &str, address: &str, count: usize) -> String {
         let head = format!("POST /subjects/measured-{number}-value/versions HTTP/1.1\r\nHost: bench\r\n");
         let length = body.len();
         let request = format!("{head}Content-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}");
-        let begun = Instant::now();
-        let answer = connection.ask(request.as_bytes());
-        times.push(ms(begun.elapsed()));
-        let digits = answer.split_once("\"id\":").expect("an id").1.trim_start();
+        let started = Instant::now();
+        let response = connection.send(request.as_bytes());
+        times.push(ms(started.elapsed()));
+        let digits = response.split_once("\"id\":").expect("an id").1.trim_start();
         id = digits.chars().take_while(char::is_ascii_digit).collect();
     }
     // Exclude the first registration, which creates the topic.
@@ -112,44 +112,44 @@ fn register(name: &str, address: &str, count: usize) -> String {
 fn requests(name: &str, address: &str, registrations: usize) {
     let id = register(name, address, registrations);
     let request = format!("GET /schemas/ids/{id} HTTP/1.1\r\nHost: bench\r\nAccept: application/json\r\n\r\n");
-    let begun = Instant::now();
+    let started = Instant::now();
     let clients = (0..CONNECTIONS).map(|_| {
         let (address, request) = (address.to_owned(), request.clone());
         std::thread::spawn(move || {
             let mut connection = Connection::open(&address);
             let mut count = 0_u32;
-            while begun.elapsed() < LENGTH {
-                assert!(connection.ask(request.as_bytes()).contains("com.acme"));
+            while started.elapsed() < DURATION {
+                assert!(connection.send(request.as_bytes()).contains("com.acme"));
                 count += 1;
             }
             f64::from(count)
         })
     });
     let clients: Vec<_> = clients.collect();
-    let count: f64 = clients.into_iter().map(|client| client.join().expect("it only asks")).sum();
-    let per_second = count / begun.elapsed().as_secs_f64();
+    let count: f64 = clients.into_iter().map(|client| client.join().expect("the client thread does not panic")).sum();
+    let per_second = count / started.elapsed().as_secs_f64();
     report(&format!("{name}: schemas by their id"), vec![per_second], "/s", "50 times Karapace's");
 }
 
 /// Measures the first response after a restart, which requires loading the whole schemas topic.
 fn load() {
     let mut broker = BrokerProcess::start(&[]);
-    Connection::open(&registry(&broker)).ask(&first_subject());
+    Connection::open(&registry_address(&broker)).send(&first_registration());
     fill(&broker);
     broker.stop();
     let broker = broker.restart();
     let before = broker.resident_bytes();
-    let mut connection = Connection::open(&registry(&broker));
-    let begun = Instant::now();
-    let last = STORED;
-    connection.ask(format!("GET /schemas/ids/{last} HTTP/1.1\r\nHost: bench\r\n\r\n").as_bytes());
-    report("first answer with 100,000 schemas", vec![ms(begun.elapsed())], "ms", "2000");
-    let grown = (broker.resident_bytes() as f64 - before as f64) / MB;
-    report("RSS of 100,000 schemas", vec![grown], "MB", "150");
+    let mut connection = Connection::open(&registry_address(&broker));
+    let started = Instant::now();
+    let last = STORED_SCHEMAS;
+    connection.send(format!("GET /schemas/ids/{last} HTTP/1.1\r\nHost: bench\r\n\r\n").as_bytes());
+    report("first answer with 100,000 schemas", vec![ms(started.elapsed())], "ms", "2000");
+    let growth = (broker.resident_bytes() as f64 - before as f64) / MB;
+    report("RSS of 100,000 schemas", vec![growth], "MB", "150");
 }
 
 /// Returns a registration request, used to create the schemas topic.
-fn first_subject() -> Vec<u8> {
+fn first_registration() -> Vec<u8> {
     let body = r#"{"schema":"\"string\""}"#;
     let head = "POST /subjects/first/versions HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json";
     format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
@@ -162,7 +162,7 @@ fn fill(broker: &BrokerProcess) {
     tool.args(["--reader-property", "parse.key=true"]);
     let mut tool = tool.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the producer starts");
     let mut lines = std::io::BufWriter::new(tool.stdin.take().expect("it is piped"));
-    for number in 2..=STORED {
+    for number in 2..=STORED_SCHEMAS {
         let subject = format!("orders-{number}-value");
         let schema = escaped(&schema(number));
         let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
@@ -177,6 +177,6 @@ fn fill(broker: &BrokerProcess) {
 /// Measures the RSS that an unused registry adds to a broker.
 fn idle() {
     let resident = |settings: &[&str]| BrokerProcess::start(settings).resident_bytes() as f64 / MB;
-    let grown = (0..ROUNDS).map(|_| resident(&[]) - resident(&["ottla.registry.listener=none"])).collect();
-    report("idle RSS more than without the registry", grown, "MB", "1");
+    let growth = (0..ROUNDS).map(|_| resident(&[]) - resident(&["ottla.registry.listener=none"])).collect();
+    report("idle RSS more than without the registry", growth, "MB", "1");
 }

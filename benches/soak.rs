@@ -23,29 +23,30 @@ const BATCH_RECORDS: usize = 100;
 /// Total bytes per second, low enough that a ten-minute run fits on any disk.
 const RATE: f64 = 20e6;
 const WARM_UP: Duration = Duration::from_secs(60);
-const SAMPLE: Duration = Duration::from_secs(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 const COMPACTED: &str = "compacted";
 const DELETED: &str = "deleted";
 
 #[derive(Default)]
 struct Progress {
-    over: AtomicBool,
+    stopped: AtomicBool,
     sent: AtomicU64,
     read: AtomicU64,
 }
 
 fn main() {
-    let seconds = std::env::args().skip(1).find_map(|word| word.parse().ok()).unwrap_or(600);
+    let seconds = std::env::args().skip(1).find_map(|arg| arg.parse().ok()).unwrap_or(600);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
     runtime.block_on(soak(Duration::from_secs(seconds)));
 }
 
-async fn soak(length: Duration) {
+async fn soak(duration: Duration) {
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=1000", "log.retention.check.interval.ms=1000"]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
     let segments = ("segment.bytes", "4194304");
-    create(&cluster, COMPACTED, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), segments]).await;
-    create(&cluster, DELETED, &[("retention.bytes", "33554432"), segments]).await;
+    create_topic(&cluster, COMPACTED, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), segments])
+        .await;
+    create_topic(&cluster, DELETED, &[("retention.bytes", "33554432"), segments]).await;
     let progress = Arc::new(Progress::default());
     let mut tasks = Vec::new();
     for partition in 0..PARTITIONS {
@@ -55,25 +56,25 @@ async fn soak(length: Duration) {
     }
     tasks.push(tokio::spawn(consume(cluster.clone(), Arc::clone(&progress))));
     let mut samples = Vec::new();
-    let begun = Instant::now();
-    while begun.elapsed() < length {
-        tokio::time::sleep(SAMPLE).await;
+    let started = Instant::now();
+    while started.elapsed() < duration {
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
         let (all, anonymous) = (broker.resident_bytes(), anonymous_bytes(broker.pid()));
-        let disk = size_of(&broker.data_dir());
+        let disk = dir_size(&broker.data_dir());
         println!(
             "{:>5.0} s  RSS {:>6.1} MB, anonymous {:>6.1} MB; on disk {:>5} MB; sent {} MB, read {} records",
-            begun.elapsed().as_secs_f64(),
+            started.elapsed().as_secs_f64(),
             all as f64 / 1e6,
             anonymous as f64 / 1e6,
             disk / 1_000_000,
             progress.sent.load(Ordering::Relaxed) / 1_000_000,
             progress.read.load(Ordering::Relaxed),
         );
-        if begun.elapsed() > WARM_UP {
+        if started.elapsed() > WARM_UP {
             samples.push((all as f64 / 1e6, anonymous as f64 / 1e6));
         }
     }
-    progress.over.store(true, Ordering::Relaxed);
+    progress.stopped.store(true, Ordering::Relaxed);
     for task in tasks {
         task.await.expect("no panic");
     }
@@ -90,11 +91,11 @@ fn report(name: &str, values: Vec<f64>) {
         part[part.len() / 2]
     };
     let (first, last) = (median(&values[..third]), median(&values[values.len() - third..]));
-    let (least, most) = values.iter().fold((f64::MAX, 0_f64), |(least, most), v| (least.min(*v), most.max(*v)));
-    println!("{name}: first third {first:.1} MB, last third {last:.1} MB, min {least:.1}, max {most:.1}; bar ± 5 MB");
+    let (min, max) = values.iter().fold((f64::MAX, 0_f64), |(min, max), v| (min.min(*v), max.max(*v)));
+    println!("{name}: first third {first:.1} MB, last third {last:.1} MB, min {min:.1}, max {max:.1}; bar ± 5 MB");
 }
 
-async fn create(cluster: &Cluster, name: &str, configs: &[(&str, &str)]) {
+async fn create_topic(cluster: &Cluster, name: &str, configs: &[(&str, &str)]) {
     let config =
         |(name, value): &(&str, &str)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) };
     let topic = CreatableTopic {
@@ -105,15 +106,15 @@ async fn create(cluster: &Cluster, name: &str, configs: &[(&str, &str)]) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let answer = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
-    assert!(answer.topics.iter().all(|topic| !topic.error_code.is_error()), "{answer:?}");
+    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
 async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Progress>) {
     let mut producer = Producer::idempotent(&cluster, Codec::None).await.expect("a producer id");
     let mut random = fastrand::Rng::with_seed(partition as u64);
-    let (begun, mut sent) = (Instant::now(), 0);
-    while !progress.over.load(Ordering::Relaxed) {
+    let (started, mut sent) = (Instant::now(), 0);
+    while !progress.stopped.load(Ordering::Relaxed) {
         let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as i64;
         let records: Vec<OutgoingRecord> = (0..BATCH_RECORDS)
             .map(|_| OutgoingRecord {
@@ -127,13 +128,13 @@ async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Pr
         sent += BATCH_RECORDS * VALUE_BYTES;
         progress.sent.fetch_add((BATCH_RECORDS * VALUE_BYTES) as u64, Ordering::Relaxed);
         let due = Duration::from_secs_f64(sent as f64 / (RATE / f64::from(2 * PARTITIONS)));
-        tokio::time::sleep(due.saturating_sub(begun.elapsed())).await;
+        tokio::time::sleep(due.saturating_sub(started.elapsed())).await;
     }
 }
 
 async fn consume(cluster: Cluster, progress: Arc<Progress>) {
     let mut consumer = GroupConsumer::new(&cluster, GroupConfig::new("readers", &[COMPACTED, DELETED]));
-    while !progress.over.load(Ordering::Relaxed) {
+    while !progress.stopped.load(Ordering::Relaxed) {
         if consumer.next(Duration::from_millis(100)).await.expect("it reads").is_some() {
             let read = progress.read.fetch_add(1, Ordering::Relaxed);
             if read.is_multiple_of(10_000) {
@@ -145,12 +146,12 @@ async fn consume(cluster: Cluster, progress: Arc<Progress>) {
 
 fn anonymous_bytes(process: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux says it");
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("the status file has RssAnon");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
 }
 
-fn size_of(dir: &std::path::Path) -> u64 {
+fn dir_size(dir: &std::path::Path) -> u64 {
     // Files deleted during the scan count as zero bytes.
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.map(|e| if e.path().is_dir() { size_of(&e.path()) } else { e.metadata().map_or(0, |m| m.len()) }).sum()
+    entries.map(|e| if e.path().is_dir() { dir_size(&e.path()) } else { e.metadata().map_or(0, |m| m.len()) }).sum()
 }

@@ -8,25 +8,25 @@ use std::time::{Duration, Instant};
 
 use crate::contender::{self, Contender};
 use crate::drivers::{self, Tool};
-use crate::flame::Flame;
-use crate::measure::Table;
-use crate::report::{self, Report, Setting};
-use crate::round::{Condition, Player, Taken};
-use crate::tree::{self, Machine};
+use crate::flame::FlameGraph;
+use crate::metrics::ResultTable;
+use crate::report::{self, Report, RunInfo};
+use crate::round::{ContenderRunner, RunOutput, StartMode};
 use crate::usage::now_seconds;
-use crate::workloads::{self, Kind, Row};
-use crate::{Outcome, bars, descriptors, flame};
+use crate::workloads::{self, Benchmark, Kind};
+use crate::workspace::{self, Machine};
+use crate::{BenchResult, fd_limit, flame, targets};
 
 /// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
 /// slower than later ones, which would penalize the first contender.
-const THROW_AWAY_BYTES_MAX: u64 = 1 << 30;
+const PREFAULT_BYTES_MAX: u64 = 1 << 30;
 /// Limits the throwaway file to this fraction (1/N) of memory.
-const THROW_AWAY_PART: u64 = 4;
+const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
-const SECONDS: f64 = 2.0;
+const DEFAULT_SECONDS: f64 = 2.0;
 /// Maximum warm-up time per contender and workload.
 const WARM_UP_MAX: Duration = Duration::from_secs(30);
-const WARM_UP_USUAL: Duration = Duration::from_secs(7);
+const WARM_UP_TYPICAL: Duration = Duration::from_secs(7);
 
 /// Options of a comparison run.
 pub(crate) struct Options {
@@ -35,7 +35,7 @@ pub(crate) struct Options {
     pub(crate) seconds: Option<f64>,
     pub(crate) contenders: Vec<Contender>,
     /// Workload groups or name substrings to run. Empty selects the core workloads.
-    pub(crate) only: Vec<String>,
+    pub(crate) filters: Vec<String>,
     pub(crate) all: bool,
     /// Whether the contenders are restarted for each round.
     pub(crate) is_cold: bool,
@@ -51,25 +51,26 @@ pub(crate) struct Options {
 
 impl Options {
     fn seconds(&self) -> f64 {
-        self.seconds.unwrap_or(SECONDS)
+        self.seconds.unwrap_or(DEFAULT_SECONDS)
     }
 
-    fn condition(&self) -> Condition {
-        if self.is_cold { Condition::Cold } else { Condition::Warm(WARM_UP_MAX) }
+    fn start_mode(&self) -> StartMode {
+        if self.is_cold { StartMode::Cold } else { StartMode::Warm(WARM_UP_MAX) }
     }
 
-    fn rows(&self) -> Outcome<Vec<Row>> {
-        let is_wanted = |row: &Row| match &self.only[..] {
-            [] => self.all || (row.is_core && self.files.is_empty()),
-            words => words.iter().any(|word| row.is_meant(word)),
+    fn benchmarks(&self) -> BenchResult<Vec<Benchmark>> {
+        let is_wanted = |benchmark: &Benchmark| match &self.filters[..] {
+            [] => self.all || (benchmark.is_core && self.files.is_empty()),
+            filters => filters.iter().any(|filter| benchmark.matches(filter)),
         };
-        let mut rows: Vec<Row> = workloads::rows(self.seconds()).into_iter().filter(is_wanted).collect();
+        let mut benchmarks: Vec<Benchmark> =
+            workloads::benchmarks(self.seconds()).into_iter().filter(is_wanted).collect();
         for file in &self.files {
-            rows.push(workloads::from_file(file, self.seconds)?);
+            benchmarks.push(workloads::from_file(file, self.seconds)?);
         }
-        match rows[..] {
-            [] => Err(format!("no workload is called {}; `list` names them", self.only.join(" or ")).into()),
-            _ => Ok(rows),
+        match benchmarks[..] {
+            [] => Err(format!("no workload is called {}; `list` names them", self.filters.join(" or ")).into()),
+            _ => Ok(benchmarks),
         }
     }
 }
@@ -78,44 +79,47 @@ impl Options {
 ///
 /// # Errors
 /// Setup errors abort the run. Failed measurements are returned as an error after the last round.
-pub(crate) async fn compare(options: &Options) -> Outcome<()> {
-    let rows = options.rows()?;
+pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
+    let benchmarks = options.benchmarks()?;
     let rounds = options.rounds;
     if options.flame {
-        flame::check()?;
+        flame::check_perf_installed()?;
     }
-    let ottla = prepare(options, &rows)?;
+    let ottla = prepare(options, &benchmarks)?;
     fs::create_dir_all(&options.out)?;
     let scratch = tempfile::tempdir_in(&options.out)?;
-    eprintln!("about {:.0} minutes", (estimate(options, &rows).as_secs_f64() / 60.0).ceil());
+    eprintln!("about {:.0} minutes", (estimate(options, &benchmarks).as_secs_f64() / 60.0).ceil());
     let mut report = Report {
-        setting: Setting {
-            machine: describe(scratch.path())?,
+        run_info: RunInfo {
+            machine: describe_machine(scratch.path())?,
             rounds,
             seconds: options.seconds(),
             taken_at_seconds: now_seconds(),
             has_symbols: options.flame,
             is_cold: options.is_cold,
         },
-        table: Table::default(),
+        table: ResultTable::default(),
         flames: Vec::new(),
     };
-    let begun = Instant::now();
-    let places = (scratch.path(), ottla.as_path());
-    let players = options.contenders.iter().map(|who| Player::new(*who, options.condition(), places, &rows));
-    let mut players: Vec<Player<'_>> = players.collect();
+    let started = Instant::now();
+    let paths = (scratch.path(), ottla.as_path());
+    let runners = options
+        .contenders
+        .iter()
+        .map(|contender| ContenderRunner::new(*contender, options.start_mode(), paths, &benchmarks));
+    let mut runners: Vec<ContenderRunner<'_>> = runners.collect();
     for round in 0..rounds {
-        for player in &mut players {
-            let contender = player.contender;
+        for runner in &mut runners {
+            let contender = runner.contender;
             eprintln!("round {} of {rounds}: {}", round + 1, contender.name());
             let flame = options.flame && round == 0;
-            player.play(flame, &mut |workload, taken| report.take(round, contender, workload, taken)).await;
+            runner.run_round(flame, &mut |workload, outcome| report.record(round, contender, workload, outcome)).await;
         }
-        players.rotate_left(1);
+        runners.rotate_left(1);
         report::write(&options.out, &report)?;
-        eprintln!("{:.0} s so far; {}", begun.elapsed().as_secs_f64(), options.out.join("report.md").display());
+        eprintln!("{:.0} s so far; {}", started.elapsed().as_secs_f64(), options.out.join("report.md").display());
     }
-    print!("{}", report::verdicts(&bars::judge(&report.table)));
+    print!("{}", report::verdicts(&targets::evaluate(&report.table)));
     match report.table.failures() {
         [] => Ok(()),
         failures => Err(format!("not everything was measured:\n{}", failures.join("\n")).into()),
@@ -123,36 +127,36 @@ pub(crate) async fn compare(options: &Options) -> Outcome<()> {
 }
 
 impl Report {
-    fn take(&mut self, round: usize, contender: Contender, workload: &str, taken: Taken) {
-        match taken {
-            Taken::Numbers(numbers) => {
-                eprintln!("  {workload}: {}", report::line(&numbers));
-                self.table.add(round, workload, contender, &numbers);
+    fn record(&mut self, round: usize, contender: Contender, workload: &str, outcome: RunOutput) {
+        match outcome {
+            RunOutput::Measurements(measurements) => {
+                eprintln!("  {workload}: {}", report::progress_line(&measurements));
+                self.table.add(round, workload, contender, &measurements);
             }
-            Taken::Flame(Flame { svg }) => self.flames.push((workload.to_owned(), contender, svg)),
-            Taken::Failed(error) => {
+            RunOutput::Flame(FlameGraph { svg }) => self.flames.push((workload.to_owned(), contender, svg)),
+            RunOutput::Failed(error) => {
                 eprintln!("  FAILED {workload}: {error}");
-                self.table.fail(round, contender, &format!("{workload}: {error}"));
+                self.table.add_failure(round, contender, &format!("{workload}: {error}"));
             }
         }
     }
 }
 
 /// Builds or downloads the contenders and drivers. Returns the path of the Ottla binary.
-fn prepare(options: &Options, rows: &[Row]) -> Outcome<PathBuf> {
-    let wanted = rows.iter().map(Row::descriptors).max().unwrap_or(0);
-    if let Some(advice) = descriptors::raise(wanted) {
+fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> {
+    let wanted = benchmarks.iter().map(Benchmark::required_fds).max().unwrap_or(0);
+    if let Some(advice) = fd_limit::raise(wanted) {
         eprintln!("{advice}");
     }
-    let ottla = options.broker.clone().map_or_else(|| tree::build(options.flame), Ok)?;
+    let ottla = options.broker.clone().map_or_else(|| workspace::build(options.flame), Ok)?;
     if options.contenders.iter().any(|contender| contender.is_kafka()) {
-        tree::fetch_kafka()?;
+        workspace::fetch_kafka()?;
     }
     if options.contenders.contains(&Contender::Nisshi) {
         contender::prepare_nisshi()?;
     }
-    let tools = rows.iter().filter_map(|row| match &row.kind {
-        Kind::Drive(drive) => Some(drive.tool),
+    let tools = benchmarks.iter().filter_map(|benchmark| match &benchmark.kind {
+        Kind::Driver(drive) => Some(drive.tool),
         _ => None,
     });
     drivers::prepare(&tools.collect::<Vec<Tool>>())?;
@@ -160,42 +164,42 @@ fn prepare(options: &Options, rows: &[Row]) -> Outcome<PathBuf> {
 }
 
 /// Estimates the duration of all rounds.
-fn estimate(options: &Options, rows: &[Row]) -> Duration {
+fn estimate(options: &Options, benchmarks: &[Benchmark]) -> Duration {
     let (mut once, mut round) = (Duration::ZERO, Duration::ZERO);
     let contenders: BTreeSet<Contender> = options.contenders.iter().copied().collect();
     for contender in contenders {
-        let rows = rows.iter().filter(|row| row.is_for(contender));
-        let starts = rows.clone().filter(|row| row.is_fresh).count() as u32;
-        round += contender.estimate() * starts + rows.clone().map(Row::estimate).sum::<Duration>();
+        let benchmarks = benchmarks.iter().filter(|benchmark| benchmark.applies_to(contender));
+        let starts = benchmarks.clone().filter(|benchmark| benchmark.needs_restart).count() as u32;
+        round += contender.estimate() * starts + benchmarks.clone().map(Benchmark::estimate).sum::<Duration>();
         if options.is_cold {
             round += contender.estimate();
         } else {
-            let warmed = rows.filter(|row| !row.is_fresh);
-            once += contender.estimate() + WARM_UP_USUAL * warmed.count() as u32;
+            let warmed = benchmarks.filter(|benchmark| !benchmark.needs_restart);
+            once += contender.estimate() + WARM_UP_TYPICAL * warmed.count() as u32;
         }
     }
     once + round * options.rounds as u32
 }
 
 /// Describes the machine and measures the cost of first access to its memory.
-fn describe(scratch: &Path) -> Outcome<Machine> {
+fn describe_machine(scratch: &Path) -> BenchResult<Machine> {
     let mut machine = Machine::describe(scratch);
-    let bytes = THROW_AWAY_BYTES_MAX.min(machine.memory_bytes / THROW_AWAY_PART);
+    let bytes = PREFAULT_BYTES_MAX.min(machine.memory_bytes / PREFAULT_MEMORY_DIVISOR);
     machine.memory.first_touch_mb_per_second = touch_pages(scratch, bytes)?;
-    machine.memory.again_mb_per_second = touch_pages(scratch, bytes)?;
+    machine.memory.second_touch_mb_per_second = touch_pages(scratch, bytes)?;
     Ok(machine)
 }
 
 /// Writes and deletes a file of `bytes` bytes. Returns the write rate in MB/s.
-fn touch_pages(directory: &Path, bytes: u64) -> Outcome<f64> {
+fn touch_pages(directory: &Path, bytes: u64) -> BenchResult<f64> {
     let path = directory.join("throw-away");
     let mut file = fs::File::create(&path)?;
     let block = vec![1; 1 << 20];
-    let begun = Instant::now();
+    let started = Instant::now();
     for _ in 0..bytes >> 20 {
         file.write_all(&block)?;
     }
-    let seconds = begun.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     drop(file);
     fs::remove_file(path)?;
     Ok((bytes >> 20 << 20) as f64 / 1e6 / seconds)
@@ -205,12 +209,12 @@ fn touch_pages(directory: &Path, bytes: u64) -> Outcome<f64> {
 mod tests {
     use super::*;
 
-    fn options(only: &[&str]) -> Options {
+    fn options(filters: &[&str]) -> Options {
         Options {
             rounds: 5,
             seconds: None,
-            contenders: vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Limit],
-            only: only.iter().map(|word| (*word).to_owned()).collect(),
+            contenders: vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Baseline],
+            filters: filters.iter().map(|filter| (*filter).to_owned()).collect(),
             all: false,
             is_cold: false,
             files: Vec::new(),
@@ -221,26 +225,26 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_unasked_takes_at_most_half_an_hour() {
+    fn default_workloads_take_at_most_half_an_hour() {
         let options = options(&[]);
-        let rows = options.rows().unwrap();
-        assert!(rows.iter().all(|row| row.is_core));
-        let estimate = estimate(&options, &rows);
+        let benchmarks = options.benchmarks().unwrap();
+        assert!(benchmarks.iter().all(|benchmark| benchmark.is_core));
+        let estimate = estimate(&options, &benchmarks);
         assert!((600..=1700).contains(&estimate.as_secs()), "{estimate:?}");
     }
 
     #[test]
-    fn what_is_measured_over_tls_is_over_in_a_quarter_of_an_hour() {
+    fn tls_workloads_take_at_most_15_minutes() {
         let options = options(&["tls"]);
-        let rows = options.rows().unwrap();
-        assert!(rows.iter().all(|row| row.group == workloads::Group::Tls));
-        let estimate = estimate(&options, &rows);
+        let benchmarks = options.benchmarks().unwrap();
+        assert!(benchmarks.iter().all(|benchmark| benchmark.group == workloads::Group::Tls));
+        let estimate = estimate(&options, &benchmarks);
         assert!((60..=900).contains(&estimate.as_secs()), "{estimate:?}");
     }
 
     #[test]
-    fn a_word_that_means_nothing_is_told() {
-        let refused = options(&["no such thing"]).rows().err().unwrap().to_string();
-        assert!(refused.contains("no such thing") && refused.contains("list"), "{refused}");
+    fn unknown_workload_name_is_an_error() {
+        let error = options(&["no such thing"]).benchmarks().err().unwrap().to_string();
+        assert!(error.contains("no such thing") && error.contains("list"), "{error}");
     }
 }

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::contender::Contender;
-use crate::measure::Table;
-use crate::round::{Condition, Player, Taken};
-use crate::workloads::{self, Kind, Row};
-use crate::{Outcome, bars, report, tree};
+use crate::metrics::ResultTable;
+use crate::round::{ContenderRunner, RunOutput, StartMode};
+use crate::workloads::{self, Benchmark, Kind};
+use crate::{BenchResult, report, targets, workspace};
 
 /// Odd, so that the median is the result of one round.
 const ROUNDS: usize = 5;
@@ -22,46 +22,48 @@ const SECONDS: f64 = 1.2;
 ///
 /// # Errors
 /// A threshold was missed or a measurement failed.
-pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> Outcome<()> {
-    let ottla = broker.map_or_else(tree::build_alike, Ok)?;
+pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()> {
+    let ottla = broker.map_or_else(workspace::build_with_same_profile, Ok)?;
     fs::create_dir_all(out)?;
     let scratch = tempfile::tempdir_in(out)?;
-    let rows = rows();
-    let mut table = Table::default();
-    let places = (scratch.path(), ottla.as_path());
-    let mut players =
-        [Contender::Ottla, Contender::Limit].map(|who| Player::new(who, Condition::Running, places, &rows));
+    let benchmarks = benchmarks();
+    let mut table = ResultTable::default();
+    let paths = (scratch.path(), ottla.as_path());
+    let mut runners = [Contender::Ottla, Contender::Baseline]
+        .map(|contender| ContenderRunner::new(contender, StartMode::KeptRunning, paths, &benchmarks));
     for round in 0..ROUNDS {
-        for player in &mut players {
-            let contender = player.contender;
-            let mut take = |workload: &str, taken| match taken {
-                Taken::Numbers(numbers) => table.add(round, workload, contender, &numbers),
-                Taken::Failed(error) => table.fail(round, contender, &format!("{workload}: {error}")),
-                Taken::Flame(_) => {}
+        for runner in &mut runners {
+            let contender = runner.contender;
+            let mut record = |workload: &str, outcome| match outcome {
+                RunOutput::Measurements(measurements) => table.add(round, workload, contender, &measurements),
+                RunOutput::Failed(error) => table.add_failure(round, contender, &format!("{workload}: {error}")),
+                RunOutput::Flame(_) => {}
             };
-            player.play(false, &mut take).await;
+            runner.run_round(false, &mut record).await;
         }
-        players.reverse();
+        runners.reverse();
     }
-    let verdicts = bars::judge_gate(&table);
+    let verdicts = targets::evaluate_gate(&table);
     print!("{}", report::verdicts(&verdicts));
     if !table.failures().is_empty() {
         return Err(format!("not everything was measured:\n{}", table.failures().join("\n")).into());
     }
-    match verdicts.iter().filter(|verdict| !verdict.reached).count() {
+    match verdicts.iter().filter(|verdict| !verdict.is_met).count() {
         0 => Ok(()),
         missed => Err(format!("{missed} bars missed: what a request costs has grown, or the machine was not measurable; `compare` tells more").into()),
     }
 }
 
 /// Large batches, small requests and catch-up reads. There is no warm-up because neither contender has a JIT.
-fn rows() -> Vec<Row> {
-    let mut rows = workloads::rows(SECONDS);
-    rows.retain(|row| [workloads::LARGE, workloads::SMALL, workloads::CATCH_UP].contains(&row.name.as_str()));
-    for row in &mut rows {
-        if let Kind::Load(workload) | Kind::CatchUp { read: workload, .. } = &mut row.kind {
+fn benchmarks() -> Vec<Benchmark> {
+    let mut benchmarks = workloads::benchmarks(SECONDS);
+    benchmarks.retain(|benchmark| {
+        [workloads::LARGE, workloads::SMALL, workloads::CATCH_UP].contains(&benchmark.name.as_str())
+    });
+    for benchmark in &mut benchmarks {
+        if let Kind::Load(workload) | Kind::CatchUp { read: workload, .. } = &mut benchmark.kind {
             workload.warmup = Duration::ZERO;
         }
     }
-    rows
+    benchmarks
 }

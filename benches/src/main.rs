@@ -1,33 +1,33 @@
 //! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --release -p benches -- compare`.
 //!
 //! `compare.rs` runs all rounds, `round.rs` runs one round and `workloads/` defines the workloads. `contender/` starts
-//! the systems under test, `limit/` is the baseline server and `bars.rs` holds the targets. Load comes from the `load`
+//! the systems under test, `baseline/` is the baseline server and `targets.rs` holds the targets. Load comes from the `load`
 //! crate, which `ottla perf` also uses, and from third-party clients (`drivers/`).
 
-mod bars;
+mod baseline;
 mod clusters;
 mod compare;
 mod contender;
-mod descriptors;
 mod disk;
 mod drivers;
+mod fd_limit;
 mod flame;
 mod gate;
-mod limit;
-mod measure;
+mod instance;
+mod metrics;
 mod report;
 mod restart;
 mod round;
-mod scenes;
-mod stage;
+mod scenarios;
 mod statistics;
 mod stream;
+mod targets;
 mod tls;
 mod transactions;
-mod tree;
 mod usage;
-mod warm;
+mod warm_up;
 mod workloads;
+mod workspace;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -40,10 +40,10 @@ use contender::Contender;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// A result with a human-readable error.
-type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type BenchResult<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 #[derive(Parser)]
-#[command(name = "benches", about = "Ottla, Apache Kafka and the machine's own limit, side by side")]
+#[command(name = "benches", about = "Compares Ottla, Apache Kafka and a minimal baseline server")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -53,59 +53,59 @@ struct Arguments {
 enum Command {
     /// Measure the contenders in alternating rounds and write a report
     Compare {
-        /// How often each contender has its turn
+        /// Number of rounds; each contender runs once per round
         #[arg(long, default_value_t = 5)]
         rounds: usize,
-        /// How long each workload is measured, after a warm-up of half of that; 2 unless a file says otherwise
+        /// Seconds to measure each workload, after a warm-up of half as long [default: 2, or the workload file's]
         #[arg(long, value_parser = seconds)]
         seconds: Option<f64>,
-        /// Who: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, limit
-        #[arg(long, value_delimiter = ',', value_parser = contender, default_value = "ottla,ottla-kafka-mode,kafka,limit")]
+        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, limit (the baseline server)
+        #[arg(long, value_delimiter = ',', value_parser = parse_contender, default_value = "ottla,ottla-kafka-mode,kafka,limit")]
         contenders: Vec<Contender>,
-        /// Every workload and not just the core
+        /// Run all workloads, not only the core set
         #[arg(long)]
         all: bool,
-        /// Start every contender anew for each round, and warm nobody up: what a start is worth
+        /// Measure cold starts: restart every contender for each round and skip the warm-up
         #[arg(long)]
         cold: bool,
-        /// A workload file of the OpenMessaging Benchmark, instead of the core; may be given several times
+        /// An OpenMessaging Benchmark workload file to run instead of the core set; can be repeated
         #[arg(long = "workload", value_name = "FILE")]
         files: Vec<PathBuf>,
         /// Sample Ottla's stacks with perf in the first round, and draw a flame graph of each workload
         #[arg(long)]
         flame: bool,
-        /// Ottla's program, if it is not to be built: an earlier release, for one
+        /// The Ottla binary to use instead of building one, for example an earlier release
         #[arg(long, value_name = "FILE")]
         broker: Option<PathBuf>,
-        /// Where the report goes
+        /// Output directory for the report
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
-        /// Only these: groups (records, scenes, tls, clusters, growth, drivers, files), or words of names
+        /// Select workloads by group (records, scenes, tls, clusters, growth, drivers, files) or by name substring
         words: Vec<String>,
     },
-    /// Fail when the broker has come to cost much more than the limit: half a minute, for after a change
+    /// Regression check (about 30 s): fail if the broker is much slower or uses much more CPU than the baseline
     Gate {
-        /// The broker's program, if it is not to be built
+        /// The Ottla binary to use instead of building one
         #[arg(long, value_name = "FILE")]
         broker: Option<PathBuf>,
         /// Scratch files
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
     },
-    /// Say which workloads there are
+    /// List the workloads; * marks the core set
     List,
-    /// Be the limit, with data in this directory, until killed
+    /// Run the baseline server until it is killed
     Limit {
         /// Scratch files
         directory: PathBuf,
-        /// Speak TLS, with the key in this store
+        /// Enable TLS with this PEM keystore
         #[arg(long, value_name = "FILE")]
         keys: Option<PathBuf>,
     },
 }
 
-fn contender(name: &str) -> Result<Contender, String> {
-    let found = Contender::ALL.into_iter().find(|contender| contender.name() == name);
+fn parse_contender(name: &str) -> Result<Contender, String> {
+    let found = Contender::ALL.into_iter().find(|parse_contender| parse_contender.name() == name);
     found.ok_or_else(|| format!("it is one of {}", Contender::ALL.map(Contender::name).join(", ")))
 }
 
@@ -124,23 +124,33 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: Command) -> Outcome<()> {
+fn run(command: Command) -> BenchResult<()> {
     match command {
-        Command::Limit { directory, keys } => Ok(limit::serve(&directory, keys.as_deref())?),
+        Command::Limit { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
         Command::List => {
-            for row in workloads::rows(1.0) {
+            for row in workloads::benchmarks(1.0) {
                 println!("{} {:8} {}", if row.is_core { "*" } else { " " }, row.group.name(), row.name);
             }
             Ok(())
         }
         Command::Compare { rounds, seconds, contenders, all, cold, files, flame, broker, out, words: only } => {
             let is_cold = cold;
-            let options =
-                compare::Options { rounds, seconds, contenders, only, all, is_cold, files, flame, broker, out };
+            let options = compare::Options {
+                rounds,
+                seconds,
+                contenders,
+                filters: only,
+                all,
+                is_cold,
+                files,
+                flame,
+                broker,
+                out,
+            };
             runtime()?.block_on(async {
                 tokio::select! {
                     compared = compare::compare(&options) => compared,
-                    // What it has started ends with it.
+                    // Dropping the comparison stops the processes that it started.
                     _ = tokio::signal::ctrl_c() => Err("interrupted; the report has the rounds that were complete".into()),
                 }
             })

@@ -12,11 +12,11 @@ use std::time::Instant;
 use client::{Acks, Cluster, Producer};
 use protocol::records::{BatchBuilder, Codec, patch};
 
-use crate::contender::{Contender, Running};
-use crate::measure::{Measure, Numbers};
+use crate::contender::{Contender, RunningServer};
+use crate::metrics::{Measurements, Metric};
 use crate::usage::now_seconds;
-use crate::workloads::NAME;
-use crate::{Outcome, scenes};
+use crate::workloads::TOPIC_NAME;
+use crate::{BenchResult, scenarios};
 
 const PARTITIONS: i32 = 10;
 /// Value size of the single record in each batch.
@@ -28,28 +28,33 @@ const HEAD_BYTES: usize = 128;
 
 /// Measures the time from restarting a killed broker with `gigabytes` of logs until every partition has acknowledged a
 /// record.
-pub(crate) async fn measure(contender: Contender, gigabytes: u32, scratch: &Path, ottla: &Path) -> Outcome<Numbers> {
+pub(crate) async fn measure(
+    contender: Contender,
+    gigabytes: u32,
+    scratch: &Path,
+    ottla: &Path,
+) -> BenchResult<Measurements> {
     let directory = tempfile::tempdir_in(scratch)?;
     let start = || contender.start(directory.path(), ottla, None);
-    let running = start()?;
-    scenes::create(&Cluster::connect(&running.bootstrap, "benches").await?, NAME, PARTITIONS).await?;
-    write_each(running, 0).await?;
+    let server = start()?;
+    scenarios::create_topic(&Cluster::connect(&server.bootstrap, "benches").await?, TOPIC_NAME, PARTITIONS).await?;
+    produce_to_all_and_kill(server, 0).await?;
     let batches = i64::from(gigabytes) * SEGMENT_BATCHES / i64::from(PARTITIONS);
-    fill(&directory.path().join("data"), batches)?;
-    write_each(start()?, batches).await?;
-    let begun = Instant::now();
-    let acknowledged = write_each(start()?, batches + 1).await?;
-    Ok(Numbers::from([(Measure::Seconds, (acknowledged - begun).as_secs_f64())]))
+    write_logs(&directory.path().join("data"), batches)?;
+    produce_to_all_and_kill(start()?, batches).await?;
+    let started = Instant::now();
+    let acknowledged = produce_to_all_and_kill(start()?, batches + 1).await?;
+    Ok(Measurements::from([(Metric::Seconds, (acknowledged - started).as_secs_f64())]))
 }
 
 /// Produces one record to each partition, checks that it gets `offset`, and kills the broker. Returns the time of the
 /// last acknowledgement.
-async fn write_each(running: Running, offset: i64) -> Outcome<Instant> {
-    let cluster = Cluster::connect(&running.bootstrap, "benches").await?;
+async fn produce_to_all_and_kill(server: RunningServer, offset: i64) -> BenchResult<Instant> {
+    let cluster = Cluster::connect(&server.bootstrap, "benches").await?;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-    let one = [scenes::record(100)];
+    let records = [scenarios::record(100)];
     for partition in 0..PARTITIONS {
-        let found = producer.send(NAME, partition, &one).await?.base_offset;
+        let found = producer.send(TOPIC_NAME, partition, &records).await?.base_offset;
         if found != offset {
             return Err(format!("partition {partition} goes on at {found}, not at {offset}").into());
         }
@@ -58,15 +63,15 @@ async fn write_each(running: Running, offset: i64) -> Outcome<Instant> {
 }
 
 /// Replaces each partition's log with `batches` batches in Kafka's format, checkpointed as flushed.
-fn fill(data: &Path, batches: i64) -> io::Result<()> {
+fn write_logs(data: &Path, batches: i64) -> io::Result<()> {
     let timestamp_ms = i64::try_from(now_seconds() * 1000).unwrap_or_default();
     let mut builder = BatchBuilder::new(0);
     builder.append(timestamp_ms, None, Some(&vec![0; VALUE_BYTES]), &[]);
     let mut batch = builder.build();
     patch::set_partition_leader_epoch(&mut batch, 0);
-    let mut points = format!("0\n{PARTITIONS}\n");
+    let mut checkpoint = format!("0\n{PARTITIONS}\n");
     for partition in 0..PARTITIONS {
-        let log = data.join(format!("{NAME}-{partition}"));
+        let log = data.join(format!("{TOPIC_NAME}-{partition}"));
         for entry in fs::read_dir(&log)? {
             let path = entry?.path();
             if !path.ends_with("partition.metadata") {
@@ -81,9 +86,9 @@ fn fill(data: &Path, batches: i64) -> io::Result<()> {
         let snapshot = [&1_i16.to_be_bytes()[..], &crc32c::crc32c(&no_producers).to_be_bytes(), &no_producers];
         fs::write(log.join(format!("{batches:020}.snapshot")), snapshot.concat())?;
         fs::write(log.join("leader-epoch-checkpoint"), "0\n1\n0 0\n")?;
-        points.push_str(&format!("{NAME} {partition} {batches}\n"));
+        checkpoint.push_str(&format!("{TOPIC_NAME} {partition} {batches}\n"));
     }
-    fs::write(data.join("recovery-point-offset-checkpoint"), points)?;
+    fs::write(data.join("recovery-point-offset-checkpoint"), checkpoint)?;
     // The inventory holds checksums of the replaced files.
     fs::write(data.join("ottla-partition-inventory"), "")?;
     rustix::fs::sync();

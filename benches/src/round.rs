@@ -6,156 +6,168 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::contender::{Contender, Trio};
-use crate::flame::{self, Flame};
-use crate::measure::Numbers;
-use crate::stage::Stage;
-use crate::workloads::{Kind, Row};
-use crate::{Outcome, clusters, restart};
+use crate::contender::{BrokerCluster, Contender};
+use crate::flame::{self, FlameGraph};
+use crate::instance::Instance;
+use crate::metrics::Measurements;
+use crate::workloads::{Benchmark, Kind};
+use crate::{BenchResult, clusters, restart};
 
 /// The state of a contender at the start of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub(crate) enum StartMode {
     /// Restarted for every round.
     Cold,
     /// Kept running between rounds.
-    Running,
+    KeptRunning,
     /// Kept running, and warmed up until steady (at most this long) before each workload's first measurement.
     Warm(Duration),
 }
 
 /// A contender with its workloads and its state between rounds.
-pub(crate) struct Player<'a> {
+pub(crate) struct ContenderRunner<'a> {
     pub(crate) contender: Contender,
-    condition: Condition,
+    start_mode: StartMode,
     /// Parent of the contender's temporary directories.
     scratch: &'a Path,
     /// Ottla's binary.
     ottla: &'a Path,
-    rows: &'a [Row],
+    benchmarks: &'a [Benchmark],
     /// Instances kept running between rounds: plaintext, TLS and the three-broker cluster.
-    stage: Option<Stage>,
-    tls_stage: Option<Stage>,
-    trio: Option<(Trio, TempDir)>,
+    instance: Option<Instance>,
+    tls_instance: Option<Instance>,
+    cluster: Option<(BrokerCluster, TempDir)>,
     /// The workloads that have been warmed up.
-    warm: BTreeSet<&'a str>,
+    warmed_up: BTreeSet<&'a str>,
 }
 
 /// A result of running a workload.
-pub(crate) enum Taken {
-    Numbers(Numbers),
-    Flame(Flame),
+pub(crate) enum RunOutput {
+    Measurements(Measurements),
+    Flame(FlameGraph),
     Failed(String),
 }
 
-impl<'a> Player<'a> {
+impl<'a> ContenderRunner<'a> {
     /// Does not start the contender.
     pub(crate) fn new(
         contender: Contender,
-        condition: Condition,
+        start_mode: StartMode,
         (scratch, ottla): (&'a Path, &'a Path),
-        rows: &'a [Row],
-    ) -> Player<'a> {
-        Player {
+        benchmarks: &'a [Benchmark],
+    ) -> ContenderRunner<'a> {
+        ContenderRunner {
             contender,
-            condition,
+            start_mode,
             scratch,
             ottla,
-            rows,
-            stage: None,
-            tls_stage: None,
-            trio: None,
-            warm: BTreeSet::new(),
+            benchmarks,
+            instance: None,
+            tls_instance: None,
+            cluster: None,
+            warmed_up: BTreeSet::new(),
         }
     }
 
-    /// Runs all applicable workloads and passes each result to `take`. `flame` enables stack sampling.
-    pub(crate) async fn play(&mut self, flame: bool, take: &mut impl FnMut(&str, Taken)) {
-        let (contender, rows) = (self.contender, self.rows);
-        for row in rows.iter().filter(|row| row.is_for(contender)) {
-            let measured = match &row.kind {
+    /// Runs all applicable workloads and passes each result to `on_output`. `flame` enables stack sampling.
+    pub(crate) async fn run_round(&mut self, flame: bool, on_output: &mut impl FnMut(&str, RunOutput)) {
+        let (contender, benchmarks) = (self.contender, self.benchmarks);
+        for benchmark in benchmarks.iter().filter(|benchmark| benchmark.applies_to(contender)) {
+            let measured = match &benchmark.kind {
                 Kind::Restart { gigabytes } => restart::measure(contender, *gigabytes, self.scratch, self.ottla).await,
-                Kind::Three(part) => self.play_on_three(row, part).await,
-                _ => self.play_on_one(row, flame, take).await,
+                Kind::Cluster(bench) => self.run_on_cluster(benchmark, bench).await,
+                _ => self.run_on_single_broker(benchmark, flame, on_output).await,
             };
-            take(&row.name, measured.map_or_else(|error| Taken::Failed(error.to_string()), Taken::Numbers));
+            on_output(
+                &benchmark.name,
+                measured.map_or_else(|error| RunOutput::Failed(error.to_string()), RunOutput::Measurements),
+            );
         }
-        if self.condition == Condition::Cold {
-            (self.stage, self.tls_stage, self.trio) = (None, None, None);
+        if self.start_mode == StartMode::Cold {
+            (self.instance, self.tls_instance, self.cluster) = (None, None, None);
         }
     }
 
     /// Runs on the shared single broker, or on a new one if the workload requires that.
-    async fn play_on_one(&mut self, row: &'a Row, flame: bool, take: &mut impl FnMut(&str, Taken)) -> Outcome<Numbers> {
-        let has_tls = matches!(row.kind, Kind::Tls(_));
-        let kept = if row.is_fresh { None } else { self.kept(has_tls).take() };
-        let has_died = kept.as_ref().is_some_and(|stage| !stage.is_alive());
+    async fn run_on_single_broker(
+        &mut self,
+        benchmark: &'a Benchmark,
+        flame: bool,
+        on_output: &mut impl FnMut(&str, RunOutput),
+    ) -> BenchResult<Measurements> {
+        let has_tls = matches!(benchmark.kind, Kind::Tls(_));
+        let instance_slot = if benchmark.needs_restart { None } else { self.instance_slot(has_tls).take() };
+        let has_died = instance_slot.as_ref().is_some_and(|instance| !instance.is_alive());
         if has_died {
             // The replacement process has not been warmed up.
-            self.warm.clear();
+            self.warmed_up.clear();
         }
-        let stage = match kept.filter(|_| !has_died) {
-            Some(stage) => stage,
-            None if has_tls => Stage::start_with_tls(self.contender, self.scratch, self.ottla).await?,
-            None => Stage::start(self.contender, self.scratch, self.ottla).await?,
+        let instance = match instance_slot.filter(|_| !has_died) {
+            Some(instance) => instance,
+            None if has_tls => Instance::start_with_tls(self.contender, self.scratch, self.ottla).await?,
+            None => Instance::start(self.contender, self.scratch, self.ottla).await?,
         };
-        let measured = one(row, &stage, (self.warm_up_max(row), flame), take).await;
-        if !row.is_fresh {
-            *self.kept(has_tls) = Some(stage);
+        let measured = run_benchmark(benchmark, &instance, (self.warm_up_max(benchmark), flame), on_output).await;
+        if !benchmark.needs_restart {
+            *self.instance_slot(has_tls) = Some(instance);
         }
         measured
     }
 
-    fn kept(&mut self, has_tls: bool) -> &mut Option<Stage> {
-        if has_tls { &mut self.tls_stage } else { &mut self.stage }
+    fn instance_slot(&mut self, has_tls: bool) -> &mut Option<Instance> {
+        if has_tls { &mut self.tls_instance } else { &mut self.instance }
     }
 
-    async fn play_on_three(&mut self, row: &'a Row, part: &clusters::Part) -> Outcome<Numbers> {
-        let kept = if row.is_fresh { None } else { self.trio.take() };
-        let mut three = match kept {
-            Some(three) => three,
+    async fn run_on_cluster(
+        &mut self,
+        benchmark: &'a Benchmark,
+        bench: &clusters::ClusterBench,
+    ) -> BenchResult<Measurements> {
+        let instance_slot = if benchmark.needs_restart { None } else { self.cluster.take() };
+        let mut cluster = match instance_slot {
+            Some(cluster) => cluster,
             None => {
                 let directory = tempfile::tempdir_in(self.scratch)?;
-                (Trio::start(self.contender, directory.path(), self.ottla)?, directory)
+                (BrokerCluster::start(self.contender, directory.path(), self.ottla)?, directory)
             }
         };
-        let measured = clusters::measure(part, &mut three.0, self.warm_up_max(row)).await;
-        if !row.is_fresh {
-            self.trio = Some(three);
+        let measured = clusters::measure(bench, &mut cluster.0, self.warm_up_max(benchmark)).await;
+        if !benchmark.needs_restart {
+            self.cluster = Some(cluster);
         }
         measured
     }
 
-    fn warm_up_max(&mut self, row: &'a Row) -> Duration {
-        match self.condition {
-            Condition::Warm(limit) if !row.is_fresh && self.warm.insert(&row.name) => limit,
+    fn warm_up_max(&mut self, benchmark: &'a Benchmark) -> Duration {
+        match self.start_mode {
+            StartMode::Warm(limit) if !benchmark.needs_restart && self.warmed_up.insert(&benchmark.name) => limit,
             _ => Duration::ZERO,
         }
     }
 }
 
-/// Runs one workload after a warm-up of at most `warm_up_max`. The flame graph, if any, is passed to `take`.
-async fn one(
-    row: &Row,
-    stage: &Stage,
+/// Runs one workload after a warm-up of at most `warm_up_max`. The flame graph, if any, is passed to `on_output`.
+async fn run_benchmark(
+    benchmark: &Benchmark,
+    instance: &Instance,
     (warm_up_max, flame): (Duration, bool),
-    take: &mut impl FnMut(&str, Taken),
-) -> Outcome<Numbers> {
-    let flame = if flame && stage.contender.is_ottla() {
-        match flame::Recording::start(stage.pid(), stage.directory()) {
+    on_output: &mut impl FnMut(&str, RunOutput),
+) -> BenchResult<Measurements> {
+    let flame = if flame && instance.contender.is_ottla() {
+        match flame::Recording::start(instance.pid(), instance.directory()) {
             Ok(recording) => Some(recording),
             Err(error) => {
-                take(&row.name, Taken::Failed(format!("no flame graph: {error}")));
+                on_output(&benchmark.name, RunOutput::Failed(format!("no flame graph: {error}")));
                 None
             }
         }
     } else {
         None
     };
-    let measured = stage.measure(row, warm_up_max).await;
+    let measured = instance.measure(benchmark, warm_up_max).await;
     match flame.map(flame::Recording::finish) {
-        Some(Ok(flame)) => take(&row.name, Taken::Flame(flame)),
-        Some(Err(error)) => take(&row.name, Taken::Failed(format!("no flame graph: {error}"))),
+        Some(Ok(flame)) => on_output(&benchmark.name, RunOutput::Flame(flame)),
+        Some(Err(error)) => on_output(&benchmark.name, RunOutput::Failed(format!("no flame graph: {error}"))),
         None => {}
     }
     measured

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_middle_and_the_ends() {
+    fn spread_has_median_min_and_max() {
         assert_eq!(Spread::of(&[3.0, 1.0, 2.0]), Spread { median: 2.0, min: 1.0, max: 3.0 });
         assert_eq!(Spread::of(&[4.0, 1.0]).median, 2.5);
         assert_eq!(Spread::of(&[]), Spread::default());

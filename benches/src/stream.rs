@@ -5,8 +5,8 @@ use std::future::pending;
 use client::Target;
 use load::{ClientSummary, Latency, Phase, Progress, Summary, Workload};
 
-use crate::Outcome;
-use crate::measure::{Measure, Numbers};
+use crate::BenchResult;
+use crate::metrics::{Measurements, Metric};
 use crate::usage::Usage;
 
 /// Resource usage and traffic between the first and last per-second samples of the measured phase. This excludes JVM
@@ -20,14 +20,14 @@ struct Window {
 }
 
 impl Window {
-    fn look(&mut self, pids: &[u32], progress: &Progress) {
+    fn sample(&mut self, pids: &[u32], progress: &Progress) {
         let Ok(usage) = Usage::of_all(pids) else { return };
         if progress.phase != Phase::Measuring {
             return;
         }
         if self.first.is_some() {
             self.seconds += 1.0;
-            self.megabytes += progress.consumed.or(progress.produced).map_or(0.0, |pace| pace.megabytes);
+            self.megabytes += progress.consumed.or(progress.produced).map_or(0.0, |throughput| throughput.megabytes);
         }
         self.first.get_or_insert(usage);
         self.last = usage;
@@ -43,22 +43,22 @@ impl Window {
 ///
 /// # Errors
 /// The workload failed, or records were rejected or lost, which invalidates the result.
-pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids: &[u32]) -> Outcome<Numbers> {
+pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids: &[u32]) -> BenchResult<Measurements> {
     let before = Usage::of_all(pids)?;
     let mut window = Window::default();
-    let mut look = |progress: &Progress| window.look(pids, progress);
-    let summary = load::run(target, workload, &mut look, pending()).await?;
+    let mut sample = |progress: &Progress| window.sample(pids, progress);
+    let summary = load::run(target, workload, &mut sample, pending()).await?;
     let after = Usage::of_all(pids)?;
-    refuse_losses(&summary)?;
+    ensure_no_losses(&summary)?;
     // Prefer the consumer's figures, because consumed records have made the full round trip.
     let side = summary.consumed.as_ref().or(summary.produced.as_ref()).ok_or("nobody read or wrote")?;
-    let mut numbers = side_numbers(side);
-    latency(&mut numbers, summary.end_to_end.unwrap_or(side.latency));
+    let mut measurements = throughput_metrics(side);
+    latency(&mut measurements, summary.end_to_end.unwrap_or(side.latency));
     if summary.unsent > 0 {
-        numbers.insert(Measure::Unsent, summary.unsent as f64);
+        measurements.insert(Metric::Unsent, summary.unsent as f64);
     }
     let written = after.written_bytes - before.written_bytes;
-    numbers.insert(Measure::DiskMb, written as f64 / 1e6);
+    measurements.insert(Metric::DiskMb, written as f64 / 1e6);
     // A run that is too short for two samples is measured as a whole, including warm-up.
     let (cpu_seconds, seconds, megabytes) = match window.megabytes {
         0.0 => {
@@ -69,32 +69,32 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
         megabytes => (window.cpu_seconds(), window.seconds, megabytes),
     };
     let requests = side.requests as f64 * megabytes * 1e6 / side.bytes.max(1) as f64;
-    numbers.insert(Measure::CpuSecondsPerGb, cpu_seconds / megabytes * 1e3);
-    numbers.insert(Measure::CpuSecondsPerMillionRequests, cpu_seconds / requests * 1e6);
-    numbers.insert(Measure::CpuPercent, cpu_seconds / seconds * 100.0);
-    numbers.retain(|_, value| value.is_finite());
-    Ok(numbers)
+    measurements.insert(Metric::CpuSecondsPerGb, cpu_seconds / megabytes * 1e3);
+    measurements.insert(Metric::CpuSecondsPerMillionRequests, cpu_seconds / requests * 1e6);
+    measurements.insert(Metric::CpuPercent, cpu_seconds / seconds * 100.0);
+    measurements.retain(|_, value| value.is_finite());
+    Ok(measurements)
 }
 
-fn side_numbers(side: &ClientSummary) -> Numbers {
-    Numbers::from([
-        (Measure::MbPerSecond, side.megabytes_per_second),
-        (Measure::RecordsPerSecond, side.records_per_second),
-        (Measure::RequestsPerSecond, side.requests_per_second),
+fn throughput_metrics(side: &ClientSummary) -> Measurements {
+    Measurements::from([
+        (Metric::MbPerSecond, side.megabytes_per_second),
+        (Metric::RecordsPerSecond, side.records_per_second),
+        (Metric::RequestsPerSecond, side.requests_per_second),
     ])
 }
 
-fn latency(numbers: &mut Numbers, latency: Latency) {
-    numbers.extend([
-        (Measure::P50Ms, latency.p50),
-        (Measure::P99Ms, latency.p99),
-        (Measure::P999Ms, latency.p99_9),
-        (Measure::MaxMs, latency.max),
+fn latency(measurements: &mut Measurements, latency: Latency) {
+    measurements.extend([
+        (Metric::P50Ms, latency.p50),
+        (Metric::P99Ms, latency.p99),
+        (Metric::P999Ms, latency.p99_9),
+        (Metric::MaxMs, latency.max),
     ]);
 }
 
 /// Returns an error if any records were rejected or lost.
-pub(crate) fn refuse_losses(summary: &Summary) -> Outcome<()> {
+pub(crate) fn ensure_no_losses(summary: &Summary) -> BenchResult<()> {
     let sides = [&summary.produced, &summary.consumed].into_iter().flatten();
     let errors: Vec<String> =
         sides.flat_map(|side| side.errors.iter().map(|(code, count)| format!("{count} × {code}"))).collect();

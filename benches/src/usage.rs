@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Interval between memory samples.
-const SAMPLE: Duration = Duration::from_millis(50);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Cumulative usage since process start, for one process or summed over several.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,7 +37,7 @@ impl Usage {
 
 /// Resident memory in bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Resident {
+pub(crate) struct ResidentMemory {
     /// Private memory, such as heap and stacks.
     pub(crate) anonymous: u64,
     /// Mapped files, including the executable.
@@ -46,18 +46,18 @@ pub(crate) struct Resident {
     pub(crate) total: u64,
 }
 
-impl Resident {
-    pub(crate) fn of(pid: u32) -> io::Result<Resident> {
+impl ResidentMemory {
+    pub(crate) fn of(pid: u32) -> io::Result<ResidentMemory> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
         let bytes = |name| 1024 * field(&status, name);
-        Ok(Resident { anonymous: bytes("RssAnon:"), file: bytes("RssFile:"), total: bytes("VmRSS:") })
+        Ok(ResidentMemory { anonymous: bytes("RssAnon:"), file: bytes("RssFile:"), total: bytes("VmRSS:") })
     }
 
     /// Sums over several processes. Shared pages, such as the executable, count once per process.
-    pub(crate) fn of_all(pids: &[u32]) -> io::Result<Resident> {
-        pids.iter().try_fold(Resident::default(), |sum, pid| {
-            let Resident { anonymous, file, total } = Resident::of(*pid)?;
-            Ok(Resident { anonymous: sum.anonymous + anonymous, file: sum.file + file, total: sum.total + total })
+    pub(crate) fn of_all(pids: &[u32]) -> io::Result<ResidentMemory> {
+        pids.iter().try_fold(ResidentMemory::default(), |sum, pid| {
+            let ResidentMemory { anonymous, file, total } = ResidentMemory::of(*pid)?;
+            Ok(ResidentMemory { anonymous: sum.anonymous + anonymous, file: sum.file + file, total: sum.total + total })
         })
     }
 }
@@ -65,39 +65,39 @@ impl Resident {
 /// Samples the memory of processes on a background thread until dropped.
 pub(crate) struct PeakSampler {
     peak: Arc<[AtomicU64; 3]>,
-    ended: Arc<AtomicBool>,
+    stopped: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl PeakSampler {
     pub(crate) fn start(pids: &[u32]) -> PeakSampler {
         let pids = pids.to_vec();
-        let (peak, ended) = (Arc::<[AtomicU64; 3]>::default(), Arc::<AtomicBool>::default());
-        let (peaks, is_ended) = (Arc::clone(&peak), Arc::clone(&ended));
+        let (peak, stopped) = (Arc::<[AtomicU64; 3]>::default(), Arc::<AtomicBool>::default());
+        let (peaks, is_stopped) = (Arc::clone(&peak), Arc::clone(&stopped));
         let sample = move || {
-            while !is_ended.load(Ordering::Relaxed)
-                && let Ok(resident) = Resident::of_all(&pids)
+            while !is_stopped.load(Ordering::Relaxed)
+                && let Ok(resident) = ResidentMemory::of_all(&pids)
             {
-                let Resident { anonymous, file, total } = resident;
+                let ResidentMemory { anonymous, file, total } = resident;
                 for (peak, now) in peaks.iter().zip([anonymous, file, total]) {
                     peak.fetch_max(now, Ordering::Relaxed);
                 }
-                std::thread::sleep(SAMPLE);
+                std::thread::sleep(SAMPLE_INTERVAL);
             }
         };
-        PeakSampler { peak, ended, thread: Some(std::thread::spawn(sample)) }
+        PeakSampler { peak, stopped, thread: Some(std::thread::spawn(sample)) }
     }
 
     /// Returns the peak so far of each kind of memory.
-    pub(crate) fn peak(&self) -> Resident {
+    pub(crate) fn peak(&self) -> ResidentMemory {
         let [anonymous, file, total] = [0, 1, 2].map(|kind| self.peak[kind].load(Ordering::Relaxed));
-        Resident { anonymous, file, total }
+        ResidentMemory { anonymous, file, total }
     }
 }
 
 impl Drop for PeakSampler {
     fn drop(&mut self) {
-        self.ended.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
@@ -105,22 +105,22 @@ impl Drop for PeakSampler {
 }
 
 /// Whether the process exists and is not a zombie.
-pub(crate) fn runs(pid: u32) -> bool {
+pub(crate) fn is_running(pid: u32) -> bool {
     stat(pid).is_ok_and(|stat| !matches!(stat.first().map(String::as_str), None | Some("Z" | "X")))
 }
 
 /// Returns the time since process start, with 10 ms resolution. Fails if the process has exited.
 pub(crate) fn age(pid: u32) -> io::Result<Duration> {
-    let started = ticks(stat(pid)?.get(STARTED));
+    let started = ticks(stat(pid)?.get(STARTTIME_FIELD));
     let uptime = fs::read_to_string("/proc/uptime")?;
     let uptime: f64 = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
     Ok(Duration::from_secs_f64(uptime).saturating_sub(started))
 }
 
 /// Field indexes in `/proc/PID/stat`, counted from the state field that follows the name.
-const USER: usize = 11;
-const SYSTEM: usize = 12;
-const STARTED: usize = 19;
+const UTIME_FIELD: usize = 11;
+const STIME_FIELD: usize = 12;
+const STARTTIME_FIELD: usize = 19;
 
 fn stat(pid: u32) -> io::Result<Vec<String>> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
@@ -130,7 +130,7 @@ fn stat(pid: u32) -> io::Result<Vec<String>> {
 }
 
 fn cpu(stat: &[String]) -> Duration {
-    ticks(stat.get(USER)) + ticks(stat.get(SYSTEM))
+    ticks(stat.get(UTIME_FIELD)) + ticks(stat.get(STIME_FIELD))
 }
 
 fn ticks(field: Option<&String>) -> Duration {
@@ -153,17 +153,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_this_process() {
+    fn reads_usage_of_this_process() {
         let pid = std::process::id();
         let before = Usage::of(pid).unwrap().cpu;
         let mut sum = 0_u64;
         while Usage::of(pid).unwrap().cpu - before < Duration::from_millis(20) {
             sum = std::hint::black_box((0..100_000).fold(sum, u64::wrapping_add));
         }
-        let resident = Resident::of(pid).unwrap();
+        let resident = ResidentMemory::of(pid).unwrap();
         assert!(resident.anonymous > 0 && resident.file > 0, "{resident:?}");
         assert!(age(pid).unwrap() < Duration::from_secs(3600), "{:?}", age(pid));
-        assert!(runs(pid));
+        assert!(is_running(pid));
         let sampler = PeakSampler::start(&[pid]);
         while sampler.peak().anonymous == 0 {
             std::thread::yield_now();

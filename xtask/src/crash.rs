@@ -6,16 +6,16 @@ use std::process::Command;
 use crate::paths;
 
 /// Test binary, test name and default number of faults.
-const ALONE: (&str, &str, &str) = ("crash", "repeated_kills_lose_no_acknowledged_data", "10000");
+const SINGLE_NODE: (&str, &str, &str) = ("crash", "repeated_kills_lose_no_acknowledged_data", "10000");
 const CLUSTER: (&str, &str, &str) = ("cluster", "random_faults_lose_no_acknowledged_data", "300");
 const DISKS: (&str, &str, &str) = ("cluster", "disk_faults", "200");
 
 /// Runs the test with a profile that is nearly as fast as release. `OTTLA_SEED` sets the first seed.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let ((binary, test, faults), rest) = match args {
-        [word, rest @ ..] if word == "cluster" => (CLUSTER, rest),
-        [word, rest @ ..] if word == "disks" => (DISKS, rest),
-        rest => (ALONE, rest),
+        [mode, rest @ ..] if mode == "cluster" => (CLUSTER, rest),
+        [mode, rest @ ..] if mode == "disks" => (DISKS, rest),
+        rest => (SINGLE_NODE, rest),
     };
     let faults = match rest {
         [] => faults,
@@ -28,7 +28,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let status = cargo.env("OTTLA_CYCLES", faults).current_dir(paths::root()).status();
     match status {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("the crash test ended with {status}; it prints the seed that failed")),
+        Ok(status) => Err(format!("the crash test failed with {status}; its output shows the failing seed")),
         Err(error) => Err(format!("cargo: {error}")),
     }
 }

@@ -11,7 +11,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         return Err("usage: cargo xtask gate".into());
     }
     let mut gate = if process::is_installed("musl-gcc") {
-        let mut gate = Command::new(image::build_beside("benches")?);
+        let mut gate = Command::new(image::build_with_image_settings("benches")?);
         gate.arg("gate").arg("--broker").arg(image::program());
         gate
     } else {

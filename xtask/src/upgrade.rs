@@ -22,7 +22,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = Command::new("cargo");
     // The whole workspace, as in every other check, so that nothing is compiled again.
     cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
-    succeed(cargo.envs(process::LINTED).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
+    run_checked(cargo.envs(process::LINTED).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
 }
 
 /// Builds the previous release from the git history, once, and returns its program.
@@ -35,18 +35,18 @@ fn build_previous() -> Result<PathBuf, String> {
     }
     fs::create_dir_all(&sources).map_err(|e| format!("{}: {e}", sources.display()))?;
     let archive = directory.join("sources.tar");
-    succeed(
+    run_checked(
         Command::new("git").args(["archive", PREVIOUS_RELEASE, "--output"]).arg(&archive).current_dir(paths::root()),
     )
     .map_err(|e| format!("{e}; in a shallow clone, run `git fetch --unshallow` or set {PREVIOUS_BIN}"))?;
-    succeed(Command::new("tar").arg("--extract").arg("--file").arg(&archive).arg("--directory").arg(&sources))?;
+    run_checked(Command::new("tar").arg("--extract").arg("--file").arg(&archive).arg("--directory").arg(&sources))?;
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--locked", "--bin", "ottla"]).current_dir(&sources);
-    succeed(cargo.env("CARGO_TARGET_DIR", &build).env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
+    run_checked(cargo.env("CARGO_TARGET_DIR", &build).env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
     Ok(program)
 }
 
-fn succeed(command: &mut Command) -> Result<(), String> {
+fn run_checked(command: &mut Command) -> Result<(), String> {
     let status = command.status().map_err(|e| format!("{command:?}: {e}"))?;
     if status.success() { Ok(()) } else { Err(format!("{command:?}: {status}")) }
 }

@@ -19,8 +19,8 @@ use protocol::records::BatchBuilder;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::contender::{IDS, Trio};
-use crate::{Outcome, scenes};
+use crate::contender::{BROKER_IDS, BrokerCluster};
+use crate::{BenchResult, scenarios};
 
 const TOPIC: &str = "faults";
 /// Each broker leads two partitions.
@@ -29,13 +29,13 @@ const VALUE_BYTES: usize = 100;
 /// The last Produce version that identifies topics by name instead of ID.
 const LAST_NAME_VERSION: i16 = 12;
 /// Produce timeout, after which the producer looks up the leader on another broker.
-const GIVE_UP: Duration = Duration::from_millis(500);
+const PRODUCE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay between records, and retry backoff.
-const PAUSE: Duration = Duration::from_millis(5);
+const SEND_INTERVAL: Duration = Duration::from_millis(5);
 /// Period of normal traffic before the fault and after recovery.
-const CALM: Duration = Duration::from_secs(1);
+const STEADY_PERIOD: Duration = Duration::from_secs(1);
 /// Timeout for the cluster to recover.
-const PATIENCE: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The fault to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,96 +47,96 @@ pub(crate) enum Fault {
     /// Pauses a partition leader until failover completes, then resumes it.
     Paused,
     /// A rolling restart.
-    Restarts,
+    RollingRestart,
 }
 
 /// Injects the fault, waits for a full ISR and returns the longest acknowledgement gap.
 ///
 /// # Errors
 /// Fails if the cluster does not recover.
-pub(crate) async fn longest_gap(trio: &mut Trio, fault: Fault) -> Outcome<Duration> {
-    let cluster = Cluster::connect(&trio.bootstrap, "benches").await?;
+pub(crate) async fn longest_gap(brokers: &mut BrokerCluster, fault: Fault) -> BenchResult<Duration> {
+    let cluster = Cluster::connect(&brokers.bootstrap, "benches").await?;
     let settings = vec![CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some("2".into()) }];
     let topic = CreatableTopic {
         name: TOPIC.to_owned(),
         num_partitions: PARTITIONS,
-        replication_factor: IDS.len() as i16,
+        replication_factor: BROKER_IDS.len() as i16,
         configs: settings,
         ..Default::default()
     };
-    scenes::create_as(&cluster, topic).await?;
-    let topic = until_whole(&cluster).await?;
-    let writers = Writers::start(&trio.bootstrap).await?;
-    sleep(CALM).await;
-    let result = happen(trio, fault, &cluster, &topic, &writers).await;
-    let gap = writers.stop().await?;
+    scenarios::create_topic_from(&cluster, topic).await?;
+    let topic = wait_for_full_isr(&cluster).await?;
+    let producers = Producers::start(&brokers.bootstrap).await?;
+    sleep(STEADY_PERIOD).await;
+    let result = inject(brokers, fault, &cluster, &topic, &producers).await;
+    let gap = producers.stop().await?;
     result?;
-    scenes::delete(&cluster, &[TOPIC.to_owned()]).await?;
+    scenarios::delete_topics(&cluster, &[TOPIC.to_owned()]).await?;
     Ok(gap)
 }
 
-async fn happen(
-    trio: &mut Trio,
+async fn inject(
+    brokers: &mut BrokerCluster,
     fault: Fault,
     cluster: &Cluster,
     topic: &TopicMetadata,
-    writers: &Writers,
-) -> Outcome<()> {
+    producers: &Producers,
+) -> BenchResult<()> {
     let controller = controller(cluster).await?;
-    let leader = leader_beside(topic, controller).ok_or("only the controller leads partitions")?;
+    let leader = busiest_non_controller_leader(topic, controller).ok_or("only the controller leads partitions")?;
     match fault {
         Fault::LeaderKilled | Fault::ControllerKilled => {
             let id = if fault == Fault::LeaderKilled { leader } else { controller };
-            trio.kill(id);
-            writers.until_acknowledged().await?;
-            trio.restart(id)?;
-            until_whole(cluster).await?;
+            brokers.kill(id);
+            producers.wait_for_acks().await?;
+            brokers.restart(id)?;
+            wait_for_full_isr(cluster).await?;
         }
         Fault::Paused => {
-            trio.pause(leader)?;
-            let got_over_it = writers.until_acknowledged().await;
-            trio.resume(leader)?;
-            got_over_it?;
-            until_whole(cluster).await?;
+            brokers.pause(leader)?;
+            let recovered = producers.wait_for_acks().await;
+            brokers.resume(leader)?;
+            recovered?;
+            wait_for_full_isr(cluster).await?;
         }
-        Fault::Restarts => {
-            for id in IDS {
-                trio.stop(id)?;
-                trio.restart(id)?;
-                until_whole(cluster).await?;
+        Fault::RollingRestart => {
+            for id in BROKER_IDS {
+                brokers.stop(id)?;
+                brokers.restart(id)?;
+                wait_for_full_isr(cluster).await?;
             }
         }
     }
-    sleep(CALM).await;
+    sleep(STEADY_PERIOD).await;
     Ok(())
 }
 
 /// The broker that leads the metadata quorum.
-async fn controller(cluster: &Cluster) -> Outcome<i32> {
+async fn controller(cluster: &Cluster) -> BenchResult<i32> {
     let partitions = vec![RequestedPartitionData { partition_index: 0 }];
     let topics = vec![RequestedTopicData { topic_name: "__cluster_metadata".into(), partitions }];
-    let answer = cluster.any().await?.send(&DescribeQuorumRequest { topics }).await?;
-    let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
+    let response = cluster.any().await?.send(&DescribeQuorumRequest { topics }).await?;
+    let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let leader = partition.filter(|partition| !partition.error_code.is_error()).map(|partition| partition.leader_id);
     leader.ok_or_else(|| "nobody says who the controller is".into())
 }
 
 /// Returns the broker, other than the controller, that leads the most partitions.
-fn leader_beside(topic: &TopicMetadata, controller: i32) -> Option<i32> {
+fn busiest_non_controller_leader(topic: &TopicMetadata, controller: i32) -> Option<i32> {
     let led = |id: i32| topic.partitions.iter().filter(|partition| partition.leader == Some(id)).count();
-    IDS.into_iter().filter(|id| *id != controller && led(*id) > 0).max_by_key(|id| led(*id))
+    BROKER_IDS.into_iter().filter(|id| *id != controller && led(*id) > 0).max_by_key(|id| led(*id))
 }
 
 /// Waits until every partition has a leader and a full ISR.
-async fn until_whole(cluster: &Cluster) -> Outcome<Arc<TopicMetadata>> {
-    let begun = Instant::now();
+async fn wait_for_full_isr(cluster: &Cluster) -> BenchResult<Arc<TopicMetadata>> {
+    let started = Instant::now();
     loop {
-        let seen = match timeout(GIVE_UP, cluster.topic(TOPIC)).await {
+        let seen = match timeout(PRODUCE_TIMEOUT, cluster.topic(TOPIC)).await {
             Ok(Ok(topic)) => {
-                let is_whole = |partition: &client::PartitionMetadata| {
-                    partition.leader.is_some() && partition.isr.len() == IDS.len()
+                let has_full_isr = |partition: &client::PartitionMetadata| {
+                    partition.leader.is_some() && partition.isr.len() == BROKER_IDS.len()
                 };
-                if topic.partition_count() == PARTITIONS && topic.partitions.iter().all(is_whole) {
+                if topic.partition_count() == PARTITIONS && topic.partitions.iter().all(has_full_isr) {
                     return Ok(topic);
                 }
                 format!("{:?}", topic.partitions)
@@ -144,52 +144,52 @@ async fn until_whole(cluster: &Cluster) -> Outcome<Arc<TopicMetadata>> {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "no answer".to_owned(),
         };
-        if begun.elapsed() > PATIENCE {
-            return Err(format!("the brokers are not in sync again after {PATIENCE:?}: {seen}").into());
+        if started.elapsed() > RECOVERY_TIMEOUT {
+            return Err(format!("the brokers are not in sync again after {RECOVERY_TIMEOUT:?}: {seen}").into());
         }
-        sleep(PAUSE).await;
+        sleep(SEND_INTERVAL).await;
     }
 }
 
 /// One producer per partition.
-struct Writers {
+struct Producers {
     stop: Arc<AtomicBool>,
     /// Acknowledged records per partition.
     acknowledged: Arc<[AtomicU64; PARTITIONS as usize]>,
     tasks: Vec<JoinHandle<Duration>>,
 }
 
-impl Writers {
+impl Producers {
     /// Starts the producers and waits until each has received an acknowledgement.
-    async fn start(bootstrap: &str) -> Outcome<Writers> {
+    async fn start(bootstrap: &str) -> BenchResult<Producers> {
         let addresses: Arc<[String]> = bootstrap.split(',').map(str::to_owned).collect();
-        let mut writers = Writers { stop: Arc::default(), acknowledged: Arc::default(), tasks: Vec::new() };
+        let mut producers = Producers { stop: Arc::default(), acknowledged: Arc::default(), tasks: Vec::new() };
         for partition in 0..PARTITIONS {
-            let writer = Writer { addresses: Arc::clone(&addresses), asked: 0, partition, leader: None };
-            let (stop, acknowledged) = (Arc::clone(&writers.stop), Arc::clone(&writers.acknowledged));
-            let task = async move { writer.write_on(&stop, &acknowledged[partition as usize]).await };
-            writers.tasks.push(tokio::spawn(task));
+            let producer = PartitionProducer { addresses: Arc::clone(&addresses), lookups: 0, partition, leader: None };
+            let (stop, acknowledged) = (Arc::clone(&producers.stop), Arc::clone(&producers.acknowledged));
+            let task = async move { producer.run(&stop, &acknowledged[partition as usize]).await };
+            producers.tasks.push(tokio::spawn(task));
         }
-        writers.until_acknowledged().await?;
-        Ok(writers)
+        producers.wait_for_acks().await?;
+        Ok(producers)
     }
 
     /// Waits until every partition has acknowledged a record sent after this call began.
-    async fn until_acknowledged(&self) -> Outcome<()> {
+    async fn wait_for_acks(&self) -> BenchResult<()> {
         let now = || self.acknowledged.each_ref().map(|count| count.load(Ordering::Acquire));
-        let (begun, before) = (Instant::now(), now());
+        let (started, before) = (Instant::now(), now());
         // The first acknowledgement may be for a request that was already in flight.
         while now().iter().zip(before).any(|(now, before)| *now < before + 2) {
-            if begun.elapsed() > PATIENCE {
-                return Err(format!("nothing is acknowledged in some partition for {PATIENCE:?}").into());
+            if started.elapsed() > RECOVERY_TIMEOUT {
+                return Err(format!("nothing is acknowledged in some partition for {RECOVERY_TIMEOUT:?}").into());
             }
-            sleep(PAUSE).await;
+            sleep(SEND_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Stops the producers and returns the longest gap of any of them.
-    async fn stop(self) -> Outcome<Duration> {
+    async fn stop(self) -> BenchResult<Duration> {
         self.stop.store(true, Ordering::Release);
         let mut longest = Duration::ZERO;
         for task in self.tasks {
@@ -200,20 +200,20 @@ impl Writers {
 }
 
 /// Produces to one partition, one record at a time.
-struct Writer {
+struct PartitionProducer {
     addresses: Arc<[String]>,
     /// Number of metadata lookups so far, used to rotate through the brokers.
-    asked: usize,
+    lookups: usize,
     partition: i32,
     leader: Option<Connection>,
 }
 
-impl Writer {
+impl PartitionProducer {
     /// Produces until stopped and returns the longest time between two acknowledgements.
-    async fn write_on(mut self, stop: &AtomicBool, acknowledged: &AtomicU64) -> Duration {
+    async fn run(mut self, stop: &AtomicBool, acknowledged: &AtomicU64) -> Duration {
         let (mut last, mut longest) = (None::<Instant>, Duration::ZERO);
         while !stop.load(Ordering::Acquire) {
-            match timeout(GIVE_UP, self.write()).await {
+            match timeout(PRODUCE_TIMEOUT, self.write()).await {
                 Ok(Ok(())) => {
                     longest = longest.max(last.map_or(Duration::ZERO, |last| last.elapsed()));
                     last = Some(Instant::now());
@@ -221,25 +221,25 @@ impl Writer {
                 }
                 Ok(Err(_)) | Err(_) => self.leader = None,
             }
-            sleep(PAUSE).await;
+            sleep(SEND_INTERVAL).await;
         }
         // Include a gap that is still open at the end.
         longest.max(last.map_or(Duration::ZERO, |last| last.elapsed()))
     }
 
-    async fn write(&mut self) -> Outcome<()> {
+    async fn write(&mut self) -> BenchResult<()> {
         let leader = match self.leader.take() {
             Some(leader) => leader,
-            None => self.find().await?,
+            None => self.connect_to_leader().await?,
         };
         let data = PartitionProduceData { index: self.partition, records: Some(batch().into()) };
         let topic = TopicProduceData { name: TOPIC.to_owned(), partition_data: vec![data], ..Default::default() };
-        let timeout_ms = GIVE_UP.as_millis() as i32;
+        let timeout_ms = PRODUCE_TIMEOUT.as_millis() as i32;
         let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms, topic_data: vec![topic] };
         let version = leader.version_up_to::<ProduceRequest>(LAST_NAME_VERSION)?;
-        let answer = leader.send_version(&request, version).await?;
-        let answers = answer.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        match answers.map(|answer| answer.error_code).next() {
+        let response = leader.send_version(&request, version).await?;
+        let responses = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
+        match responses.map(|response| response.error_code).next() {
             Some(ErrorCode::NONE) => {
                 self.leader = Some(leader);
                 Ok(())
@@ -249,17 +249,17 @@ impl Writer {
     }
 
     /// Looks up the partition leader on the next broker and connects to that leader.
-    async fn find(&mut self) -> Outcome<Connection> {
-        let address = &self.addresses[self.asked % self.addresses.len()];
-        self.asked += 1;
+    async fn connect_to_leader(&mut self) -> BenchResult<Connection> {
+        let address = &self.addresses[self.lookups % self.addresses.len()];
+        self.lookups += 1;
         let connection = Connection::connect(address, "benches").await?;
         let topic = MetadataRequestTopic { name: Some(TOPIC.to_owned()), ..Default::default() };
         let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
-        let answer = connection.send(&request).await?;
-        let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+        let response = connection.send(&request).await?;
+        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let leader = partitions.find(|found| found.partition_index == self.partition).map(|found| found.leader_id);
         let leader = leader.ok_or("no such partition")?;
-        let broker = answer.brokers.iter().find(|broker| broker.node_id == leader).ok_or("no leader")?;
+        let broker = response.brokers.iter().find(|broker| broker.node_id == leader).ok_or("no leader")?;
         let leader = format!("{}:{}", broker.host, broker.port);
         if leader == *address { Ok(connection) } else { Ok(Connection::connect(&leader, "benches").await?) }
     }

@@ -5,34 +5,34 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 
-use super::{Running, trio};
-use crate::tree;
+use super::{RunningServer, cluster};
+use crate::workspace;
 
 /// Ports for the plaintext, controller and TLS listeners.
-const PORTS: u16 = 3;
+const PORT_COUNT: u16 = 3;
 
-pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> Result<Running, String> {
+pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> Result<RunningServer, String> {
     let bootstrap = match key_store {
         Some(key_store) => start_with_tls(directory, heap, key_store)?,
         None => start_all(directory, heap, 1)?.remove(0),
     };
     let (pid, directory) = (pid(directory, 1)?, directory.to_owned());
-    let end = move || {
-        let mut command = tree::xtask();
+    let stop = move || {
+        let mut command = workspace::xtask();
         command.args(["oracle", "stop"]).arg(&directory);
         // `oracle stop` kills a broker that does not exit. A leftover process would show in the next round's memory
         // figures.
-        let _ = tree::output(command);
+        let _ = workspace::output(command);
     };
-    Ok(Running { bootstrap, pid, end: Box::new(end) })
+    Ok(RunningServer { bootstrap, pid, stop: Box::new(stop) })
 }
 
 /// Starts a cluster of `nodes` brokers and returns their addresses.
 pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Vec<String>, String> {
-    let said = launch(directory, heap, &["--nodes".to_owned(), nodes.to_string()])?;
-    let strange = || format!("{said:?} is no address");
-    let (host, port) = said.trim().rsplit_once(':').ok_or_else(strange)?;
-    let port: usize = port.parse().map_err(|_| strange())?;
+    let output = launch(directory, heap, &["--nodes".to_owned(), nodes.to_string()])?;
+    let invalid_address = || format!("{output:?} is no address");
+    let (host, port) = output.trim().rsplit_once(':').ok_or_else(invalid_address)?;
+    let port: usize = port.parse().map_err(|_| invalid_address())?;
     // Client and controller ports alternate.
     Ok((0..nodes).map(|node| format!("{host}:{}", port + 2 * node)).collect())
 }
@@ -41,13 +41,13 @@ pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Ve
 /// the first.
 fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<String, String> {
     let port = free_ports()?;
-    let clear = format!("PLAINTEXT://127.0.0.1:{port}");
+    let plaintext = format!("PLAINTEXT://127.0.0.1:{port}");
     let address = format!("127.0.0.1:{}", port + 2);
     let mut arguments = vec![
         "--port".to_owned(),
         port.to_string(),
-        format!("listeners={clear},CONTROLLER://127.0.0.1:{},SSL://{address}", port + 1),
-        format!("advertised.listeners={clear},SSL://{address}"),
+        format!("listeners={plaintext},CONTROLLER://127.0.0.1:{},SSL://{address}", port + 1),
+        format!("advertised.listeners={plaintext},SSL://{address}"),
     ];
     arguments.extend(super::tls_settings(key_store));
     launch(directory, heap, &arguments)?;
@@ -56,25 +56,25 @@ fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<Stri
 
 /// Runs `oracle start` and returns its output once all brokers are ready.
 fn launch(directory: &Path, heap: &str, arguments: &[String]) -> Result<String, String> {
-    let mut command = tree::xtask();
+    let mut command = workspace::xtask();
     command.args(["oracle", "start"]).arg(directory).args(["--heap", heap]).args(arguments).args(super::SETTINGS);
-    tree::output(command)
+    workspace::output(command)
 }
 
-/// Returns the first of `PORTS` consecutive free ports. They are below the ephemeral range, so outgoing connections
+/// Returns the first of `PORT_COUNT` consecutive free ports. They are below the ephemeral range, so outgoing connections
 /// cannot take them.
 fn free_ports() -> Result<u16, String> {
     let first = 20_000 + (std::process::id() % 10_000) as u16;
     let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    let mut candidates = (first..32_000).step_by(usize::from(PORTS));
-    candidates.find(|first| (*first..*first + PORTS).all(is_free)).ok_or_else(|| "no free ports".to_owned())
+    let mut candidates = (first..32_000).step_by(usize::from(PORT_COUNT));
+    candidates.find(|first| (*first..*first + PORT_COUNT).all(is_free)).ok_or_else(|| "no free ports".to_owned())
 }
 
 /// Returns the live heap bytes. The heap size is not useful because the JVM starts with its maximum heap.
-pub(super) fn live_bytes(pid: u32) -> Result<u64, String> {
+pub(super) fn live_heap_bytes(pid: u32) -> Result<u64, String> {
     let mut command = Command::new("jcmd");
     command.args([&pid.to_string(), "GC.class_histogram"]);
-    let table = tree::output(command)?;
+    let table = workspace::output(command)?;
     // The last line has the total object count and bytes.
     let total = table.lines().rev().find_map(|line| line.strip_prefix("Total"));
     let bytes = total.and_then(|total| total.split_whitespace().next_back()?.parse().ok());
@@ -82,9 +82,9 @@ pub(super) fn live_bytes(pid: u32) -> Result<u64, String> {
 }
 
 /// Returns a handle to the running broker `id`.
-pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<Running, String> {
+pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<RunningServer, String> {
     let pid = pid(directory, id)?;
-    Ok(Running { bootstrap: bootstrap.to_owned(), pid, end: Box::new(move || trio::end(pid)) })
+    Ok(RunningServer { bootstrap: bootstrap.to_owned(), pid, stop: Box::new(move || cluster::kill_and_wait(pid)) })
 }
 
 fn pid(directory: &Path, id: i32) -> Result<u32, String> {
@@ -94,9 +94,9 @@ fn pid(directory: &Path, id: i32) -> Result<u32, String> {
 }
 
 /// Restarts a broker that has exited.
-pub(super) fn restart(directory: &Path, id: i32, heap: &str) -> Result<Running, String> {
-    let mut command = tree::xtask();
+pub(super) fn restart(directory: &Path, id: i32, heap: &str) -> Result<RunningServer, String> {
+    let mut command = workspace::xtask();
     command.args(["oracle", "restart"]).arg(directory).args([&id.to_string(), "--heap", heap]);
-    let bootstrap = tree::output(command)?;
+    let bootstrap = workspace::output(command)?;
     node(directory, id, bootstrap.trim())
 }

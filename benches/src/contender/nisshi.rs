@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{Running, START_LIMIT};
-use crate::tree;
+use super::{RunningServer, START_TIMEOUT};
+use crate::workspace;
 
 const VERSION: &str = "0.8.1";
-const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 fn root() -> PathBuf {
-    tree::target().join(format!("benches-nisshi-{VERSION}"))
+    workspace::target_dir().join(format!("benches-nisshi-{VERSION}"))
 }
 
 fn program() -> PathBuf {
@@ -26,14 +26,14 @@ pub(crate) fn prepare() -> Result<(), String> {
         return Ok(());
     }
     eprintln!("building nisshi {VERSION}, which takes a quarter of an hour");
-    let mut install = tree::cargo();
+    let mut install = workspace::cargo();
     // Some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
     install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(root());
-    tree::output(install).map(drop)
+    workspace::output(install).map(drop)
 }
 
-pub(super) fn start(directory: &Path) -> Result<Running, String> {
+pub(super) fn start(directory: &Path) -> Result<RunningServer, String> {
     // Nisshi needs an explicit port and does not report readiness.
     let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
     let address = free.map_err(|error| error.to_string())?;
@@ -42,12 +42,12 @@ pub(super) fn start(directory: &Path) -> Result<Running, String> {
     command.args(["broker", "--silent", "--storage-engine", "sqlite://nisshi.db"]).current_dir(directory);
     command.args(["--listener-url", &url, "--advertised-listener-url", &url]);
     let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().map_err(|error| error.to_string())?;
-    let (running, begun) = (Running::of(process, address.to_string()), Instant::now());
+    let (running, started) = (RunningServer::from_child(process, address.to_string()), Instant::now());
     while TcpStream::connect(address).is_err() {
-        if begun.elapsed() > START_LIMIT {
+        if started.elapsed() > START_TIMEOUT {
             return Err("it does not listen".to_owned());
         }
-        std::thread::sleep(LOOK_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(running)
 }

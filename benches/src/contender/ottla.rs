@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::Running;
+use super::RunningServer;
 
 /// The client port and the inter-broker port.
 const PORTS: [u16; 2] = [9092, 9093];
@@ -13,7 +13,7 @@ pub(super) fn start(
     binary: &Path,
     durability: &str,
     key_store: Option<&Path>,
-) -> Result<Running, String> {
+) -> Result<RunningServer, String> {
     let protocol = if key_store.is_some() { "SSL" } else { "PLAINTEXT" };
     let mut settings = vec![format!("listeners={protocol}://127.0.0.1:0")];
     settings.extend(key_store.into_iter().flat_map(super::tls_settings));
@@ -26,9 +26,9 @@ pub(super) fn start_node(
     binary: &Path,
     durability: &str,
     (subnet, id): (&str, i32),
-) -> Result<Running, String> {
+) -> Result<RunningServer, String> {
     let [clients, controllers] = PORTS;
-    let voters = super::trio::IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");
+    let voters = super::cluster::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");
     let settings = [
         format!("node.id={id}"),
         "process.roles=broker,controller".to_owned(),
@@ -39,7 +39,7 @@ pub(super) fn start_node(
     launch(data, binary, durability, &settings)
 }
 
-fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> Result<Running, String> {
+fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> Result<RunningServer, String> {
     let mut command = Command::new(binary);
     command.args(["--set", "ottla.http.listener=none"]);
     command.args(["--set", &format!("log.dirs={}", data.display())]);
@@ -50,7 +50,7 @@ fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> 
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut process = command.spawn().map_err(|error| format!("{}: {error}", binary.display()))?;
     let log = process.stderr.take().ok_or("its log is not piped")?;
-    Running::await_listening(process, log, |line| {
+    RunningServer::await_listening(process, log, |line| {
         let (_, address) = line.split_once("listeners=[")?;
         Some(address.split_once(']')?.0.to_owned())
     })

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use super::{Said, Task};
-use crate::measure::{Measure, Numbers};
-use crate::tree;
+use super::{Task, ToolReport};
+use crate::metrics::{Measurements, Metric};
+use crate::workspace;
 
 /// The heap size that the tool's launch script uses.
 const HEAP: &str = "512m";
@@ -12,80 +12,81 @@ const HEAP: &str = "512m";
 const RECORDS_PER_SECOND: f64 = 500_000.0;
 const BYTES_PER_SECOND: f64 = 150e6;
 /// Labels that follow the latency values in the tool's output.
-const LATENCIES: [(&str, Measure); 4] = [
-    ("ms max latency", Measure::MaxMs),
-    ("ms 50th", Measure::P50Ms),
-    ("ms 99th", Measure::P99Ms),
-    ("ms 99.9th", Measure::P999Ms),
+const LATENCIES: [(&str, Metric); 4] = [
+    ("ms max latency", Metric::MaxMs),
+    ("ms 50th", Metric::P50Ms),
+    ("ms 99th", Metric::P99Ms),
+    ("ms 99.9th", Metric::P999Ms),
 ];
 /// Column indexes in the consumer's output.
-const CONSUMED: usize = 4;
-const FETCH_TIME_MS: usize = 7;
+const RECORDS_COLUMN: usize = 4;
+const FETCH_TIME_COLUMN: usize = 7;
 
-pub(super) fn run(task: &Task, bootstrap: &str) -> Result<Said, String> {
+pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
     match task {
         Task::Produce { value_bytes, acks, seconds, rate } => {
-            let most = RECORDS_PER_SECOND.min(BYTES_PER_SECOND / *value_bytes as f64);
-            let records = (seconds * rate.map_or(most, f64::from)) as u64;
+            let max_rate = RECORDS_PER_SECOND.min(BYTES_PER_SECOND / *value_bytes as f64);
+            let records = (seconds * rate.map_or(max_rate, f64::from)) as u64;
             let mut tool = tool("producer-perf-test", bootstrap);
             tool.args(["--num-records", &(records * 3 / 2).to_string()]);
             tool.args(["--warmup-records", &(records / 2).to_string()]);
             tool.args(["--record-size", &value_bytes.to_string()]);
             tool.args(["--throughput", &rate.map_or_else(|| "-1".to_owned(), |rate| rate.to_string())]);
             tool.args(["--command-property", &format!("acks={acks}")]);
-            let printed = tree::output(tool)?;
-            produced(&printed).ok_or_else(|| format!("kafka-producer-perf-test says something else:\n{printed}"))
+            let output = workspace::output(tool)?;
+            parse_producer_output(&output)
+                .ok_or_else(|| format!("kafka-producer-perf-test says something else:\n{output}"))
         }
         Task::Consume { bytes } => {
             let records = bytes / task.record_bytes();
             let mut tool = tool("consumer-perf-test", bootstrap);
             tool.args(["--num-records", &records.to_string(), "--hide-header"]);
-            let printed = tree::output(tool)?;
-            let said = consumed(&printed);
-            let said = said.ok_or_else(|| format!("kafka-consumer-perf-test says something else:\n{printed}"))?;
-            if said.records < records as f64 {
-                return Err(format!("{} of {records} records have come", said.records));
+            let output = workspace::output(tool)?;
+            let report = parse_consumer_output(&output);
+            let report = report.ok_or_else(|| format!("kafka-consumer-perf-test says something else:\n{output}"))?;
+            if report.records < records as f64 {
+                return Err(format!("{} of {records} records have come", report.records));
             }
-            Ok(said)
+            Ok(report)
         }
     }
 }
 
 fn tool(name: &str, bootstrap: &str) -> Command {
-    let mut command = tree::xtask();
+    let mut command = workspace::xtask();
     command.env("ORACLE_HEAP", HEAP).args(["oracle", "tool", name]);
-    command.args(["--bootstrap-server", bootstrap, "--topic", crate::workloads::NAME]);
+    command.args(["--bootstrap-server", bootstrap, "--topic", crate::workloads::TOPIC_NAME]);
     command
 }
 
 /// Parses the producer's two summary lines: one for the whole run, and one that excludes the warm-up.
-fn produced(printed: &str) -> Option<Said> {
-    let summaries: Vec<&str> = printed.lines().filter(|line| line.contains("99.9th")).collect();
+fn parse_producer_output(output: &str) -> Option<ToolReport> {
+    let summaries: Vec<&str> = output.lines().filter(|line| line.contains("99.9th")).collect();
     let (all, steady) = (summaries.first()?, summaries.last()?);
-    let before = |line: &str, words: &str| -> Option<f64> {
-        let (text, _) = line.split_once(words)?;
+    let before = |line: &str, label: &str| -> Option<f64> {
+        let (text, _) = line.split_once(label)?;
         text.split([' ', ',']).rfind(|word| !word.is_empty())?.parse().ok()
     };
     let sent = |line: &str| line.split(' ').next()?.parse::<f64>().ok();
     let records = sent(steady)?;
-    let latencies = LATENCIES.iter().filter_map(|(words, measure)| Some((*measure, before(steady, words)?)));
-    Some(Said {
+    let latencies = LATENCIES.iter().filter_map(|(label, metric)| Some((*metric, before(steady, label)?)));
+    Some(ToolReport {
         records,
         seconds: records / before(steady, "records/sec")?,
         records_with_warmup: sent(all)?.max(records),
-        latencies: Numbers::from_iter(latencies),
+        latencies: Measurements::from_iter(latencies),
     })
 }
 
 /// Parses the consumer's final line of comma-separated values.
-fn consumed(printed: &str) -> Option<Said> {
-    let line = printed.lines().rfind(|line| line.split(", ").count() > FETCH_TIME_MS)?;
-    let number = |place: usize| line.split(", ").nth(place)?.trim().parse::<f64>().ok();
-    let records = number(CONSUMED)?;
-    Some(Said {
+fn parse_consumer_output(output: &str) -> Option<ToolReport> {
+    let line = output.lines().rfind(|line| line.split(", ").count() > FETCH_TIME_COLUMN)?;
+    let number = |column: usize| line.split(", ").nth(column)?.trim().parse::<f64>().ok();
+    let records = number(RECORDS_COLUMN)?;
+    Some(ToolReport {
         records,
-        seconds: number(FETCH_TIME_MS)? / 1000.0,
+        seconds: number(FETCH_TIME_COLUMN)? / 1000.0,
         records_with_warmup: records,
-        latencies: Numbers::new(),
+        latencies: Measurements::new(),
     })
 }

@@ -9,18 +9,18 @@ use std::future::pending;
 
 use client::Cluster;
 
-use crate::contender::Running;
-use crate::measure::{Measure, Numbers};
-use crate::stream::refuse_losses;
+use crate::contender::RunningServer;
+use crate::metrics::{Measurements, Metric};
+use crate::stream::ensure_no_losses;
 use crate::usage::Usage;
-use crate::workloads::{NAME, backlog};
-use crate::{Outcome, scenes, tree};
+use crate::workloads::{TOPIC_NAME, backlog};
+use crate::{BenchResult, scenarios, workspace};
 
 const PARTITIONS: i32 = 12;
 
 /// A client and its task.
 #[derive(Clone, Debug)]
-pub(crate) struct Drive {
+pub(crate) struct DriverJob {
     pub(crate) tool: Tool,
     pub(crate) task: Task,
 }
@@ -49,13 +49,13 @@ pub(crate) enum Task {
 
 /// The results that a tool reports.
 #[derive(Debug, Default, PartialEq)]
-struct Said {
+struct ToolReport {
     /// Records in the timed part of the run.
     records: f64,
     seconds: f64,
     /// All records, including the warm-up.
     records_with_warmup: f64,
-    latencies: Numbers,
+    latencies: Measurements,
 }
 
 /// Installs the dependencies of `tools`.
@@ -64,50 +64,50 @@ pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
         rdkafka::prepare()?;
     }
     if tools.contains(&Tool::JavaTools) {
-        tree::fetch_kafka()?;
+        workspace::fetch_kafka()?;
     }
     Ok(())
 }
 
 /// Runs a client's task on a temporary topic.
-pub(crate) async fn run(drive: &Drive, running: &Running, cluster: &Cluster) -> Outcome<Numbers> {
-    let topic = [NAME.to_owned()];
-    match &drive.task {
-        Task::Produce { .. } => scenes::create(cluster, NAME, PARTITIONS).await?,
+pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Cluster) -> BenchResult<Measurements> {
+    let topic = [TOPIC_NAME.to_owned()];
+    match &job.task {
+        Task::Produce { .. } => scenarios::create_topic(cluster, TOPIC_NAME, PARTITIONS).await?,
         Task::Consume { bytes } => {
-            refuse_losses(&load::run(&running.bootstrap, &backlog(*bytes), &mut |_| (), pending()).await?)?;
+            ensure_no_losses(&load::run(&server.bootstrap, &backlog(*bytes), &mut |_| (), pending()).await?)?;
         }
     }
-    let numbers = timed(drive, running).await;
-    scenes::delete(cluster, &topic).await?;
-    numbers
+    let measurements = run_timed(job, server).await;
+    scenarios::delete_topics(cluster, &topic).await?;
+    measurements
 }
 
-async fn timed(drive: &Drive, running: &Running) -> Outcome<Numbers> {
-    let (task, bootstrap) = (drive.task.clone(), running.bootstrap.clone());
-    let work = match drive.tool {
+async fn run_timed(job: &DriverJob, server: &RunningServer) -> BenchResult<Measurements> {
+    let (task, bootstrap) = (job.task.clone(), server.bootstrap.clone());
+    let work = match job.tool {
         Tool::Librdkafka => rdkafka::run,
         Tool::JavaTools => java::run,
     };
-    let before = Usage::of(running.pid)?;
-    let said = tokio::task::spawn_blocking(move || work(&task, &bootstrap)).await??;
-    let after = Usage::of(running.pid)?;
-    Ok(numbers(said, drive.task.record_bytes(), (before, after)))
+    let before = Usage::of(server.pid)?;
+    let report = tokio::task::spawn_blocking(move || work(&task, &bootstrap)).await??;
+    let after = Usage::of(server.pid)?;
+    Ok(measurements(report, job.task.record_bytes(), (before, after)))
 }
 
-fn numbers(said: Said, record_bytes: u64, (before, after): (Usage, Usage)) -> Numbers {
-    let per_second = said.records / said.seconds;
-    let gigabytes = said.records_with_warmup * record_bytes as f64 / 1e9;
+fn measurements(report: ToolReport, record_bytes: u64, (before, after): (Usage, Usage)) -> Measurements {
+    let per_second = report.records / report.seconds;
+    let gigabytes = report.records_with_warmup * record_bytes as f64 / 1e9;
     let cpu_seconds = after.cpu.saturating_sub(before.cpu).as_secs_f64();
-    let mut numbers = said.latencies;
-    numbers.extend([
-        (Measure::MbPerSecond, per_second * record_bytes as f64 / 1e6),
-        (Measure::RecordsPerSecond, per_second),
-        (Measure::CpuSecondsPerGb, cpu_seconds / gigabytes),
-        (Measure::DiskMb, after.written_bytes.saturating_sub(before.written_bytes) as f64 / 1e6),
+    let mut measurements = report.latencies;
+    measurements.extend([
+        (Metric::MbPerSecond, per_second * record_bytes as f64 / 1e6),
+        (Metric::RecordsPerSecond, per_second),
+        (Metric::CpuSecondsPerGb, cpu_seconds / gigabytes),
+        (Metric::DiskMb, after.written_bytes.saturating_sub(before.written_bytes) as f64 / 1e6),
     ]);
-    numbers.retain(|_, value| value.is_finite());
-    numbers
+    measurements.retain(|_, value| value.is_finite());
+    measurements
 }
 
 impl Task {
@@ -127,16 +127,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_broker_is_charged_for_all_it_saw_and_the_client_for_what_it_timed() {
-        let said = Said { records: 1e6, seconds: 2.0, records_with_warmup: 2e6, latencies: Numbers::new() };
+    fn broker_cpu_includes_warm_up_and_throughput_excludes_it() {
+        let report =
+            ToolReport { records: 1e6, seconds: 2.0, records_with_warmup: 2e6, latencies: Measurements::new() };
         let usage = |seconds, written_bytes| Usage { cpu: Duration::from_secs(seconds), written_bytes };
-        let numbers = numbers(said, 1000, (usage(1, 0), usage(5, 3_000_000)));
+        let measurements = measurements(report, 1000, (usage(1, 0), usage(5, 3_000_000)));
         let wanted = [
-            (Measure::MbPerSecond, 500.0),
-            (Measure::RecordsPerSecond, 500_000.0),
-            (Measure::CpuSecondsPerGb, 2.0),
-            (Measure::DiskMb, 3.0),
+            (Metric::MbPerSecond, 500.0),
+            (Metric::RecordsPerSecond, 500_000.0),
+            (Metric::CpuSecondsPerGb, 2.0),
+            (Metric::DiskMb, 3.0),
         ];
-        assert_eq!(numbers, Numbers::from(wanted));
+        assert_eq!(measurements, Measurements::from(wanted));
     }
 }

@@ -5,9 +5,9 @@ use std::process::Command;
 
 use serde::Deserialize;
 
-use super::{Said, Task};
-use crate::measure::{Measure, Numbers};
-use crate::tree;
+use super::{Task, ToolReport};
+use crate::metrics::{Measurements, Metric};
+use crate::workspace;
 
 /// The same version that the client tests use.
 const PACKAGE: &str = "confluent-kafka==2.16.1";
@@ -15,7 +15,7 @@ const SCRIPT: &str = include_str!("rdkafka.py");
 
 /// The script's JSON output.
 #[derive(Deserialize)]
-struct Printed {
+struct ScriptOutput {
     records: f64,
     records_with_warmup: f64,
     seconds: f64,
@@ -25,50 +25,51 @@ struct Printed {
     max_ms: Option<f64>,
 }
 
-fn environment() -> PathBuf {
-    tree::target().join("benches-python")
+fn venv_dir() -> PathBuf {
+    workspace::target_dir().join("benches-python")
 }
 
 fn python() -> Command {
-    Command::new(environment().join("bin/python"))
+    Command::new(venv_dir().join("bin/python"))
 }
 
 /// Creates the virtual environment if necessary.
 pub(super) fn prepare() -> Result<(), String> {
     let mut probe = python();
     probe.args(["-c", "import confluent_kafka"]);
-    if tree::output(probe).is_ok() {
+    if workspace::output(probe).is_ok() {
         return Ok(());
     }
     eprintln!("bringing {PACKAGE}");
-    let mut make = Command::new("python3");
-    make.args(["-m", "venv", "--clear"]).arg(environment());
-    tree::output(make).map_err(|error| format!("librdkafka comes through Python with its venv module: {error}"))?;
+    let mut create_venv = Command::new("python3");
+    create_venv.args(["-m", "venv", "--clear"]).arg(venv_dir());
+    workspace::output(create_venv)
+        .map_err(|error| format!("librdkafka comes through Python with its venv module: {error}"))?;
     let mut install = python();
     install.args(["-m", "pip", "-q", "install", "--disable-pip-version-check", "--only-binary=:all:", PACKAGE]);
-    tree::output(install).map(|_| ())
+    workspace::output(install).map(|_| ())
 }
 
-pub(super) fn run(task: &Task, bootstrap: &str) -> Result<Said, String> {
+pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
     let mut command = python();
-    command.args(["-c", SCRIPT]).args(words(task, bootstrap));
-    let printed: Printed = serde_json::from_str(&tree::output(command)?).map_err(|error| error.to_string())?;
+    command.args(["-c", SCRIPT]).args(script_args(task, bootstrap));
+    let output: ScriptOutput = serde_json::from_str(&workspace::output(command)?).map_err(|error| error.to_string())?;
     let latencies = [
-        (Measure::P50Ms, printed.p50_ms),
-        (Measure::P99Ms, printed.p99_ms),
-        (Measure::P999Ms, printed.p999_ms),
-        (Measure::MaxMs, printed.max_ms),
+        (Metric::P50Ms, output.p50_ms),
+        (Metric::P99Ms, output.p99_ms),
+        (Metric::P999Ms, output.p999_ms),
+        (Metric::MaxMs, output.max_ms),
     ];
-    Ok(Said {
-        records: printed.records,
-        seconds: printed.seconds,
-        records_with_warmup: printed.records_with_warmup,
-        latencies: Numbers::from_iter(latencies.into_iter().filter_map(|(measure, value)| Some((measure, value?)))),
+    Ok(ToolReport {
+        records: output.records,
+        seconds: output.seconds,
+        records_with_warmup: output.records_with_warmup,
+        latencies: Measurements::from_iter(latencies.into_iter().filter_map(|(metric, value)| Some((metric, value?)))),
     })
 }
 
-fn words(task: &Task, bootstrap: &str) -> Vec<String> {
-    let topic = crate::workloads::NAME;
+fn script_args(task: &Task, bootstrap: &str) -> Vec<String> {
+    let topic = crate::workloads::TOPIC_NAME;
     match task {
         Task::Produce { value_bytes, acks, seconds, rate } => [
             "produce",

@@ -1,7 +1,7 @@
 //! Flame graphs of a broker under load, rendered from `perf` stack samples.
 
+mod call_tree;
 mod draw;
-mod fold;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -9,18 +9,18 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use fold::Fold;
+use call_tree::CallTree;
 
 /// Sampling frequency per thread, chosen to avoid lockstep with periodic timers.
 const SAMPLES_PER_SECOND: &str = "499";
 
 /// A rendered flame graph.
-pub(crate) struct Flame {
+pub(crate) struct FlameGraph {
     pub(crate) svg: String,
 }
 
 /// Checks that `perf` is installed. The error names the package to install.
-pub(crate) fn check() -> Result<(), String> {
+pub(crate) fn check_perf_installed() -> Result<(), String> {
     let mut perf = Command::new("perf");
     let found = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
     match found {
@@ -53,17 +53,17 @@ impl Recording {
     ///
     /// # Errors
     /// `perf` failed (for example, for lack of permission) or recorded no samples.
-    pub(crate) fn finish(mut self) -> Result<Flame, String> {
+    pub(crate) fn finish(mut self) -> Result<FlameGraph, String> {
         self.interrupt();
         // `perf` flushes its data and then exits by the signal, so its status is ignored.
         self.perf.wait().map_err(|error| format!("perf: {error}"))?;
-        let mut said = String::new();
+        let mut stderr_text = String::new();
         if let Some(stderr) = &mut self.perf.stderr {
             // Best effort: stderr is only used in error messages.
-            let _ = stderr.read_to_string(&mut said);
+            let _ = stderr.read_to_string(&mut stderr_text);
         }
         if !self.data.exists() {
-            return Err(format!("perf record: {}", said.trim()));
+            return Err(format!("perf record: {}", stderr_text.trim()));
         }
         let mut script = Command::new("perf");
         // Resolving inlined functions takes minutes.
@@ -72,10 +72,10 @@ impl Recording {
         let output = output.map_err(|error| format!("perf script: {error}"))?;
         // Best effort: the next recording overwrites a leftover file.
         let _ = std::fs::remove_file(&self.data);
-        let fold = Fold::of(&String::from_utf8_lossy(&output.stdout));
-        match fold.samples() {
-            0 => Err(format!("perf has no samples: {}", said.trim())),
-            _ => Ok(Flame { svg: draw::svg(&fold) }),
+        let call_tree = CallTree::from_perf_script(&String::from_utf8_lossy(&output.stdout));
+        match call_tree.samples() {
+            0 => Err(format!("perf has no samples: {}", stderr_text.trim())),
+            _ => Ok(FlameGraph { svg: draw::svg(&call_tree) }),
         }
     }
 
@@ -113,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_process_is_seen() {
-        if let Err(missing) = check() {
+    fn busy_process_appears_in_flame_graph() {
+        if let Err(missing) = check_perf_installed() {
             eprintln!("not tested: {missing}");
             return;
         }
@@ -130,8 +130,8 @@ mod tests {
                     assert!(flame.svg.contains("<title>sh: "), "{}", flame.svg);
                     return;
                 }
-                Err(refused) if refused.contains("perf_event_paranoid") => {
-                    eprintln!("not tested: {refused}");
+                Err(error) if error.contains("perf_event_paranoid") => {
+                    eprintln!("not tested: {error}");
                     return;
                 }
                 // `perf` starts slowly on a busy machine.

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::{Picture, Setting};
-use crate::bars;
+use super::{Image, RunInfo};
 use crate::contender::Contender;
-use crate::measure::Table;
+use crate::metrics::ResultTable;
 use crate::statistics::Spread;
+use crate::targets;
 
 /// Ratio columns: title, numerator and denominator.
 const RATIOS: [(&str, Contender, Contender); 7] = [
@@ -14,54 +14,54 @@ const RATIOS: [(&str, Contender, Contender); 7] = [
     ("kafka mode ÷ kafka", Contender::OttlaKafkaMode, Contender::Kafka),
     ("ottla ÷ kafka 512m", Contender::Ottla, Contender::Kafka512m),
     ("ottla ÷ nisshi", Contender::Ottla, Contender::Nisshi),
-    ("ottla ÷ limit", Contender::Ottla, Contender::Limit),
-    ("kafka mode ÷ limit", Contender::OttlaKafkaMode, Contender::Limit),
-    ("limit ÷ kafka", Contender::Limit, Contender::Kafka),
+    ("ottla ÷ limit", Contender::Ottla, Contender::Baseline),
+    ("kafka mode ÷ limit", Contender::OttlaKafkaMode, Contender::Baseline),
+    ("limit ÷ kafka", Contender::Baseline, Contender::Kafka),
 ];
 
 /// The images that the report links to.
-pub(super) struct Pictures<'a> {
-    pub(super) plots: &'a [Picture],
-    pub(super) flames: &'a [Picture],
+pub(super) struct Images<'a> {
+    pub(super) plots: &'a [Image],
+    pub(super) flames: &'a [Image],
 }
 
-pub(super) fn report(setting: &Setting, table: &Table, pictures: &Pictures<'_>) -> String {
+pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_>) -> String {
     let mut text = String::from("# Ottla, Apache Kafka and the machine's limit, side by side\n\n");
-    about(&mut text, setting);
-    let verdicts = bars::judge(table);
+    write_run_info(&mut text, run_info);
+    let verdicts = targets::evaluate(table);
     if !verdicts.is_empty() {
         text.push_str(
             "\n## Bars\n\n| workload | measure | bar | median of rounds | reached |\n|---|---|---|---|---|\n",
         );
     }
     for verdict in verdicts {
-        let reached = if verdict.reached { "yes" } else { "**no**" };
-        let bars::Verdict { workload, measure, bar, found, .. } = verdict;
-        let _ = writeln!(text, "| {workload} | {measure} | {bar} | {found} | {reached} |");
+        let reached = if verdict.is_met { "yes" } else { "**no**" };
+        let targets::Verdict { workload, metric, target: bar, measured: found, .. } = verdict;
+        let _ = writeln!(text, "| {workload} | {metric} | {bar} | {found} | {reached} |");
     }
     if !table.failures().is_empty() {
         let _ = writeln!(text, "\nNot measured:\n\n- {}", table.failures().join("\n- "));
     }
-    for Picture { file, title, .. } in pictures.plots {
+    for Image { file, title, .. } in images.plots {
         let _ = writeln!(text, "\n![{title}]({file})");
     }
     for workload in table.workloads() {
-        section(&mut text, table, workload);
+        write_section(&mut text, table, workload);
     }
-    if !pictures.flames.is_empty() {
+    if !images.flames.is_empty() {
         text.push_str("\n## Flame graphs\n\nStacks of the first round, its warm-up included.\n");
     }
-    for Picture { file, title, .. } in pictures.flames {
+    for Image { file, title, .. } in images.flames {
         let _ = writeln!(text, "\n[{title}]({file})\n\n![{title}]({file})");
     }
     text
 }
 
-fn about(text: &mut String, setting: &Setting) {
-    let Setting { machine, rounds, seconds, .. } = setting;
+fn write_run_info(text: &mut String, run_info: &RunInfo) {
+    let RunInfo { machine, rounds, seconds, .. } = run_info;
     let gigabytes = |bytes: u64| format!("{:.1} GB", bytes as f64 / 1e9);
     let memory = &machine.memory;
-    let condition = match setting.is_cold {
+    let condition = match run_info.is_cold {
         true => "Contenders\nwere started anew for each round.",
         false => "Contenders\nran all the time, and did each workload until it went no better before it counted.",
     };
@@ -88,76 +88,79 @@ fn about(text: &mut String, setting: &Setting) {
         gigabytes(memory.cached_bytes),
         gigabytes(memory.swap_bytes),
         memory.huge_pages,
-        number(memory.first_touch_mb_per_second),
-        number(memory.again_mb_per_second),
+        format_number(memory.first_touch_mb_per_second),
+        format_number(memory.second_touch_mb_per_second),
     );
-    if setting.has_symbols {
+    if run_info.has_symbols {
         text.push_str(
             "- Ottla with names and frame pointers, sampled in the first round: it is a little slower for that\n",
         );
     }
 }
 
-fn section(text: &mut String, table: &Table, workload: &str) {
+fn write_section(text: &mut String, table: &ResultTable, workload: &str) {
     let contenders = table.contenders();
-    let measures = table.measures(workload);
-    let is_known = |of, to| measures.iter().any(|measure| table.ratio(workload, *measure, (of, to)).is_some());
-    let ratios: Vec<_> = RATIOS.into_iter().filter(|(_, of, to)| is_known(*of, *to)).collect();
+    let metrics = table.metrics(workload);
+    let is_known = |numerator, denominator| {
+        metrics.iter().any(|metric| table.ratio(workload, *metric, (numerator, denominator)).is_some())
+    };
+    let ratios: Vec<_> =
+        RATIOS.into_iter().filter(|(_, numerator, denominator)| is_known(*numerator, *denominator)).collect();
     let titles = contenders.iter().map(|contender| contender.name()).chain(ratios.iter().map(|ratio| ratio.0));
     let titles: Vec<&str> = titles.collect();
     let _ = writeln!(text, "\n## {workload}\n\n| | {} |\n|---|{}", titles.join(" | "), "---|".repeat(titles.len()));
-    for measure in measures {
+    for metric in metrics {
         let mut cells = Vec::new();
         for contender in &contenders {
-            cells.push(table.spread(workload, measure, *contender).map_or_else(|| "-".to_owned(), cell));
+            cells.push(table.spread(workload, metric, *contender).map_or_else(|| "-".to_owned(), cell));
         }
-        for (_, of, to) in &ratios {
-            cells.push(table.ratio(workload, measure, (*of, *to)).map_or_else(|| "-".to_owned(), cell));
+        for (_, numerator, denominator) in &ratios {
+            cells.push(table.ratio(workload, metric, (*numerator, *denominator)).map_or_else(|| "-".to_owned(), cell));
         }
-        let _ = writeln!(text, "| {} | {} |", measure.title(), cells.join(" | "));
+        let _ = writeln!(text, "| {} | {} |", metric.title(), cells.join(" | "));
     }
 }
 
 fn cell(spread: Spread) -> String {
-    format!("{} ({}–{})", number(spread.median), number(spread.min), number(spread.max))
+    format!("{} ({}–{})", format_number(spread.median), format_number(spread.min), format_number(spread.max))
 }
 
 /// Formats with about three significant digits and thousands separators.
-pub(crate) fn number(value: f64) -> String {
+pub(crate) fn format_number(value: f64) -> String {
     let digits = match value.abs() {
         v if v >= 100.0 => 0,
         v if v >= 10.0 => 1,
         v if v >= 1.0 => 2,
         _ => 3,
     };
-    grouped(&format!("{value:.digits$}"))
+    with_separators(&format!("{value:.digits$}"))
 }
 
 /// Formats an integer with thousands separators.
-pub(crate) fn count(value: usize) -> String {
-    grouped(&value.to_string())
+pub(crate) fn format_count(value: usize) -> String {
+    with_separators(&value.to_string())
 }
 
-fn grouped(text: &str) -> String {
+fn with_separators(text: &str) -> String {
     let whole = text.find('.').unwrap_or(text.len());
-    let mut grouped = String::new();
-    for (place, digit) in text.chars().enumerate() {
-        if place > 0 && place < whole && (whole - place).is_multiple_of(3) && !grouped.ends_with('-') {
-            grouped.push(',');
+    let mut with_separators = String::new();
+    for (index, digit) in text.chars().enumerate() {
+        if index > 0 && index < whole && (whole - index).is_multiple_of(3) && !with_separators.ends_with('-') {
+            with_separators.push(',');
         }
-        grouped.push(digit);
+        with_separators.push(digit);
     }
-    grouped
+    with_separators
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{count, number};
+    use super::{format_count, format_number};
 
     #[test]
-    fn numbers_for_people() {
-        let shown = [0.01234, 1.234, 12.34, 123.4, 1234.0, 1234567.0].map(number);
+    fn numbers_are_rounded_and_grouped_by_thousands() {
+        let shown = [0.01234, 1.234, 12.34, 123.4, 1234.0, 1234567.0].map(format_number);
         assert_eq!(shown, ["0.012", "1.23", "12.3", "123", "1,234", "1,234,567"]);
-        assert_eq!([1, 200, 10_000].map(count), ["1", "200", "10,000"]);
+        assert_eq!([1, 200, 10_000].map(format_count), ["1", "200", "10,000"]);
     }
 }

@@ -8,17 +8,17 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::bars;
 use crate::contender::Contender;
-use crate::measure::{Numbers, Table};
-use crate::tree::Machine;
+use crate::metrics::{Measurements, ResultTable};
+use crate::targets;
+use crate::workspace::Machine;
 
-pub(crate) use markdown::{count, number};
-pub(crate) use plot::escaped;
+pub(crate) use markdown::{format_count, format_number};
+pub(crate) use plot::escape_xml;
 
 /// The conditions of the run.
 #[derive(Serialize)]
-pub(crate) struct Setting {
+pub(crate) struct RunInfo {
     pub(crate) machine: Machine,
     pub(crate) rounds: usize,
     /// Measurement time per workload, excluding warm-up.
@@ -32,8 +32,8 @@ pub(crate) struct Setting {
 
 /// The contents of a report.
 pub(crate) struct Report {
-    pub(crate) setting: Setting,
-    pub(crate) table: Table,
+    pub(crate) run_info: RunInfo,
+    pub(crate) table: ResultTable,
     /// Workload, contender, SVG.
     pub(crate) flames: Vec<(String, Contender, String)>,
 }
@@ -42,27 +42,27 @@ pub(crate) struct Report {
 pub(crate) fn write(directory: &Path, report: &Report) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", directory.display());
     fs::create_dir_all(directory).map_err(failed)?;
-    let Report { setting, table, flames } = report;
+    let Report { run_info, table, flames } = report;
     let plots = plot::plots(table);
-    let flames: Vec<Picture> =
-        flames.iter().map(|(workload, contender, svg)| picture(workload, *contender, svg)).collect();
-    for Picture { file, svg, .. } in plots.iter().chain(&flames) {
+    let flames: Vec<Image> =
+        flames.iter().map(|(workload, contender, svg)| flame_image(workload, *contender, svg)).collect();
+    for Image { file, svg, .. } in plots.iter().chain(&flames) {
         fs::write(directory.join(file), svg).map_err(failed)?;
     }
-    let pictures = markdown::Pictures { plots: &plots, flames: &flames };
-    fs::write(directory.join("report.md"), markdown::report(setting, table, &pictures)).map_err(failed)?;
-    fs::write(directory.join("report.json"), json(setting, table)).map_err(failed)
+    let images = markdown::Images { plots: &plots, flames: &flames };
+    fs::write(directory.join("report.md"), markdown::report(run_info, table, &images)).map_err(failed)?;
+    fs::write(directory.join("report.json"), json(run_info, table)).map_err(failed)
 }
 
 /// An SVG image in the report directory.
-struct Picture {
+struct Image {
     /// The file name.
     file: String,
     title: String,
     svg: String,
 }
 
-fn picture(workload: &str, contender: Contender, svg: &str) -> Picture {
+fn flame_image(workload: &str, contender: Contender, svg: &str) -> Image {
     let mut slug = String::new();
     for c in workload.chars().filter(|c| *c != ',') {
         match c.is_ascii_alphanumeric() {
@@ -71,66 +71,75 @@ fn picture(workload: &str, contender: Contender, svg: &str) -> Picture {
             false => slug.push('-'),
         }
     }
-    let (slug, who) = (slug.trim_matches('-'), contender.name());
-    Picture { file: format!("flame-{who}-{slug}.svg"), title: format!("{workload}, {who}"), svg: svg.to_owned() }
+    let (slug, contender_name) = (slug.trim_matches('-'), contender.name());
+    Image {
+        file: format!("flame-{contender_name}-{slug}.svg"),
+        title: format!("{workload}, {contender_name}"),
+        svg: svg.to_owned(),
+    }
 }
 
 /// Formats the metrics of a run as one progress line.
-pub(crate) fn line(numbers: &Numbers) -> String {
-    let parts = numbers.iter().map(|(measure, value)| format!("{} {}", number(*value), measure.title()));
+pub(crate) fn progress_line(measurements: &Measurements) -> String {
+    let parts = measurements.iter().map(|(metric, value)| format!("{} {}", format_number(*value), metric.title()));
     parts.collect::<Vec<_>>().join("; ")
 }
 
 /// Formats the target results for the final summary.
-pub(crate) fn verdicts(verdicts: &[bars::Verdict]) -> String {
+pub(crate) fn verdicts(verdicts: &[targets::Verdict]) -> String {
     let mut text = String::new();
     for verdict in verdicts {
-        let bars::Verdict { workload, measure, bar, found, reached } = verdict;
-        let word = if *reached { "reached" } else { "MISSED " };
-        text.push_str(&format!("{word} {workload}: {measure}: {found}; bar {bar}\n"));
+        let targets::Verdict { workload, metric, target: bar, measured: found, is_met: reached } = verdict;
+        let status = if *reached { "reached" } else { "MISSED " };
+        text.push_str(&format!("{status} {workload}: {metric}: {found}; bar {bar}\n"));
     }
     text
 }
 
 /// Serializes the per-round metrics, target results and failures.
-fn json(setting: &Setting, table: &Table) -> String {
+fn json(run_info: &RunInfo, table: &ResultTable) -> String {
     let mut results = Vec::new();
     for workload in table.workloads() {
-        for measure in table.measures(workload) {
+        for metric in table.metrics(workload) {
             for contender in table.contenders() {
-                let rounds = table.rounds(workload, measure, contender);
+                let rounds = table.rounds(workload, metric, contender);
                 if !rounds.is_empty() {
                     results.push(serde_json::json!({
-                        "workload": workload, "measure": measure, "contender": contender, "rounds": rounds,
+                        "workload": workload, "measure": metric, "contender": contender, "rounds": rounds,
                     }));
                 }
             }
         }
     }
-    let bars: Vec<_> = bars::judge(table)
+    let bars: Vec<_> = targets::evaluate(table)
         .into_iter()
-        .map(|bars::Verdict { workload, measure, bar, found, reached }| {
-            serde_json::json!({ "workload": workload, "measure": measure, "bar": bar, "found": found, "reached": reached })
+        .map(|targets::Verdict { workload, metric, target: bar, measured: found, is_met: reached }| {
+            serde_json::json!({ "workload": workload, "measure": metric, "bar": bar, "found": found, "reached": reached })
         })
         .collect();
     let failures = table.failures();
-    let report = serde_json::json!({ "setting": setting, "results": results, "bars": bars, "failures": failures });
+    let report = serde_json::json!({ "setting": run_info, "results": results, "bars": bars, "failures": failures });
     format!("{report:#}\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::Measure;
+    use crate::metrics::Metric;
 
     #[test]
-    fn what_is_written_names_its_pictures_the_machine_and_what_failed() {
+    fn report_lists_images_machine_and_failures() {
         let directory = tempfile::tempdir().unwrap();
-        let mut table = Table::default();
-        table.add(0, "produce 16 KB, 1 partitions", Contender::Ottla, &Numbers::from([(Measure::MbPerSecond, 5.0)]));
-        table.fail(0, Contender::Kafka, "produce: it broke");
+        let mut table = ResultTable::default();
+        table.add(
+            0,
+            "produce 16 KB, 1 partitions",
+            Contender::Ottla,
+            &Measurements::from([(Metric::MbPerSecond, 5.0)]),
+        );
+        table.add_failure(0, Contender::Kafka, "produce: it broke");
         let report = Report {
-            setting: Setting {
+            run_info: RunInfo {
                 machine: Machine::describe(directory.path()),
                 rounds: 1,
                 seconds: 2.0,

@@ -2,50 +2,50 @@
 
 use std::fmt::Write as _;
 
-use super::Picture;
-use super::markdown::{count, number};
+use super::Image;
+use super::markdown::{format_count, format_number};
 use crate::contender::Contender;
-use crate::measure::{Measure, Table};
+use crate::metrics::{Metric, ResultTable};
 
 const WIDTH: f64 = 860.0;
-const LABEL: f64 = 390.0;
-const BAR: f64 = 14.0;
+const LABEL_WIDTH: f64 = 390.0;
+const BAR_HEIGHT: f64 = 14.0;
 const GAP: f64 = 14.0;
-const HEAD: f64 = 34.0;
+const HEADER_HEIGHT: f64 = 34.0;
 /// Width and height of a line chart's plot area.
-const PLOT: (f64, f64) = (620.0, 280.0);
+const PLOT_SIZE: (f64, f64) = (620.0, 280.0);
 
 /// Each x-axis, identified by the suffix of a workload name ("produce 16 KB, 100 partitions"), with the metrics to
 /// plot over it.
-const AXES: [(&str, &[(&str, Measure)]); 4] = [
-    ("partitions", OF_LOADS),
-    ("connections", OF_LOADS),
-    ("GB of backlog", OF_LOADS),
-    ("GB of logs", &[("start", Measure::Seconds)]),
+const AXES: [(&str, &[(&str, Metric)]); 4] = [
+    ("partitions", LOAD_METRICS),
+    ("connections", LOAD_METRICS),
+    ("GB of backlog", LOAD_METRICS),
+    ("GB of logs", &[("start", Metric::Seconds)]),
 ];
-const OF_LOADS: &[(&str, Measure)] =
-    &[("throughput", Measure::MbPerSecond), ("memory", Measure::AnonymousMb), ("rss", Measure::ResidentMb)];
+const LOAD_METRICS: &[(&str, Metric)] =
+    &[("throughput", Metric::MbPerSecond), ("memory", Metric::AnonymousMb), ("rss", Metric::ResidentMb)];
 
 /// Renders the plots, skipping metrics without data.
-pub(super) fn plots(table: &Table) -> Vec<Picture> {
+pub(super) fn plots(table: &ResultTable) -> Vec<Image> {
     let mut plots = Vec::new();
-    for (name, measure) in [("throughput", Measure::MbPerSecond), ("cpu", Measure::CpuSecondsPerGb)] {
+    for (name, metric) in [("throughput", Metric::MbPerSecond), ("cpu", Metric::CpuSecondsPerGb)] {
         let workloads: Vec<&String> =
-            table.workloads().iter().filter(|workload| table.measures(workload).contains(&measure)).collect();
+            table.workloads().iter().filter(|workload| table.metrics(workload).contains(&metric)).collect();
         if !workloads.is_empty() {
-            let (file, title) = (format!("{name}.svg"), measure.title().to_owned());
-            plots.push(Picture { file, title, svg: bars(table, measure, &workloads) });
+            let (file, title) = (format!("{name}.svg"), metric.title().to_owned());
+            plots.push(Image { file, title, svg: bar_chart(table, metric, &workloads) });
         }
     }
     for (axis, drawn) in AXES {
-        for &(name, measure) in drawn {
-            let points = growing(table, axis);
+        for &(name, metric) in drawn {
+            let points = longest_series(table, axis);
             if points.len() > 2 {
                 let (file, title) = (
                     format!("{name}-over-{}.svg", axis.replace(' ', "-").to_lowercase()),
-                    format!("{} over {axis}", measure.title()),
+                    format!("{} over {axis}", metric.title()),
                 );
-                plots.push(Picture { file, svg: lines(table, measure, &title, &points), title });
+                plots.push(Image { file, svg: line_chart(table, metric, &title, &points), title });
             }
         }
     }
@@ -53,7 +53,7 @@ pub(super) fn plots(table: &Table) -> Vec<Picture> {
 }
 
 /// Returns the longest series of workloads whose names differ only in the number before `axis`, each with its number.
-fn growing<'a>(table: &'a Table, axis: &str) -> Vec<(f64, &'a str)> {
+fn longest_series<'a>(table: &'a ResultTable, axis: &str) -> Vec<(f64, &'a str)> {
     let mut series: Vec<(&str, Vec<(f64, &str)>)> = Vec::new();
     for workload in table.workloads() {
         let Some((rest, count)) = workload.strip_suffix(axis).and_then(|text| text.trim_end().rsplit_once(' ')) else {
@@ -77,12 +77,12 @@ fn colour(contender: Contender) -> &'static str {
         Contender::Kafka => "#c1440e",
         Contender::Kafka512m => "#e8a17d",
         Contender::Nisshi => "#5b6ee1",
-        Contender::Limit => "#9aa0a6",
+        Contender::Baseline => "#9aa0a6",
     }
 }
 
 /// Escapes text for SVG.
-pub(crate) fn escaped(text: &str) -> String {
+pub(crate) fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
@@ -108,29 +108,30 @@ fn legend(svg: &mut String, contenders: &[Contender], width: f64) {
     }
 }
 
-fn bars(table: &Table, measure: Measure, workloads: &[&String]) -> String {
+fn bar_chart(table: &ResultTable, metric: Metric, workloads: &[&String]) -> String {
     let contenders = table.contenders();
-    let group = BAR * contenders.len() as f64 + GAP;
-    let medians = |workload: &str, contender| table.spread(workload, measure, contender).map(|spread| spread.median);
-    let all = workloads.iter().flat_map(|workload| contenders.iter().filter_map(|who| medians(workload, *who)));
-    let most = all.fold(f64::MIN_POSITIVE, f64::max);
-    let mut svg = frame(WIDTH, HEAD + group * workloads.len() as f64, measure.title());
+    let group = BAR_HEIGHT * contenders.len() as f64 + GAP;
+    let medians = |workload: &str, contender| table.spread(workload, metric, contender).map(|spread| spread.median);
+    let all =
+        workloads.iter().flat_map(|workload| contenders.iter().filter_map(|contender| medians(workload, *contender)));
+    let max = all.fold(f64::MIN_POSITIVE, f64::max);
+    let mut svg = frame(WIDTH, HEADER_HEIGHT + group * workloads.len() as f64, metric.title());
     legend(&mut svg, &contenders, WIDTH);
     for (row, workload) in workloads.iter().enumerate() {
-        let top = HEAD + group * row as f64;
-        let _ = writeln!(svg, "<text x=\"8\" y=\"{}\">{}</text>", top + BAR, escaped(workload));
-        for (place, contender) in contenders.iter().enumerate() {
+        let top = HEADER_HEIGHT + group * row as f64;
+        let _ = writeln!(svg, "<text x=\"8\" y=\"{}\">{}</text>", top + BAR_HEIGHT, escape_xml(workload));
+        for (index, contender) in contenders.iter().enumerate() {
             let Some(value) = medians(workload, *contender) else { continue };
-            let (y, length) = (top + BAR * place as f64, (WIDTH - LABEL - 70.0) * value / most);
+            let (y, length) = (top + BAR_HEIGHT * index as f64, (WIDTH - LABEL_WIDTH - 70.0) * value / max);
             let _ = writeln!(
                 svg,
-                "<rect x=\"{LABEL}\" y=\"{y}\" width=\"{length:.1}\" height=\"{}\" fill=\"{}\"/>\
+                "<rect x=\"{LABEL_WIDTH}\" y=\"{y}\" width=\"{length:.1}\" height=\"{}\" fill=\"{}\"/>\
                  <text x=\"{:.1}\" y=\"{}\" font-size=\"10\">{}</text>",
-                BAR - 2.0,
+                BAR_HEIGHT - 2.0,
                 colour(*contender),
-                LABEL + length + 4.0,
-                y + BAR - 4.0,
-                number(value)
+                LABEL_WIDTH + length + 4.0,
+                y + BAR_HEIGHT - 4.0,
+                format_number(value)
             );
         }
     }
@@ -138,32 +139,37 @@ fn bars(table: &Table, measure: Measure, workloads: &[&String]) -> String {
 }
 
 /// Plots medians on log-log axes, because both counts and results span orders of magnitude.
-fn lines(table: &Table, measure: Measure, title: &str, points: &[(f64, &str)]) -> String {
+fn line_chart(table: &ResultTable, metric: Metric, title: &str, points: &[(f64, &str)]) -> String {
     let contenders = table.contenders();
-    let median = |workload, contender| table.spread(workload, measure, contender).map(|spread| spread.median);
-    let all = points.iter().flat_map(|(_, workload)| contenders.iter().filter_map(|who| median(workload, *who)));
-    let (across, up) = (Scale::over(points.iter().map(|(count, _)| *count)), Scale::of_decades(all));
-    let (left, top) = (70.0, HEAD + 8.0);
-    let x = |count: f64| left + PLOT.0 * across.at(count);
-    let y = |value: f64| top + PLOT.1 * (1.0 - up.at(value));
-    let (width, height) = (left + PLOT.0 + 40.0, top + PLOT.1 + 40.0);
+    let median = |workload, contender| table.spread(workload, metric, contender).map(|spread| spread.median);
+    let all =
+        points.iter().flat_map(|(_, workload)| contenders.iter().filter_map(|contender| median(workload, *contender)));
+    let (x_scale, y_scale) =
+        (LogScale::spanning(points.iter().map(|(count, _)| *count)), LogScale::spanning_decades(all));
+    let (left, top) = (70.0, HEADER_HEIGHT + 8.0);
+    let x = |count: f64| left + PLOT_SIZE.0 * x_scale.position(count);
+    let y = |value: f64| top + PLOT_SIZE.1 * (1.0 - y_scale.position(value));
+    let (width, height) = (left + PLOT_SIZE.0 + 40.0, top + PLOT_SIZE.1 + 40.0);
     let mut svg = frame(width, height, title);
     legend(&mut svg, &contenders, width);
-    for value in up.ticks() {
-        let (at, right) = (y(value), left + PLOT.0);
+    for value in y_scale.ticks() {
+        let (at, right) = (y(value), left + PLOT_SIZE.0);
         let _ = writeln!(
             svg,
             "<line x1=\"{left}\" x2=\"{right}\" y1=\"{at:.1}\" y2=\"{at:.1}\" stroke=\"#ddd\"/>\
              <text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{}</text>",
             left - 6.0,
             at + 4.0,
-            number(value)
+            format_number(value)
         );
     }
     for (steps, _) in points {
-        let (x, y) = (x(*steps), top + PLOT.1 + 18.0);
-        let _ =
-            writeln!(svg, "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"middle\">{}</text>", count(*steps as usize));
+        let (x, y) = (x(*steps), top + PLOT_SIZE.1 + 18.0);
+        let _ = writeln!(
+            svg,
+            "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"middle\">{}</text>",
+            format_count(*steps as usize)
+        );
     }
     for contender in contenders {
         let known = points.iter().filter_map(|(count, workload)| Some((x(*count), y(median(workload, contender)?))));
@@ -179,51 +185,51 @@ fn lines(table: &Table, measure: Measure, title: &str, points: &[(f64, &str)]) -
 }
 
 /// A logarithmic scale.
-struct Scale {
-    least: f64,
-    most: f64,
+struct LogScale {
+    min: f64,
+    max: f64,
 }
 
-impl Scale {
+impl LogScale {
     /// Spans the minimum to the maximum of `values`.
-    fn over(values: impl Iterator<Item = f64>) -> Scale {
-        let (least, most) = values.fold((f64::MAX, f64::MIN_POSITIVE), |(low, high), v| (low.min(v), high.max(v)));
-        Scale { least: least.min(most), most }
+    fn spanning(values: impl Iterator<Item = f64>) -> LogScale {
+        let (min, max) = values.fold((f64::MAX, f64::MIN_POSITIVE), |(low, high), v| (low.min(v), high.max(v)));
+        LogScale { min: min.min(max), max }
     }
 
     /// Spans `values`, rounded outward to powers of ten.
-    fn of_decades(values: impl Iterator<Item = f64>) -> Scale {
-        let Scale { least, most } = Scale::over(values.filter(|value| *value > 0.0));
-        let least = 10_f64.powf(least.log10().floor());
-        Scale { least, most: 10_f64.powf(most.log10().ceil()).max(10.0 * least) }
+    fn spanning_decades(values: impl Iterator<Item = f64>) -> LogScale {
+        let LogScale { min, max } = LogScale::spanning(values.filter(|value| *value > 0.0));
+        let min = 10_f64.powf(min.log10().floor());
+        LogScale { min, max: 10_f64.powf(max.log10().ceil()).max(10.0 * min) }
     }
 
     /// Maps a value to a position from 0 to 1.
-    fn at(&self, value: f64) -> f64 {
-        let (value, whole) = (value.max(self.least) / self.least, self.most / self.least);
+    fn position(&self, value: f64) -> f64 {
+        let (value, whole) = (value.max(self.min) / self.min, self.max / self.min);
         value.ln() / whole.ln().max(f64::MIN_POSITIVE)
     }
 
     fn ticks(&self) -> impl Iterator<Item = f64> {
-        let decades = (self.most / self.least).log10().round() as i32;
-        (0..=decades).map(|decade| self.least * 10_f64.powi(decade))
+        let decades = (self.max / self.min).log10().round() as i32;
+        (0..=decades).map(|decade| self.min * 10_f64.powi(decade))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::measure::Numbers;
+    use crate::metrics::Measurements;
 
     #[test]
-    fn a_series_grows_by_the_number_before_its_axis() {
-        let mut table = Table::default();
+    fn series_is_ordered_by_the_number_before_the_axis_name() {
+        let mut table = ResultTable::default();
         for count in ["1,000", "1", "12"] {
-            let measures = [(Measure::MbPerSecond, 5.0), (Measure::AnonymousMb, 3.0), (Measure::ResidentMb, 8.0)];
-            let numbers = Numbers::from(measures);
+            let measures = [(Metric::MbPerSecond, 5.0), (Metric::AnonymousMb, 3.0), (Metric::ResidentMb, 8.0)];
+            let numbers = Measurements::from(measures);
             table.add(0, &format!("produce 16 KB, {count} partitions"), Contender::Ottla, &numbers);
         }
-        let counts: Vec<f64> = growing(&table, "partitions").into_iter().map(|(count, _)| count).collect();
+        let counts: Vec<f64> = longest_series(&table, "partitions").into_iter().map(|(count, _)| count).collect();
         assert_eq!(counts, [1.0, 12.0, 1000.0]);
         let plots = plots(&table);
         let files: Vec<&str> = plots.iter().map(|plot| plot.file.as_str()).collect();
@@ -236,7 +242,7 @@ mod tests {
                 "rss-over-partitions.svg"
             ]
         );
-        for Picture { svg, .. } in &plots {
+        for Image { svg, .. } in &plots {
             assert!(!svg.contains("NaN") && !svg.contains("inf"), "{svg}");
         }
         // One point per count, with the smallest at the left edge and the largest at the right.
@@ -246,12 +252,12 @@ mod tests {
 
     #[test]
     fn a_scale_has_whole_decades_and_its_ticks() {
-        let scale = Scale::of_decades([25.0, 900.0].into_iter());
+        let scale = LogScale::spanning_decades([25.0, 900.0].into_iter());
         assert_eq!(scale.ticks().map(f64::round).collect::<Vec<_>>(), [10.0, 100.0, 1000.0]);
-        assert_eq!((scale.at(10.0), scale.at(1000.0)), (0.0, 1.0));
-        assert!((scale.at(100.0) - 0.5).abs() < 1e-9 && scale.at(1.0) == 0.0);
+        assert_eq!((scale.position(10.0), scale.position(1000.0)), (0.0, 1.0));
+        assert!((scale.position(100.0) - 0.5).abs() < 1e-9 && scale.position(1.0) == 0.0);
         // Degenerate inputs: a single value, and no values.
-        assert_eq!(Scale::of_decades([10.0].into_iter()).at(10.0), 0.0);
-        assert!(Scale::of_decades([].into_iter()).ticks().all(f64::is_finite));
+        assert_eq!(LogScale::spanning_decades([10.0].into_iter()).position(10.0), 0.0);
+        assert!(LogScale::spanning_decades([].into_iter()).ticks().all(f64::is_finite));
     }
 }

@@ -9,13 +9,13 @@ use client::Acks;
 use load::{LoadError, OpenMessagingWorkload, ProducerSettings, RunLength, Values, Workload};
 use protocol::records::Codec;
 
-use super::shapes::row;
-use super::{Group, Kind, Row};
+use super::builders::benchmark;
+use super::{Benchmark, Group, Kind};
 
 const EXAMPLE: &str = include_str!("../../workloads/1-topic-16-partitions-1kb.yaml");
 
 /// The benchmark's Kafka producer settings. The file overrides values and counts.
-fn clients() -> ProducerSettings {
+fn producer_defaults() -> ProducerSettings {
     ProducerSettings {
         connections: 1,
         values: Values::random(1, 1.0),
@@ -33,7 +33,7 @@ fn clients() -> ProducerSettings {
 }
 
 /// Loads a workload file. If given, `seconds` overrides its duration, with a warm-up of half that time.
-pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Row, String> {
+pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Benchmark, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = fs::read_to_string(path).map_err(|error| failed(&error))?;
     let directory = path.parent().unwrap_or(Path::new("."));
@@ -41,13 +41,13 @@ pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Row, String
 }
 
 /// The bundled example workload.
-pub(super) fn example(seconds: f64) -> Option<Row> {
+pub(super) fn example(seconds: f64) -> Option<Benchmark> {
     parse(EXAMPLE, Path::new("."), Some(seconds)).ok()
 }
 
-fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Row, LoadError> {
+fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Benchmark, LoadError> {
     let file = OpenMessagingWorkload::parse(text)?;
-    let mut workload: Workload = file.workload(&clients(), directory, "benches")?;
+    let mut workload: Workload = file.workload(&producer_defaults(), directory, "benches")?;
     // There is only one broker, and its default replication factor may assume three.
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = 1;
@@ -57,7 +57,7 @@ fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Row, Load
         workload = Workload { warmup: length / 2, length: RunLength::Time(length), ..workload };
     }
     workload.check()?;
-    Ok(Row { group: Group::Files, ..row(&format!("file: {}", file.name), Kind::Load(Box::new(workload))) })
+    Ok(Benchmark { group: Group::Files, ..benchmark(&format!("file: {}", file.name), Kind::Load(Box::new(workload))) })
 }
 
 #[cfg(test)]
@@ -65,23 +65,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_example_is_a_workload_of_the_length_asked_for() {
-        let row = example(3.0).unwrap();
-        assert_eq!((row.name.as_str(), row.is_meant("files")), ("file: 1 topic, 16 partitions, 1 KB", true));
-        let Kind::Load(workload) = &row.kind else { panic!("no load") };
+    fn example_workload_uses_the_requested_duration() {
+        let loaded = example(3.0).unwrap();
+        assert_eq!((loaded.name.as_str(), loaded.matches("files")), ("file: 1 topic, 16 partitions, 1 KB", true));
+        let Kind::Load(workload) = &loaded.kind else { panic!("no load") };
         assert_eq!(workload.length, RunLength::Time(Duration::from_secs(3)));
         assert!(workload.produce.is_some() && workload.consume.is_some());
     }
 
     #[test]
-    fn a_file_lasts_as_long_as_it_says_and_is_refused_by_its_name() {
+    fn file_sets_duration_and_errors_name_the_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("w.yaml");
         fs::write(&path, "name: own\ntestDurationMinutes: 2\nwarmupDurationMinutes: 1\n").unwrap();
         let Kind::Load(workload) = from_file(&path, None).unwrap().kind else { panic!("no load") };
         assert_eq!((workload.warmup.as_secs(), workload.length), (60, RunLength::Time(Duration::from_secs(120))));
         fs::write(&path, "name: own\npartitions: 2\n").unwrap();
-        let refused = from_file(&path, None).err().unwrap();
-        assert!(refused.contains("w.yaml: line 2: unknown workload key partitions"), "{refused}");
+        let error = from_file(&path, None).err().unwrap();
+        assert!(error.contains("w.yaml: line 2: unknown workload key partitions"), "{error}");
     }
 }

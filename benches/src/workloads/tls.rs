@@ -5,30 +5,30 @@ use std::time::Duration;
 use client::Acks;
 use load::{ProducerSettings, Workload};
 
-use super::shapes::{catch_up, row, writers, written};
-use super::{Group, KIB, Kind, Row, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
-use crate::tls::OverTls;
+use super::builders::{benchmark, catch_up, produce_only, producers};
+use super::{Benchmark, Group, KIB, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
+use crate::tls::TlsBench;
 
 /// Warm-up for the new topics and connections on an already warm broker.
-const FIRST_TOUCH: Duration = Duration::from_millis(500);
+const WARM_UP: Duration = Duration::from_millis(500);
 
-pub(super) fn rows(seconds: f64) -> Vec<Row> {
-    let over_tls = |name: &str, what| Row { group: Group::Tls, ..row(name, Kind::Tls(what)) };
+pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
+    let over_tls = |name: &str, bench| Benchmark { group: Group::Tls, ..benchmark(name, Kind::Tls(bench)) };
     let load = |partitions, from: ProducerSettings| {
-        let workload = Workload { warmup: FIRST_TOUCH, ..written(partitions, from, seconds) };
-        OverTls::Load(Box::new(workload))
+        let workload = Workload { warmup: WARM_UP, ..produce_only(partitions, from, seconds) };
+        TlsBench::Load(Box::new(workload))
     };
-    let visits = |resumes| OverTls::Visits { length: Duration::from_secs_f64(seconds / 2.0), resumes };
+    let reconnects = |resumes| TlsBench::Reconnects { duration: Duration::from_secs_f64(seconds / 2.0), resumes };
     let Kind::CatchUp { backlog, read, .. } = catch_up(TLS_CONSUME, (1, 12), seconds).kind else {
-        unreachable!("that is how one catches up")
+        unreachable!("catch_up returns Kind::CatchUp")
     };
     vec![
         // Use a new broker, so that memory freed by earlier workloads cannot be reused.
-        Row { is_fresh: true, ..over_tls(TLS_IDLE, OverTls::Idle) },
-        over_tls(TLS_NEW, visits(false)),
-        over_tls(TLS_RESUMED, visits(true)),
-        over_tls(TLS_LARGE, load(12, writers(4, KIB, 64 * KIB, Acks::Leader))),
-        over_tls(TLS_CONSUME, OverTls::CatchUp { backlog, read }),
-        over_tls(TLS_SMALL, load(16, writers(16, KIB, 1, Acks::Leader))),
+        Benchmark { needs_restart: true, ..over_tls(TLS_IDLE, TlsBench::Idle) },
+        over_tls(TLS_NEW, reconnects(false)),
+        over_tls(TLS_RESUMED, reconnects(true)),
+        over_tls(TLS_LARGE, load(12, producers(4, KIB, 64 * KIB, Acks::Leader))),
+        over_tls(TLS_CONSUME, TlsBench::CatchUp { backlog, read }),
+        over_tls(TLS_SMALL, load(16, producers(16, KIB, 1, Acks::Leader))),
     ]
 }

@@ -3,17 +3,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-#[path = "../../../xtask/src/image/places.rs"]
-mod places;
+#[path = "../../../xtask/src/image/layout.rs"]
+mod layout;
 
 pub(super) fn lines() -> Vec<String> {
     let docker = Path::new(env!("CARGO_MANIFEST_DIR")).join("docker");
     let rootfs = docker.join("rootfs");
     // A file takes precedence over a link with the same name.
-    let links = places::links().into_iter().filter(|(from, _)| !rootfs.join(from).is_file());
+    let links = layout::links().into_iter().filter(|(from, _)| !rootfs.join(from).is_file());
     let mut lines: Vec<String> = links.map(|(from, to)| format!("image /{from}: link={to}")).collect();
-    for directory in places::directories() {
-        let writable = if places::WRITABLE.contains(&directory) { " writable" } else { "" };
+    for directory in layout::directories() {
+        let writable = if layout::WRITABLE.contains(&directory) { " writable" } else { "" };
         lines.push(format!("image /{directory}: directory{writable}"));
     }
     for path in files(&rootfs) {

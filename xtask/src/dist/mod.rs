@@ -31,7 +31,7 @@ struct Binary {
 }
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let (mut target, mut path, mut out) = (Target::of_this_machine(), None, paths::target().join("dist"));
+    let (mut target, mut path, mut out) = (Target::host(), None, paths::target().join("dist"));
     let mut args = args.iter();
     while let Some(flag) = args.next() {
         let mut value = || args.next().ok_or_else(|| format!("dist: {flag} needs a value"));

@@ -13,7 +13,7 @@ const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
 /// Image metadata.
-pub(crate) struct Facts {
+pub(crate) struct ImageMetadata {
     /// The Go and OCI architecture name: `amd64` or `arm64`.
     pub(crate) architecture: &'static str,
     pub(crate) version: String,
@@ -29,9 +29,9 @@ pub(crate) struct Facts {
 ///
 /// # Errors
 /// Compression failed, or a path does not fit in a tar header.
-pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
+pub(crate) fn build(layer: &[u8], metadata: &ImageMetadata) -> Result<Vec<u8>, String> {
     // The config refers to the layer by its uncompressed digest, and the manifests by its compressed digest.
-    let config = config(facts, &sha256::hex(layer));
+    let config = config(metadata, &sha256::hex(layer));
     let layer = &gzip(layer).map_err(|e| format!("compressing the layer: {e}"))?[..];
     let layer_digest = sha256::hex(layer);
     let config_digest = sha256::hex(config.as_bytes());
@@ -44,13 +44,13 @@ pub(crate) fn build(layer: &[u8], facts: &Facts) -> Result<Vec<u8>, String> {
     );
     let manifest_digest = sha256::hex(manifest.as_bytes());
 
-    let mut tar = Tar::new(facts.mtime_s);
+    let mut tar = Tar::new(metadata.mtime_s);
     let file = Access { mode: 0o644, uid: 0, gid: 0 };
     let directory = Access { mode: 0o755, uid: 0, gid: 0 };
     // Write the format markers first, so that a streaming loader can detect the format.
     tar.add("oci-layout", file, &Kind::File(b"{\"imageLayoutVersion\":\"1.0.0\"}"))?;
-    tar.add("index.json", file, &Kind::File(index(facts, &manifest_digest, manifest.len()).as_bytes()))?;
-    tar.add("manifest.json", file, &Kind::File(docker_manifest(facts, &config_digest, &layer_digest).as_bytes()))?;
+    tar.add("index.json", file, &Kind::File(index(metadata, &manifest_digest, manifest.len()).as_bytes()))?;
+    tar.add("manifest.json", file, &Kind::File(docker_manifest(metadata, &config_digest, &layer_digest).as_bytes()))?;
     tar.add("blobs", directory, &Kind::Directory)?;
     tar.add("blobs/sha256", directory, &Kind::Directory)?;
     for (digest, content) in
@@ -69,10 +69,13 @@ fn gzip(layer: &[u8]) -> std::io::Result<Vec<u8>> {
 }
 
 /// The image configuration, in the format shared by Docker and OCI.
-fn config(facts: &Facts, diff_id: &str) -> String {
-    let packaged: String =
-        facts.packaged.iter().map(|(program, version)| format!(",\"ottla.{program}.version\":\"{version}\"")).collect();
-    let Facts { architecture, version, revision, created, .. } = facts;
+fn config(metadata: &ImageMetadata, diff_id: &str) -> String {
+    let packaged: String = metadata
+        .packaged
+        .iter()
+        .map(|(program, version)| format!(",\"ottla.{program}.version\":\"{version}\""))
+        .collect();
+    let ImageMetadata { architecture, version, revision, created, .. } = metadata;
     format!(
         "{{\"architecture\":\"{architecture}\",\"os\":\"linux\",\"created\":\"{created}\",\"config\":{{\
          \"User\":\"{UID}:{GID}\",\
@@ -95,21 +98,21 @@ fn config(facts: &Facts, diff_id: &str) -> String {
 }
 
 /// containerd reads the name from its own annotation; other engines read the tag from the standard OCI annotation.
-fn index(facts: &Facts, manifest_digest: &str, manifest_bytes: usize) -> String {
+fn index(metadata: &ImageMetadata, manifest_digest: &str, manifest_bytes: usize) -> String {
     let entry = |tag: &str| {
         format!(
             "{{\"mediaType\":\"{MANIFEST_TYPE}\",\"digest\":\"sha256:{manifest_digest}\",\"size\":{manifest_bytes},\
              \"annotations\":{{\"io.containerd.image.name\":\"docker.io/library/ottla:{tag}\",\
              \"org.opencontainers.image.ref.name\":\"{tag}\"}},\
              \"platform\":{{\"architecture\":\"{}\",\"os\":\"linux\"}}}}",
-            facts.architecture
+            metadata.architecture
         )
     };
-    format!("{{\"schemaVersion\":2,\"manifests\":[{},{}]}}", entry(&facts.version), entry("latest"))
+    format!("{{\"schemaVersion\":2,\"manifests\":[{},{}]}}", entry(&metadata.version), entry("latest"))
 }
 
-fn docker_manifest(facts: &Facts, config_digest: &str, layer_digest: &str) -> String {
-    let version = &facts.version;
+fn docker_manifest(metadata: &ImageMetadata, config_digest: &str, layer_digest: &str) -> String {
+    let version = &metadata.version;
     format!(
         "[{{\"Config\":\"blobs/sha256/{config_digest}\",\"RepoTags\":[\"ottla:{version}\",\"ottla:latest\"],\
          \"Layers\":[\"blobs/sha256/{layer_digest}\"]}}]"
@@ -123,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_layer_is_compressed_reproducibly_and_named_by_both_digests() {
-        let facts = Facts {
+        let metadata = ImageMetadata {
             architecture: "amd64",
             version: "1.2.3".to_owned(),
             revision: String::new(),
@@ -138,7 +141,7 @@ mod tests {
         flate2::read::GzDecoder::new(&compressed[..]).read_to_end(&mut restored).unwrap();
         assert!(restored == layer);
 
-        let archive = build(&layer, &facts).unwrap();
+        let archive = build(&layer, &metadata).unwrap();
         assert!(archive.len() < layer.len() / 10);
         let text = String::from_utf8_lossy(&archive);
         assert!(text.contains(&format!("\"diff_ids\":[\"sha256:{}\"]", sha256::hex(&layer))));

@@ -1,7 +1,7 @@
 //! Third-party content of the image: Debian's static binaries and CA certificates. The packages are downloaded and
 //! cached in the target directory.
 
-use super::places::applets;
+use super::layout::applets;
 use super::{Target, elf};
 use crate::paths;
 use std::fs;
@@ -27,10 +27,10 @@ const PACKAGES: [Package; 2] = [
 const BUSYBOX: &str = "busybox-static";
 
 /// Public CAs, needed to fetch keys from an OAuth provider over HTTPS.
-const AUTHORITIES: &str = "ca-certificates";
+const CA_PACKAGE: &str = "ca-certificates";
 
 /// A file extracted from a package.
-pub(crate) struct Packaged {
+pub(crate) struct PackagedFile {
     pub(crate) package: &'static str,
     pub(crate) version: String,
     /// The display name.
@@ -46,13 +46,13 @@ pub(crate) struct Packaged {
 ///
 /// # Errors
 /// A download failed. The message explains where to put the package manually.
-pub(super) fn gather(target: Target) -> Result<Vec<Packaged>, String> {
-    PACKAGES.iter().map(|package| one(package, target)).chain([authorities(target)]).collect()
+pub(super) fn gather(target: Target) -> Result<Vec<PackagedFile>, String> {
+    PACKAGES.iter().map(|package| extract_program(package, target)).chain([ca_bundle(target)]).collect()
 }
 
 /// Concatenates the CA certificates into the standard bundle, which Debian normally generates at install time.
-fn authorities(target: Target) -> Result<Packaged, String> {
-    let (tree, version) = unpacked(AUTHORITIES, AUTHORITIES, target)?;
+fn ca_bundle(target: Target) -> Result<PackagedFile, String> {
+    let (tree, version) = unpacked(CA_PACKAGE, CA_PACKAGE, target)?;
     let directory = tree.join("usr/share/ca-certificates/mozilla");
     let files = fs::read_dir(&directory).map_err(|e| format!("{}: {e}", directory.display()))?;
     let mut paths: Vec<PathBuf> = files.flatten().map(|file| file.path()).collect();
@@ -62,12 +62,12 @@ fn authorities(target: Target) -> Result<Packaged, String> {
         bytes.extend(read(&path)?);
         bytes.push(b'\n');
     }
-    let copyright = read(&tree.join("usr/share/doc").join(AUTHORITIES).join("copyright"))?;
+    let copyright = read(&tree.join("usr/share/doc").join(CA_PACKAGE).join("copyright"))?;
     let path = "etc/ssl/certs/ca-certificates.crt".into();
-    Ok(Packaged { package: AUTHORITIES, version, name: AUTHORITIES, path, bytes, copyright })
+    Ok(PackagedFile { package: CA_PACKAGE, version, name: CA_PACKAGE, path, bytes, copyright })
 }
 
-fn one(package: &Package, target: Target) -> Result<Packaged, String> {
+fn extract_program(package: &Package, target: Target) -> Result<PackagedFile, String> {
     let (tree, version) = unpacked(package.name, &format!("{}:{}", package.name, target.debian()), target)?;
     let path = tree.join(package.path);
     let bytes = read(&path)?;
@@ -77,7 +77,7 @@ fn one(package: &Package, target: Target) -> Result<Packaged, String> {
     }
     let copyright = read(&tree.join("usr/share/doc").join(package.name).join("copyright"))?;
     let path = format!("usr/bin/{}", package.program);
-    Ok(Packaged { package: package.name, version, name: package.program, path, bytes, copyright })
+    Ok(PackagedFile { package: package.name, version, name: package.program, path, bytes, copyright })
 }
 
 /// Returns the unpacked package's directory and version. `wanted` is the name passed to apt-get.
@@ -89,7 +89,7 @@ fn unpacked(package: &str, wanted: &str, target: Target) -> Result<(PathBuf, Str
     }
     fs::create_dir_all(&tree).map_err(|e| format!("{}: {e}", tree.display()))?;
     let archive = match archive(&cache) {
-        Some(put_there) => put_there,
+        Some(cached) => cached,
         None => {
             download(wanted, target, &cache)?;
             archive(&cache).ok_or("apt-get downloaded nothing")?
@@ -109,11 +109,11 @@ fn archive(cache: &Path) -> Option<PathBuf> {
 /// Downloads a package into `cache`. If the system's package lists lack it (on a fresh machine, or for a foreign
 /// architecture), fetches private lists and leaves the system's unchanged.
 fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
-    let apt = |options: &[String], words: &[&str]| {
+    let apt = |options: &[String], args: &[&str]| {
         // apt-get rejects architectures that are not configured, so add this one for this invocation.
         let foreign = format!("APT::Architectures::={}", target.debian());
         let mut apt = Command::new("apt-get");
-        apt.args(["--quiet", "-o", &foreign, "-o", "APT::Sandbox::User=root"]).args(options).args(words);
+        apt.args(["--quiet", "-o", &foreign, "-o", "APT::Sandbox::User=root"]).args(options).args(args);
         output(apt.current_dir(cache)).map(|_| ())
     };
     if apt(&[], &["download", package]).is_ok() {
@@ -121,13 +121,13 @@ fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     }
     let lists = paths::target().join("image").join(target.debian()).join("lists");
     fs::create_dir_all(lists.join("partial")).map_err(|e| format!("{}: {e}", lists.display()))?;
-    let own = [
+    let private_lists = [
         format!("Dir::State::Lists={}", lists.display()),
         "Dir::Cache::pkgcache=".into(),
         "Dir::Cache::srcpkgcache=".into(),
     ];
-    let own: Vec<String> = own.into_iter().flat_map(|option| ["-o".to_owned(), option]).collect();
-    apt(&own, &["update"]).and_then(|()| apt(&own, &["download", package])).map_err(|e| {
+    let private_lists: Vec<String> = private_lists.into_iter().flat_map(|option| ["-o".to_owned(), option]).collect();
+    apt(&private_lists, &["update"]).and_then(|()| apt(&private_lists, &["download", package])).map_err(|e| {
         format!(
             "{e}\nDebian's {package} is needed: put its .deb into {}, or build where apt-get works",
             cache.display()

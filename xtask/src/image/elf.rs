@@ -11,28 +11,28 @@ const PT_INTERP: u32 = 3;
 /// # Errors
 /// Returns the reason, phrased to follow the file name.
 pub(super) fn check(program: &[u8], target: super::Target) -> Result<(), String> {
-    let broken = || "is no program file of 64 bits".to_owned();
+    let malformed = || "is not a 64-bit ELF executable".to_owned();
     let at = |offset: usize, bytes: usize| program.get(offset..offset.checked_add(bytes)?);
     let u16_at = |offset| at(offset, 2).map(|b| u16::from_le_bytes([b[0], b[1]]));
     if at(0, 6) != Some(b"\x7fELF\x02\x01") {
-        return Err(broken());
+        return Err(malformed());
     }
     let wanted = match target {
         super::Target::X86_64 => X86_64,
         super::Target::Aarch64 => AARCH64,
     };
-    let machine = u16_at(18).ok_or_else(broken)?;
+    let machine = u16_at(18).ok_or_else(malformed)?;
     if machine != wanted {
-        return Err(format!("is for machine {machine} of ELF's list, not for {wanted}"));
+        return Err(format!("is for ELF machine {machine}, expected {wanted}"));
     }
     let table = at(32, 8).and_then(|b| b.try_into().ok()).map(u64::from_le_bytes);
-    let table = table.and_then(|offset| usize::try_from(offset).ok()).ok_or_else(broken)?;
-    let (size, count) = (u16_at(54).ok_or_else(broken)?, u16_at(56).ok_or_else(broken)?);
+    let table = table.and_then(|offset| usize::try_from(offset).ok()).ok_or_else(malformed)?;
+    let (size, count) = (u16_at(54).ok_or_else(malformed)?, u16_at(56).ok_or_else(malformed)?);
     for number in 0..usize::from(count) {
         let offset = number.checked_mul(usize::from(size)).and_then(|offset| offset.checked_add(table));
-        let kind = offset.and_then(|offset| at(offset, 4)).ok_or_else(broken)?;
+        let kind = offset.and_then(|offset| at(offset, 4)).ok_or_else(malformed)?;
         if kind == PT_INTERP.to_le_bytes() {
-            return Err("is linked dynamically; an empty image has no loader for it".to_owned());
+            return Err("is linked dynamically, but the image has no dynamic loader".to_owned());
         }
     }
     Ok(())
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wrong_machine_and_a_loader_are_found() {
+    fn wrong_architecture_and_dynamic_linking_are_detected() {
         assert_eq!(check(&program(AARCH64, 1), Target::Aarch64), Ok(()));
         assert_eq!(check(&program(X86_64, 1), Target::X86_64), Ok(()));
         assert!(check(&program(X86_64, 1), Target::Aarch64).unwrap_err().contains("machine 62"));

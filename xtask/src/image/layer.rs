@@ -1,8 +1,8 @@
 //! Builds the image's single layer: the binary, a shell and utilities, CA certificates, the files in `docker/rootfs`,
-//! and the links and directories from `places.rs`.
+//! and the links and directories from `layout.rs`.
 
-use super::debian::Packaged;
-use super::places::{self, OWNED, WRITABLE};
+use super::debian::PackagedFile;
+use super::layout::{self, OWNED, WRITABLE};
 use super::tar::{Access, Kind, Tar};
 use crate::paths;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ enum Entry {
 /// Layer content that does not come from the repository.
 pub(crate) struct Programs {
     pub(crate) ottla: Vec<u8>,
-    pub(crate) packaged: Vec<Packaged>,
+    pub(crate) packaged: Vec<PackagedFile>,
 }
 
 /// The layer as an uncompressed tar archive.
@@ -34,18 +34,18 @@ pub(crate) fn build(programs: Programs, mtime_s: u64) -> Result<Vec<u8>, String>
     let rootfs = paths::root().join("docker/rootfs");
     collect(&rootfs, &rootfs, &mut entries)?;
     entries.insert("usr/bin/ottla".to_owned(), Entry::File(programs.ottla));
-    for Packaged { package, path, bytes, copyright, .. } in programs.packaged {
+    for PackagedFile { package, path, bytes, copyright, .. } in programs.packaged {
         entries.insert(path, Entry::File(bytes));
         entries.insert(format!("usr/share/doc/{package}/copyright"), Entry::File(copyright));
     }
-    for (from, to) in places::links() {
+    for (from, to) in layout::links() {
         // Files from `docker/rootfs` take precedence over busybox applets.
         entries.entry(from).or_insert(Entry::Link(to));
     }
-    for directory in places::directories() {
+    for directory in layout::directories() {
         entries.insert(directory.to_owned(), Entry::Directory);
     }
-    with_parents(&mut entries);
+    add_parent_directories(&mut entries);
     write(&entries, mtime_s)
 }
 
@@ -64,7 +64,7 @@ fn collect(root: &Path, directory: &Path, entries: &mut BTreeMap<String, Entry>)
     Ok(())
 }
 
-fn with_parents(entries: &mut BTreeMap<String, Entry>) {
+fn add_parent_directories(entries: &mut BTreeMap<String, Entry>) {
     let names: Vec<String> = entries.keys().cloned().collect();
     for name in names {
         for (at, _) in name.match_indices('/') {
@@ -95,8 +95,8 @@ fn directory_access(path: &str) -> Access {
 }
 
 fn file_access(path: &str, content: &[u8]) -> Access {
-    let runs = content.starts_with(b"#!") || content.starts_with(b"\x7fELF");
-    let mode = if runs { 0o755 } else { 0o644 };
+    let is_executable = content.starts_with(b"#!") || content.starts_with(b"\x7fELF");
+    let mode = if is_executable { 0o755 } else { 0o644 };
     match path.rsplit_once('/') {
         Some((directory, _)) if OWNED.contains(&directory) => Access { mode: mode | 0o020, uid: UID, gid: GID },
         _ => Access { mode, uid: 0, gid: 0 },

@@ -1,21 +1,21 @@
 //! `cargo xtask image`: builds the container image directly, without a Docker engine or a registry.
 //!
 //! The build is reproducible: timestamps come from the commit, entries are sorted and the binary has no local paths.
-//! `again.rs` verifies this. The entry point is [`run`]. `layer.rs` and `places.rs` define the contents, `archive.rs`
+//! `reproducible.rs` verifies this. The entry point is [`run`]. `layer.rs` and `layout.rs` define the contents, `archive.rs`
 //! the format, and `programs.rs` and `debian.rs` provide the binaries.
 
-mod again;
 mod archive;
 mod debian;
 mod elf;
 mod layer;
-mod places;
+mod layout;
 mod programs;
+mod reproducible;
 mod sha256;
 mod tar;
 
 use crate::{paths, test::process};
-use archive::Facts;
+use archive::ImageMetadata;
 use layer::Programs;
 use std::fs;
 use std::path::PathBuf;
@@ -37,20 +37,20 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    pub(crate) fn parse(word: &str) -> Result<Target, String> {
-        match word {
+    pub(crate) fn parse(arg: &str) -> Result<Target, String> {
+        match arg {
             "x86_64" | "amd64" => Ok(Target::X86_64),
             "aarch64" | "arm64" => Ok(Target::Aarch64),
             other => Err(format!("unknown target {other}; use x86_64 or aarch64")),
         }
     }
 
-    pub(crate) fn of_this_machine() -> Target {
+    pub(crate) fn host() -> Target {
         if cfg!(target_arch = "aarch64") { Target::Aarch64 } else { Target::X86_64 }
     }
 
     /// The value of `--target`.
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Target::X86_64 => "x86_64",
             Target::Aarch64 => "aarch64",
@@ -75,33 +75,33 @@ impl Target {
     /// The emulator for a foreign architecture (from Debian's qemu-user-static), or `None` for the native one.
     pub(crate) fn emulator(self) -> Option<&'static str> {
         match self {
-            _ if self == Target::of_this_machine() => None,
+            _ if self == Target::host() => None,
             Target::X86_64 => Some("qemu-x86_64-static"),
             Target::Aarch64 => Some("qemu-aarch64-static"),
         }
     }
 
     fn packages(self) -> &'static str {
-        if self == Target::of_this_machine() { "musl-tools" } else { "gcc-aarch64-linux-gnu (or its counterpart)" }
+        if self == Target::host() { "musl-tools" } else { "gcc-aarch64-linux-gnu (or its counterpart)" }
     }
 
     /// Environment variables that select the C compiler and linker for Cargo.
-    fn tool_chain(self) -> Result<Vec<(String, String)>, String> {
+    fn toolchain(self) -> Result<Vec<(String, String)>, String> {
         let triple = self.triple().replace('-', "_");
         let compiler = format!("CC_{triple}");
         if std::env::var_os(&compiler).is_some() {
             return Ok(Vec::new());
         }
-        if self == Target::of_this_machine() {
+        if self == Target::host() {
             return Ok(vec![(compiler, "musl-gcc".to_owned())]);
         }
-        tools_for_another_machine(&triple, compiler, self)
+        cross_toolchain(&triple, compiler, self)
     }
 }
 
 /// Debian has no musl cross toolchain, so C code is compiled against glibc's headers and linked with the musl that
 /// rustc bundles.
-fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> Result<Vec<(String, String)>, String> {
+fn cross_toolchain(triple: &str, compiler: String, target: Target) -> Result<Vec<(String, String)>, String> {
     let gcc = match target {
         Target::X86_64 => "x86_64-linux-gnu-gcc",
         Target::Aarch64 => "aarch64-linux-gnu-gcc",
@@ -112,7 +112,7 @@ fn tools_for_another_machine(triple: &str, compiler: String, target: Target) -> 
 
 /// Path of the shipped binary for this architecture, once built.
 pub(crate) fn program() -> PathBuf {
-    programs::directory(Target::of_this_machine(), SHIPPED_PROFILE).join("ottla")
+    programs::directory(Target::host(), SHIPPED_PROFILE).join("ottla")
 }
 
 /// Builds the static binary that ships, and returns its path.
@@ -122,15 +122,15 @@ pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
 }
 
 /// Builds `package` with the same settings as the image's binary, so that both share dependencies. Returns its path.
-pub(crate) fn build_beside(package: &str) -> Result<PathBuf, String> {
-    let target = Target::of_this_machine();
-    let words: Vec<&str> = programs::OTTLA.into_iter().chain(["-p", package, "--bin", package]).collect();
-    programs::compile(target, SHIPPED_PROFILE, &words)?;
+pub(crate) fn build_with_image_settings(package: &str) -> Result<PathBuf, String> {
+    let target = Target::host();
+    let args: Vec<&str> = programs::OTTLA.into_iter().chain(["-p", package, "--bin", package]).collect();
+    programs::compile(target, SHIPPED_PROFILE, &args)?;
     Ok(programs::directory(target, SHIPPED_PROFILE).join(package))
 }
 
 #[derive(Default)]
-struct Request {
+struct ImageOptions {
     target: Option<Target>,
     /// Output path for the bare layer, used by the Dockerfile.
     layer: Option<PathBuf>,
@@ -145,65 +145,65 @@ struct Request {
 }
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let request = parse(args)?;
-    let target = request.target.unwrap_or(Target::of_this_machine());
-    let profile = request.profile.as_deref().unwrap_or(SHIPPED_PROFILE);
-    if request.twice {
+    let options = parse(args)?;
+    let target = options.target.unwrap_or(Target::host());
+    let profile = options.profile.as_deref().unwrap_or(SHIPPED_PROFILE);
+    if options.twice {
         if profile != SHIPPED_PROFILE {
-            return Err("image: twice is about the release; other profiles compile piecemeal, and no two alike".into());
+            return Err("image: twice requires the release profile; other profiles are not reproducible".into());
         }
-        again::require_clean()?;
+        reproducible::require_clean()?;
     }
-    if request.program {
+    if options.program {
         programs::ottla(target, profile)?;
         println!("{}", programs::directory(target, profile).join("ottla").display());
         return Ok(());
     }
     let programs = Programs { ottla: programs::ottla(target, profile)?, packaged: debian::gather(target)? };
-    let facts = facts(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
-    let layer = layer::build(programs, facts.mtime_s)?;
-    if let Some(path) = &request.layer {
+    let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
+    let layer = layer::build(programs, metadata.mtime_s)?;
+    if let Some(path) = &options.layer {
         fs::write(path, &layer).map_err(|e| format!("{}: {e}", path.display()))?;
         println!("{} {} bytes", path.display(), layer.len());
         return Ok(());
     }
-    let image = archive::build(&layer, &facts)?;
-    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", facts.version, target.debian()));
+    let image = archive::build(&layer, &metadata)?;
+    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", metadata.version, target.debian()));
     fs::write(&path, &image).map_err(|e| format!("{}: {e}", path.display()))?;
     println!("{} {} bytes sha256:{}", path.display(), image.len(), sha256::hex(&image));
     if profile == SHIPPED_PROFILE && image.len() > IMAGE_BYTES_MAX {
-        return Err(format!("image: {} bytes, at most {IMAGE_BYTES_MAX}", image.len()));
+        return Err(format!("image: {} bytes exceeds the limit of {IMAGE_BYTES_MAX}", image.len()));
     }
-    if request.twice {
-        again::compare(&path, target, profile)?;
+    if options.twice {
+        reproducible::compare(&path, target, profile)?;
     }
-    if request.test { test(&path, &facts, target, request.load_s) } else { Ok(()) }
+    if options.test { test(&path, &metadata, target, options.load_s) } else { Ok(()) }
 }
 
-fn parse(args: &[String]) -> Result<Request, String> {
-    let mut request = Request::default();
-    let mut words = args.iter();
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("image: {word} needs a value"));
-        match word.as_str() {
-            "program" => request.program = true,
-            "test" => request.test = true,
-            "twice" => request.twice = true,
+fn parse(args: &[String]) -> Result<ImageOptions, String> {
+    let mut options = ImageOptions::default();
+    let mut args = args.iter();
+    while let Some(arg) = args.next() {
+        let mut value = || args.next().ok_or_else(|| format!("image: {arg} needs a value"));
+        match arg.as_str() {
+            "program" => options.program = true,
+            "test" => options.test = true,
+            "twice" => options.twice = true,
             "--load-seconds" => {
                 let seconds = value()?;
-                let number = seconds.parse().map_err(|_| format!("image: --load-seconds {seconds} is no number"))?;
-                request.load_s = Some(number);
+                let number = seconds.parse().map_err(|_| format!("image: --load-seconds {seconds} is not a number"))?;
+                options.load_s = Some(number);
             }
-            "--target" | "--arch" => request.target = Some(Target::parse(value()?)?),
-            "--layer" => request.layer = Some(PathBuf::from(value()?)),
-            "--profile" => request.profile = Some(value()?.clone()),
-            other => return Err(format!("image: unknown word {other}")),
+            "--target" | "--arch" => options.target = Some(Target::parse(value()?)?),
+            "--layer" => options.layer = Some(PathBuf::from(value()?)),
+            "--profile" => options.profile = Some(value()?.clone()),
+            other => return Err(format!("image: unknown argument {other}")),
         }
     }
-    Ok(request)
+    Ok(options)
 }
 
-fn facts(target: Target, packaged: Vec<(&'static str, String)>) -> Facts {
+fn metadata(target: Target, packaged: Vec<(&'static str, String)>) -> ImageMetadata {
     let git = |args: &[&str]| {
         let mut git = Command::new("git");
         git.args(args).env("TZ", "UTC").current_dir(paths::root()).stderr(Stdio::null());
@@ -211,7 +211,7 @@ fn facts(target: Target, packaged: Vec<(&'static str, String)>) -> Facts {
         Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     let date = ["show", "-s", "--date=format-local:%Y-%m-%dT%H:%M:%SZ", "--format=%cd"];
-    Facts {
+    ImageMetadata {
         architecture: target.debian(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: git(&["rev-parse", "HEAD"]).unwrap_or_default(),
@@ -223,13 +223,13 @@ fn facts(target: Target, packaged: Vec<(&'static str, String)>) -> Facts {
 }
 
 /// Tests the image in a real container. A foreign-architecture image runs in an emulator without a container.
-fn test(path: &std::path::Path, facts: &Facts, target: Target, load_s: Option<u64>) -> Result<(), String> {
+fn test(path: &std::path::Path, metadata: &ImageMetadata, target: Target, load_s: Option<u64>) -> Result<(), String> {
     let mut cargo = Command::new("cargo");
     // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
     cargo.current_dir(paths::root()).envs(process::LINTED);
     match target.emulator() {
-        None => cargo.env("OTTLA_IMAGE", path).env("OTTLA_IMAGE_NAME", format!("ottla:{}", facts.version)),
+        None => cargo.env("OTTLA_IMAGE", path).env("OTTLA_IMAGE_NAME", format!("ottla:{}", metadata.version)),
         Some(emulator) => cargo.arg("foreign").env("OTTLA_IMAGE_FOREIGN", path).env("OTTLA_EMULATOR", emulator),
     };
     if let Some(seconds) = load_s {
@@ -240,6 +240,6 @@ fn test(path: &std::path::Path, facts: &Facts, target: Target, load_s: Option<u6
     match process::wait(child, timeout)? {
         Some(status) if status.success() => Ok(()),
         Some(status) => Err(format!("image: the tests failed, {status}")),
-        None => Err(format!("image: the tests were not done after {} s", timeout.as_secs())),
+        None => Err(format!("image: the tests timed out after {} s", timeout.as_secs())),
     }
 }

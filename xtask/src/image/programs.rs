@@ -36,14 +36,14 @@ pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Resul
     // Strip in every profile: the image is not for debugging, and symbols are five times the size of the program.
     cargo.env(format!("CARGO_PROFILE_{}_STRIP", profile.replace('-', "_").to_uppercase()), "symbols");
     cargo.current_dir(paths::root());
-    without_paths(&mut cargo, target);
-    for (variable, value) in target.tool_chain()? {
+    remap_paths(&mut cargo, target);
+    for (variable, value) in target.toolchain()? {
         cargo.env(variable, value);
     }
     let status = cargo.status().map_err(|e| format!("cargo: {e}"))?;
     if !status.success() {
         return Err(format!(
-            "the build for {triple} failed; it needs Rust's target {triple} and, from Debian, {}",
+            "the build for {triple} failed; install the Rust target {triple} and the Debian package {}",
             target.packages()
         ));
     }
@@ -56,18 +56,18 @@ fn profile_directory(profile: &str) -> &str {
 }
 
 /// Remaps source paths to fixed prefixes. Panic messages embed file paths, which would make the build irreproducible.
-fn without_paths(cargo: &mut Command, target: Target) {
+fn remap_paths(cargo: &mut Command, target: Target) {
     let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")));
-    let mut places = vec![(paths::target(), "/target"), (paths::root(), "/ottla")];
-    places.extend(home.map(|home| (home, "/cargo")));
+    let mut prefixes = vec![(paths::target(), "/target"), (paths::root(), "/ottla")];
+    prefixes.extend(home.map(|home| (home, "/cargo")));
     // Repeat the flags of `.cargo/config.toml`, which Cargo ignores for a target with its own flags.
     let (mut rust, mut c) = (Vec::new(), vec!["-g0".to_owned()]);
     // The last matching prefix wins, so nested paths must come last.
-    places.sort_by_key(|(place, _)| place.as_os_str().len());
-    for (place, name) in places {
-        rust.push(format!("--remap-path-prefix={}={name}", place.display()));
-        c.push(format!("-ffile-prefix-map={}={name}", place.display()));
+    prefixes.sort_by_key(|(prefix, _)| prefix.as_os_str().len());
+    for (prefix, name) in prefixes {
+        rust.push(format!("--remap-path-prefix={}={name}", prefix.display()));
+        c.push(format!("-ffile-prefix-map={}={name}", prefix.display()));
     }
     let variable = target.triple().replace('-', "_");
     cargo.env("CARGO_ENCODED_RUSTFLAGS", rust.join("\x1f"));

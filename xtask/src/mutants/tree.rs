@@ -11,9 +11,9 @@ pub(super) struct Tree {
 }
 
 /// Restores the original file on drop.
-pub(super) struct Planted {
+pub(super) struct Mutation {
     path: PathBuf,
-    whole: String,
+    original: String,
 }
 
 impl Tree {
@@ -21,7 +21,7 @@ impl Tree {
     /// rebuilds only what changed.
     pub(super) fn copy(from: &Path, to: &Path) -> Result<Tree, String> {
         let files: BTreeSet<String> = tidy::files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
-        remove_others(to, Path::new(""), &files)?;
+        remove_stale_files(to, Path::new(""), &files)?;
         for file in &files {
             let (source, copy) = (from.join(file), to.join(file));
             let content = fs::read(&source).map_err(|e| format!("{}: {e}", source.display()))?;
@@ -41,18 +41,18 @@ impl Tree {
     }
 
     /// Replaces the single occurrence of `find` in `file`.
-    pub(super) fn plant(&self, file: &str, find: &str, replace: &str) -> Result<Planted, String> {
+    pub(super) fn mutate(&self, file: &str, find: &str, replace: &str) -> Result<Mutation, String> {
         let path = self.root.join(file);
-        let whole = fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))?;
-        write(&path, &whole.replacen(find, replace, 1))?;
-        Ok(Planted { path, whole })
+        let original = fs::read_to_string(&path).map_err(|e| format!("{}: {e}", path.display()))?;
+        write(&path, &original.replacen(find, replace, 1))?;
+        Ok(Mutation { path, original })
     }
 }
 
-impl Drop for Planted {
+impl Drop for Mutation {
     fn drop(&mut self) {
         // If it fails, the next run copies the file again.
-        let _ = write(&self.path, &self.whole);
+        let _ = write(&self.path, &self.original);
     }
 }
 
@@ -61,12 +61,12 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 }
 
 /// Removes files that are not in the work tree any more.
-fn remove_others(root: &Path, below: &Path, files: &BTreeSet<String>) -> Result<(), String> {
-    let Ok(found) = fs::read_dir(root.join(below)) else { return Ok(()) };
+fn remove_stale_files(root: &Path, subdirectory: &Path, files: &BTreeSet<String>) -> Result<(), String> {
+    let Ok(found) = fs::read_dir(root.join(subdirectory)) else { return Ok(()) };
     for entry in found.flatten() {
-        let name = below.join(entry.file_name());
+        let name = subdirectory.join(entry.file_name());
         if entry.path().is_dir() {
-            remove_others(root, &name, files)?;
+            remove_stale_files(root, &name, files)?;
         } else if !files.contains(&*name.to_string_lossy()) {
             fs::remove_file(entry.path()).map_err(|e| format!("{}: {e}", entry.path().display()))?;
         }
@@ -79,15 +79,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_planted_file_is_put_back() {
+    fn mutated_file_is_restored_on_drop() {
         let root = std::env::temp_dir().join(format!("xtask-tree-{}", std::process::id()));
         fs::create_dir_all(&root).expect("a temporary directory");
         fs::write(root.join("a.rs"), "one two").expect("a file");
         let tree = Tree { root: root.clone() };
-        let planted = tree.plant("a.rs", "two", "three").expect("the file is there");
+        let mutation = tree.mutate("a.rs", "two", "three").expect("the file is there");
         let text = || fs::read_to_string(root.join("a.rs")).expect("the file is there");
         assert_eq!(text(), "one three");
-        drop(planted);
+        drop(mutation);
         assert_eq!(text(), "one two");
         fs::remove_dir_all(&root).expect("it is ours");
     }

@@ -11,38 +11,38 @@ use std::time::{Duration, Instant};
 
 /// A fixed cluster ID is safe because the clusters never connect to each other.
 const CLUSTER_ID: &str = "AAAAAAAAQACAAAAAAAAAAQ";
-const START_LIMIT: Duration = Duration::from_secs(90);
-const STOP_LIMIT: Duration = Duration::from_secs(15);
+const START_TIMEOUT: Duration = Duration::from_secs(90);
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 
-struct Plan {
+struct ClusterOptions {
     port: u16,
     nodes: u16,
     heap: String,
     extra: Vec<String>,
 }
 
-impl Plan {
+impl ClusterOptions {
     fn parse(args: &[String]) -> Outcome<Self> {
-        let mut plan = Plan { port: 0, nodes: 1, heap: "1g".to_owned(), extra: Vec::new() };
+        let mut options = ClusterOptions { port: 0, nodes: 1, heap: "1g".to_owned(), extra: Vec::new() };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             let mut value = || args.next().ok_or_else(|| format!("{arg} needs a value"));
             match arg.as_str() {
-                "--port" => plan.port = number(value()?)?,
-                "--nodes" => plan.nodes = number(value()?)?,
-                "--heap" => plan.heap = value()?.clone(),
-                pair if pair.contains('=') => plan.extra.push(arg.clone()),
+                "--port" => options.port = number(value()?)?,
+                "--nodes" => options.nodes = number(value()?)?,
+                "--heap" => options.heap = value()?.clone(),
+                pair if pair.contains('=') => options.extra.push(arg.clone()),
                 other => return Err(format!("oracle start: unknown argument {other}")),
             }
         }
-        if plan.nodes == 0 || plan.nodes > 9 {
-            return Err("oracle start: --nodes goes from 1 to 9".to_owned());
+        if options.nodes == 0 || options.nodes > 9 {
+            return Err("oracle start: --nodes must be from 1 to 9".to_owned());
         }
-        if plan.port == 0 {
-            plan.port = free_ports(plan.nodes * 2)?;
+        if options.port == 0 {
+            options.port = free_ports(options.nodes * 2)?;
         }
-        Ok(plan)
+        Ok(options)
     }
 
     fn client_port(&self, node: u16) -> u16 {
@@ -79,21 +79,21 @@ impl Plan {
 }
 
 pub(crate) fn start(dir: &Path, args: &[String]) -> Outcome<()> {
-    let plan = Plan::parse(args)?;
+    let options = ClusterOptions::parse(args)?;
     let jars = jars::fetch(&jars::wanted_version())?;
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
     fs::create_dir_all(dir).map_err(failed)?;
     let dir = dir.canonicalize().map_err(failed)?;
     if pids(&dir).into_iter().any(is_alive) {
-        return Err(format!("a cluster already runs in {}", dir.display()));
+        return Err(format!("a cluster is already running in {}", dir.display()));
     }
-    for node in 1..=plan.nodes {
-        start_node(&plan, &jars, &dir.join(node.to_string()), node)?;
+    for node in 1..=options.nodes {
+        start_node(&options, &jars, &dir.join(node.to_string()), node)?;
     }
-    for node in 1..=plan.nodes {
-        wait_until_served(&dir.join(node.to_string()), plan.client_port(node))?;
+    for node in 1..=options.nodes {
+        wait_until_ready(&dir.join(node.to_string()), options.client_port(node))?;
     }
-    println!("127.0.0.1:{}", plan.port);
+    println!("127.0.0.1:{}", options.port);
     Ok(())
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn stop(dir: &Path) -> Outcome<()> {
     for pid in &pids {
         signal(*pid, "TERM");
     }
-    let deadline = Instant::now() + STOP_LIMIT;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     for pid in pids {
         while is_alive(pid) {
             if Instant::now() > deadline {
@@ -118,7 +118,7 @@ pub(crate) fn stop(dir: &Path) -> Outcome<()> {
 }
 
 pub(crate) fn kill(node: &Path) -> Outcome<()> {
-    let pid = pid_of(node).ok_or_else(|| format!("no node in {}", node.display()))?;
+    let pid = read_pid(node).ok_or_else(|| format!("no node in {}", node.display()))?;
     signal(pid, "KILL");
     Ok(())
 }
@@ -128,14 +128,14 @@ pub(crate) fn restart(node: &Path, args: &[String]) -> Outcome<()> {
     let heap = match args {
         [] => "1g",
         [flag, heap] if flag == "--heap" => heap,
-        _ => return Err(format!("oracle restart: {} is not understood", args.join(" "))),
+        _ => return Err(format!("oracle restart: unknown arguments {}", args.join(" "))),
     };
     let jars = jars::fetch(&jars::wanted_version())?;
     let node = node.canonicalize().map_err(|e| format!("{}: {e}", node.display()))?;
-    let deadline = Instant::now() + STOP_LIMIT;
-    while pid_of(&node).is_some_and(is_alive) {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while read_pid(&node).is_some_and(is_alive) {
         if Instant::now() > deadline {
-            return Err(format!("the node in {} still runs", node.display()));
+            return Err(format!("the node in {} is still running", node.display()));
         }
         sleep(POLL);
     }
@@ -143,16 +143,16 @@ pub(crate) fn restart(node: &Path, args: &[String]) -> Outcome<()> {
     let listener = properties.lines().find_map(|line| line.strip_prefix("advertised.listeners=PLAINTEXT://127.0.0.1:"));
     let port = number(listener.ok_or_else(|| format!("no node in {}", node.display()))?)?;
     launch(&jars, &node, heap)?;
-    wait_until_served(&node, port)?;
+    wait_until_ready(&node, port)?;
     println!("127.0.0.1:{port}");
     Ok(())
 }
 
-fn start_node(plan: &Plan, jars: &Path, dir: &Path, node: u16) -> Outcome<()> {
+fn start_node(options: &ClusterOptions, jars: &Path, dir: &Path, node: u16) -> Outcome<()> {
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
     fs::create_dir_all(dir).map_err(failed)?;
     let properties = dir.join("server.properties");
-    fs::write(&properties, plan.properties(dir, node)).map_err(failed)?;
+    fs::write(&properties, options.properties(dir, node)).map_err(failed)?;
     if !dir.join("data/meta.properties").exists() {
         let log = File::create(dir.join("format.log")).map_err(failed)?;
         let mut format = jars::java(jars, "256m");
@@ -162,7 +162,7 @@ fn start_node(plan: &Plan, jars: &Path, dir: &Path, node: u16) -> Outcome<()> {
             return Err(format!("format failed, see {}", dir.join("format.log").display()));
         }
     }
-    launch(jars, dir, &plan.heap)
+    launch(jars, dir, &options.heap)
 }
 
 /// Starts a node that is configured and formatted.
@@ -178,13 +178,13 @@ fn launch(jars: &Path, dir: &Path, heap: &str) -> Outcome<()> {
 }
 
 /// Waits for an ApiVersions response. An open port is not enough, because the metadata log may still be loading.
-fn wait_until_served(node: &Path, port: u16) -> Outcome<()> {
-    let deadline = Instant::now() + START_LIMIT;
+fn wait_until_ready(node: &Path, port: u16) -> Outcome<()> {
+    let deadline = Instant::now() + START_TIMEOUT;
     while Instant::now() < deadline {
-        if answers(port) {
+        if responds(port) {
             return Ok(());
         }
-        if !pid_of(node).is_some_and(is_alive) {
+        if !read_pid(node).is_some_and(is_alive) {
             break;
         }
         sleep(POLL);
@@ -192,7 +192,7 @@ fn wait_until_served(node: &Path, port: u16) -> Outcome<()> {
     Err(format!("Kafka did not start, see {}", node.join("out.log").display()))
 }
 
-fn answers(port: u16) -> bool {
+fn responds(port: u16) -> bool {
     use std::io::{Read, Write};
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let Ok(mut stream) = TcpStream::connect_timeout(&address, Duration::from_secs(1)) else { return false };
@@ -230,10 +230,10 @@ fn nodes(dir: &Path) -> Vec<std::path::PathBuf> {
 }
 
 fn pids(dir: &Path) -> Vec<u32> {
-    nodes(dir).iter().filter_map(|node| pid_of(node)).collect()
+    nodes(dir).iter().filter_map(|node| read_pid(node)).collect()
 }
 
-fn pid_of(node: &Path) -> Option<u32> {
+fn read_pid(node: &Path) -> Option<u32> {
     fs::read_to_string(node.join("pid")).ok()?.trim().parse().ok()
 }
 

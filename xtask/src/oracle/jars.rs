@@ -42,8 +42,8 @@ pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
         return Ok(dir);
     }
     let work = paths::target().join("oracle").join(format!("pom-{version}-{}", std::process::id()));
-    for made in [&dir, &work] {
-        fs::create_dir_all(made).map_err(|e| format!("{}: {e}", made.display()))?;
+    for directory in [&dir, &work] {
+        fs::create_dir_all(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
     }
     write(&work.join("pom.xml"), &pom(version))?;
     eprintln!("oracle: resolving Apache Kafka {version} from Maven Central");
@@ -80,8 +80,8 @@ pub(crate) fn java(jars: &Path, heap: &str) -> Command {
 
 fn pom(version: &str) -> String {
     let mut dependencies = String::new();
-    for (group, artifact, own) in ARTIFACTS {
-        let version = if own.is_empty() { version } else { own };
+    for (group, artifact, pinned) in ARTIFACTS {
+        let version = if pinned.is_empty() { version } else { pinned };
         dependencies.push_str(&format!(
             "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId><version>{version}</version></dependency>\n"
         ));

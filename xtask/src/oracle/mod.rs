@@ -13,16 +13,16 @@ use std::path::PathBuf;
 const USAGE: &str = "\
 usage: cargo xtask oracle <command>            (KAFKA_VERSION picks the release, default 4.3.1)
 
-  fetch                                        resolve the jars (about 100 MB, once), print where they are
+  fetch                                        download the jars (about 100 MB, once) and print their directory
   schemas [DIR]                                write Kafka's message schemas: DIR/4.3.1/*.json and DIR/3.9.1/*.json
                                                (DIR defaults to target/oracle/schemas)
   start DIR [--port N] [--nodes N] [--heap 1g] [key=value...]
                                                start a cluster on loopback, state in DIR; prints host:port when it
                                                serves. Node i listens on N+2(i-1), its controller on the port after;
-                                               port 0 (the default) takes free ones
-  stop DIR                                     SIGTERM, then SIGKILL after 15 s; DIR stays
+                                               port 0 (the default) picks free ports
+  stop DIR                                     SIGTERM, then SIGKILL after 15 s; keeps DIR
   kill DIR NODE                                SIGKILL one node
-  restart DIR NODE [--heap 1g]                 start a node again that was killed, on its port and its data; prints
+  restart DIR NODE [--heap 1g]                 restart a killed node with its port and data; prints
                                                host:port when it serves
   tool NAME ARGS...                            run kafka-NAME.sh as shipped: topics, console-producer, dump-log...
                                                (run-class CLASS ARGS... runs any class of the release)
@@ -55,6 +55,6 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
             cluster::restart(&path(0)?.join(node), &rest[2..])
         }
         "tool" => tools::run(rest),
-        other => Err(format!("oracle: no command named {other}\n{USAGE}")),
+        other => Err(format!("oracle: unknown command {other}\n{USAGE}")),
     }
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 const VERSIONS: [&str; 2] = ["4.3.1", "3.9.1"];
 
 /// Schema directories in the jars: requests and responses, and the records of internal topics.
-const INSIDE: [&str; 2] = ["common/message", "common/metadata"];
+const SCHEMA_DIRS: [&str; 2] = ["common/message", "common/metadata"];
 
 pub(crate) fn write(dir: Option<PathBuf>) -> Outcome<()> {
     let dir = dir.unwrap_or_else(|| paths::target().join("oracle/schemas"));
@@ -34,10 +34,10 @@ fn extract(version: &str, into: &Path) -> Outcome<usize> {
         }
         fs::create_dir_all(&scratch).map_err(failed)?;
         let mut unpack = Command::new("jar");
-        unpack.arg("xf").arg(&jar).args(INSIDE).current_dir(&scratch).stderr(Stdio::null());
+        unpack.arg("xf").arg(&jar).args(SCHEMA_DIRS).current_dir(&scratch).stderr(Stdio::null());
         unpack.status().map_err(|e| format!("jar: {e} (a JDK, 17 or newer, is needed)"))?;
-        for inside in INSIDE {
-            let Ok(found) = fs::read_dir(scratch.join(inside)) else { continue };
+        for schema_dir in SCHEMA_DIRS {
+            let Ok(found) = fs::read_dir(scratch.join(schema_dir)) else { continue };
             for file in found.flatten().filter(|file| file.path().extension().is_some_and(|end| end == "json")) {
                 fs::rename(file.path(), into.join(file.file_name())).map_err(failed)?;
             }

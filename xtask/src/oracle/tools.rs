@@ -41,17 +41,17 @@ const TOOLS: &[(&str, &str)] = &[
 /// Runs a tool in the foreground with inherited stdio and propagates its exit status. `ORACLE_HEAP` sets the heap
 /// size.
 pub(crate) fn run(args: &[String]) -> Outcome<()> {
-    let Some((asked, mut rest)) = args.split_first() else {
-        return Err("oracle tool: which tool?".to_owned());
+    let Some((requested, mut rest)) = args.split_first() else {
+        return Err("oracle tool: missing tool name".to_owned());
     };
-    let name = asked.trim_start_matches("kafka-").trim_end_matches(".sh");
+    let name = requested.trim_start_matches("kafka-").trim_end_matches(".sh");
     let class = if name == "run-class" {
-        let (class, after) = rest.split_first().ok_or("oracle tool run-class: which class?")?;
+        let (class, after) = rest.split_first().ok_or("oracle tool run-class: missing class name")?;
         rest = after;
         class.as_str()
     } else {
         let found = TOOLS.iter().find(|(tool, _)| *tool == name);
-        found.map(|(_, class)| *class).ok_or_else(|| format!("oracle: no tool named {asked}"))?
+        found.map(|(_, class)| *class).ok_or_else(|| format!("oracle: no tool named {requested}"))?
     };
     let heap = std::env::var("ORACLE_HEAP").unwrap_or_else(|_| "256m".to_owned());
     let jars = jars::fetch(&jars::wanted_version())?;

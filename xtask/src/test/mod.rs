@@ -5,51 +5,51 @@
 //!
 //! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
 //! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
-//! (`second_try.rs`). Slow checks run only with `--long` (`plan.rs` gives the reasons).
+//! (`retry.rs`). Slow checks run only with `--long` (`plan.rs` gives the reasons).
 
 mod plan;
 pub(crate) mod process;
-mod second_try;
+mod retry;
 mod summary;
 
 use crate::paths;
-use plan::{Check, Lane, Length};
+use plan::{Check, Lane, Tier};
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Instant;
-use summary::{Finished, Verdict};
+use summary::{CheckResult, Verdict};
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let mut length = Length::Ordinary;
+    let mut tier = Tier::Standard;
     let mut list = false;
     let mut wanted = Vec::new();
     for arg in args {
         match arg.as_str() {
-            "--quick" => length = Length::Quick,
-            "--long" => length = Length::Long,
+            "--quick" => tier = Tier::Quick,
+            "--long" => tier = Tier::Long,
             "--list" => list = true,
             flag if flag.starts_with('-') => return Err(format!("test: unknown flag {flag}")),
             name => wanted.push(name.to_owned()),
         }
     }
     if list {
-        print_list(&plan::checks(Length::Long, &wanted)?);
+        print_list(&plan::checks(Tier::Long, &wanted)?);
         return Ok(());
     }
-    let checks = plan::checks(length, &wanted)?;
+    let checks = plan::checks(tier, &wanted)?;
     if checks.is_empty() {
-        return Err(format!("test: nothing is called {}", wanted.join(" or ")));
+        return Err(format!("test: no check name starts with {}", wanted.join(" or ")));
     }
     let logs = paths::target().join("test-logs");
     std::fs::create_dir_all(&logs).map_err(|e| format!("{}: {e}", logs.display()))?;
 
-    let begun = Instant::now();
+    let started = Instant::now();
     let in_lane = |lane: Lane| -> Vec<&Check> { checks.iter().filter(|check| check.lane == lane).collect() };
-    let mut finished = side_by_side([in_lane(Lane::Compile), in_lane(Lane::Beside)]);
-    finished.extend(in_lane(Lane::Alone).into_iter().map(run_one));
+    let mut finished = run_concurrently([in_lane(Lane::Compile), in_lane(Lane::Background)]);
+    finished.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
     finished.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), &finished));
-    second_try::run(&checks, &mut finished);
-    summary::print(&finished, begun.elapsed())
+    retry::run(&checks, &mut finished);
+    summary::print(&finished, started.elapsed())
 }
 
 fn print_list(checks: &[Check]) {
@@ -62,7 +62,7 @@ fn print_list(checks: &[Check]) {
 }
 
 /// Runs the rows concurrently, and the checks within a row sequentially.
-fn side_by_side<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<Finished> {
+fn run_concurrently<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<CheckResult> {
     std::thread::scope(|scope| {
         let rows = rows.map(|row| scope.spawn(|| row.into_iter().map(run_one).collect::<Vec<_>>()));
         rows.into_iter().flat_map(|row| row.join().unwrap_or_default()).collect()
@@ -71,13 +71,13 @@ fn side_by_side<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<Finished> {
 
 /// Runs the shared checks in order alongside one client suite at a time, then two suites at a time. More concurrency
 /// causes timeouts on a small machine.
-fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[Finished]) -> Vec<Finished> {
+fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult]) -> Vec<CheckResult> {
     let (mut finished, mut waiting) = (Vec::new(), VecDeque::from(clients));
     if let Some(build) =
         before.iter().find(|done| done.name == plan::BUILD && matches!(done.verdict, Verdict::Failed | Verdict::Killed))
     {
         let reason = format!("{} failed", build.name);
-        finished.extend(waiting.drain(..).map(|check| Finished::skipped(&check.name, &reason)));
+        finished.extend(waiting.drain(..).map(|check| CheckResult::skipped(&check.name, &reason)));
     }
     let queue = Mutex::new(waiting);
     let next = || queue.lock().ok().and_then(|mut queue| queue.pop_front());
@@ -92,7 +92,7 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[Finished]) ->
     finished
 }
 
-fn run_one(check: &Check) -> Finished {
+fn run_one(check: &Check) -> CheckResult {
     let finished = process::run(check);
     summary::print_line(&finished);
     finished

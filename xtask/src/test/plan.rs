@@ -17,9 +17,9 @@ pub(crate) enum Lane {
     Compile,
     /// Runs sequentially alongside compilation. These checks mostly download or wait, need no broker and are not
     /// timing-sensitive.
-    Beside,
+    Background,
     /// Runs alone, because it measures time.
-    Alone,
+    Exclusive,
     /// Runs alongside one client suite. These checks wait about as much as they compute.
     Shared,
     /// Runs alongside a shared check or another client suite. Client suites mostly wait.
@@ -28,11 +28,11 @@ pub(crate) enum Lane {
 
 /// Which runs a check belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum When {
+enum Schedule {
     /// Every run, including `--quick`.
     Quick,
     /// Every run except `--quick`.
-    Each,
+    Default,
     /// Only with `--long`, for the given reason.
     Long(&'static str),
 }
@@ -67,7 +67,7 @@ struct Row {
     needs: &'static [&'static str],
     budget_s: u64,
     lane: Lane,
-    when: When,
+    schedule: Schedule,
 }
 
 /// Timing-sensitive tests, which measure latency or progress between kills and run as a separate check.
@@ -85,7 +85,7 @@ const TABLE: &[Row] = &[
         needs: &["rustfmt"],
         budget_s: 30,
         lane: Lane::Compile,
-        when: When::Quick,
+        schedule: Schedule::Quick,
     },
     Row {
         name: "tidy",
@@ -93,7 +93,7 @@ const TABLE: &[Row] = &[
         needs: &["git"],
         budget_s: 30,
         lane: Lane::Compile,
-        when: When::Quick,
+        schedule: Schedule::Quick,
     },
     Row {
         name: "clippy",
@@ -101,7 +101,7 @@ const TABLE: &[Row] = &[
         needs: &["clippy-driver"],
         budget_s: 720,
         lane: Lane::Compile,
-        when: When::Quick,
+        schedule: Schedule::Quick,
     },
     Row {
         name: "unit",
@@ -109,31 +109,31 @@ const TABLE: &[Row] = &[
         needs: &[],
         budget_s: 480,
         lane: Lane::Compile,
-        when: When::Quick,
+        schedule: Schedule::Quick,
     },
     Row {
         name: "schemas",
         command: &["cargo", "xtask", "oracle", "schemas"],
         needs: &["mvn", "jar"],
         budget_s: 120,
-        lane: Lane::Beside,
-        when: When::Each,
+        lane: Lane::Background,
+        schedule: Schedule::Default,
     },
     Row {
         name: "alerts",
         command: &["k8s/alerts/run"],
         needs: &["dpkg-deb"],
         budget_s: 60,
-        lane: Lane::Beside,
-        when: When::Each,
+        lane: Lane::Background,
+        schedule: Schedule::Default,
     },
     Row {
         name: "deny",
         command: &["tests/dependencies/run"],
         needs: &["git"],
         budget_s: 300,
-        lane: Lane::Beside,
-        when: When::Each,
+        lane: Lane::Background,
+        schedule: Schedule::Default,
     },
     Row {
         name: "integration",
@@ -156,7 +156,7 @@ const TABLE: &[Row] = &[
         needs: &["java"],
         budget_s: 900,
         lane: Lane::Shared,
-        when: When::Each,
+        schedule: Schedule::Default,
     },
     Row {
         name: "undisturbed",
@@ -177,8 +177,8 @@ const TABLE: &[Row] = &[
         ],
         needs: &[],
         budget_s: 120,
-        lane: Lane::Alone,
-        when: When::Each,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Default,
     },
     Row {
         name: "doc",
@@ -186,7 +186,7 @@ const TABLE: &[Row] = &[
         needs: &[],
         budget_s: 60,
         lane: Lane::Shared,
-        when: When::Each,
+        schedule: Schedule::Default,
     },
     Row {
         name: "simulation",
@@ -194,15 +194,15 @@ const TABLE: &[Row] = &[
         needs: &[],
         budget_s: 600,
         lane: Lane::Compile,
-        when: When::Each,
+        schedule: Schedule::Default,
     },
     Row {
         name: "image",
         command: &["cargo", "xtask", "image", "test"],
         needs: &["musl-gcc", "apt-get", "podman", "runc"],
         budget_s: 240,
-        lane: Lane::Alone,
-        when: When::Each,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Default,
     },
     // Checks relative per-request cost. Allocation counts are checked by the integration tests.
     Row {
@@ -210,105 +210,107 @@ const TABLE: &[Row] = &[
         command: &["cargo", "xtask", "gate"],
         needs: &[],
         budget_s: 240,
-        lane: Lane::Alone,
-        when: When::Each,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Default,
     },
     Row {
         name: "mutants",
         command: &["cargo", "xtask", "mutants"],
         needs: &["git"],
         budget_s: 3600,
-        lane: Lane::Alone,
-        when: When::Long("each planted bug is a build of its own; they try the tests, which seldom change"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("each mutant needs its own build, and the tests that they check seldom change"),
     },
     Row {
         name: "image-arm",
         command: &["cargo", "xtask", "image", "test", "--target", "aarch64"],
         needs: &["aarch64-linux-gnu-gcc", "apt-get", "qemu-aarch64-static"],
         budget_s: 1200,
-        lane: Lane::Alone,
-        when: When::Long("compiles everything for another machine, of which only checksums have code of their own"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("cross-compiles everything, and only the checksums have architecture-specific code"),
     },
     Row {
         name: "image-twice",
         command: &["cargo", "xtask", "image", "twice"],
         needs: &["musl-gcc", "apt-get"],
         budget_s: 900,
-        lane: Lane::Alone,
-        when: When::Long("compiles everything once more elsewhere, and compares the bytes"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("rebuilds everything in another directory and compares the images"),
     },
     Row {
         name: "crash",
         command: &["cargo", "xtask", "crash", "2000"],
         needs: &[],
         budget_s: 900,
-        lane: Lane::Alone,
-        when: When::Long("ten times the kills that each run has"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("ten times the kills of a default run"),
     },
     Row {
         name: "simulation-long",
         command: &["cargo", "xtask", "simulate", "200"],
         needs: &[],
         budget_s: 1500,
-        lane: Lane::Alone,
-        when: When::Long("twelve times the seeds of each run"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("twelve times the seeds of a default run"),
     },
     Row {
         name: "storm",
         command: &["cargo", "xtask", "crash", "cluster", "150"],
         needs: &["strace"],
         budget_s: 900,
-        lane: Lane::Alone,
-        when: When::Long("ten times the faults that a cluster has in each run"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("ten times the cluster faults of a default run"),
     },
     Row {
         name: "disk-faults",
         command: &["cargo", "xtask", "crash", "disks", "150"],
         needs: &["strace"],
         budget_s: 1800,
-        lane: Lane::Alone,
-        when: When::Long("fifteen times the disk and operator faults that each run has"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("fifteen times the disk and operator faults of a default run"),
     },
     Row {
         name: "upgrade",
         command: &["cargo", "xtask", "upgrade"],
         needs: &["git"],
         budget_s: 600,
-        lane: Lane::Alone,
-        when: When::Long("builds the previous release from the git history, which takes as long as building this one"),
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long(
+            "builds the previous release from the git history, which takes as long as building this one",
+        ),
     },
 ];
 
 /// Selects the set of checks to run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Length {
+pub(crate) enum Tier {
     Quick,
     #[default]
-    Ordinary,
+    Standard,
     /// Also includes the slow checks.
     Long,
 }
 
 /// Returns the checks to run, in order. A non-empty `wanted` selects checks, including slow ones, by a prefix of their
 /// name or its last component. Selecting a client suite also selects the build.
-pub(crate) fn checks(length: Length, wanted: &[String]) -> Result<Vec<Check>, String> {
-    let is_due = |when: When| match when {
-        When::Quick => true,
-        When::Each => length != Length::Quick,
-        When::Long(_) => length == Length::Long || !wanted.is_empty(),
+pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String> {
+    let is_due = |schedule: Schedule| match schedule {
+        Schedule::Quick => true,
+        Schedule::Default => tier != Tier::Quick,
+        Schedule::Long(_) => tier == Tier::Long || !wanted.is_empty(),
     };
     let broker = broker();
-    let mut checks: Vec<Check> = TABLE.iter().filter(|row| is_due(row.when)).map(from_row).collect();
-    if length != Length::Quick {
-        checks.push(Check { lane: Lane::Beside, ..scripted("k8s".to_owned(), &paths::root().join("k8s/run"))? });
+    let mut checks: Vec<Check> = TABLE.iter().filter(|row| is_due(row.schedule)).map(from_row).collect();
+    if tier != Tier::Quick {
+        checks.push(Check { lane: Lane::Background, ..from_script("k8s".to_owned(), &paths::root().join("k8s/run"))? });
         checks.extend(scripts("schemas")?);
         checks.push(broker.build.clone());
         let clients = clients(&broker)?;
-        let is_due = |check: &Check| check.reason.is_none() || length == Length::Long || !wanted.is_empty();
+        let is_due = |check: &Check| check.reason.is_none() || tier == Tier::Long || !wanted.is_empty();
         checks.extend(clients.into_iter().filter(is_due));
     }
     if !wanted.is_empty() {
-        let is_wanted = |check: &Check| wanted.iter().any(|word| answers_to(&check.name, word));
+        let is_wanted = |check: &Check| wanted.iter().any(|word| matches_name(&check.name, word));
         let any_client = checks.iter().any(|check| check.is_client() && is_wanted(check));
         checks.retain(|check| is_wanted(check) || (any_client && check.name == BUILD));
     }
@@ -329,11 +331,11 @@ fn broker() -> Broker {
     } else {
         (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
     };
-    let row = Row { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, when: When::Each };
+    let row = Row { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, schedule: Schedule::Default };
     Broker { program: program.display().to_string(), build: from_row(&row) }
 }
 
-fn answers_to(name: &str, word: &str) -> bool {
+fn matches_name(name: &str, word: &str) -> bool {
     name.starts_with(word) || name.rsplit('/').next().is_some_and(|last| last.starts_with(word))
 }
 
@@ -351,9 +353,9 @@ fn from_row(row: &Row) -> Check {
         timeout: Duration::from_secs(row.budget_s) * TIMEOUT_BUDGETS,
         is_script: false,
         lane: row.lane,
-        reason: match row.when {
-            When::Long(reason) => Some(reason.to_owned()),
-            When::Quick | When::Each => None,
+        reason: match row.schedule {
+            Schedule::Long(reason) => Some(reason.to_owned()),
+            Schedule::Quick | Schedule::Default => None,
         },
     }
 }
@@ -376,7 +378,7 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
         let script = folder.path().join("run");
         if script.is_file() {
             let name = format!("{group}/{}", folder.file_name().to_string_lossy());
-            found.push(Check { env: env.to_vec(), lane: Lane::Shared, ..scripted(name, &script)? });
+            found.push(Check { env: env.to_vec(), lane: Lane::Shared, ..from_script(name, &script)? });
         }
     }
     found.sort_by_key(|check| (std::cmp::Reverse(check.budget), check.name.clone()));
@@ -385,7 +387,7 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
 
 /// Creates a check from a script's header. Lines 2 and 3 declare its requirements and time budget: `# needs: go git`
 /// and `# budget: 120`. An optional fourth line restricts it to `--long`: `# long: it takes an hour`.
-fn scripted(name: String, script: &Path) -> Result<Check, String> {
+fn from_script(name: String, script: &Path) -> Result<Check, String> {
     let text = fs::read_to_string(script).map_err(|e| format!("{}: {e}", script.display()))?;
     let header = |key: &str| text.lines().take(5).find_map(|line| line.strip_prefix("# ")?.strip_prefix(key));
     let needs = header("needs:").unwrap_or_default().split_whitespace().map(str::to_owned).collect();
@@ -400,7 +402,7 @@ fn scripted(name: String, script: &Path) -> Result<Check, String> {
         budget,
         timeout: budget * TIMEOUT_BUDGETS,
         is_script: true,
-        lane: Lane::Alone,
+        lane: Lane::Exclusive,
         reason: header("long:").map(|reason| reason.trim().to_owned()),
     })
 }
@@ -410,31 +412,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_answers_to_its_folder() {
-        assert!(answers_to("clients/sarama", "sarama"));
-        assert!(answers_to("clients/sarama", "clients"));
-        assert!(!answers_to("clients/sarama", "ama"));
+    fn client_suite_is_selected_by_its_folder_name() {
+        assert!(matches_name("clients/sarama", "sarama"));
+        assert!(matches_name("clients/sarama", "clients"));
+        assert!(!matches_name("clients/sarama", "ama"));
     }
 
     #[test]
-    fn every_folder_with_a_script_says_how_long_it_may_take() {
+    fn every_run_script_declares_a_budget() {
         for group in ["clients", "schemas"] {
             assert!(!scripts(group).expect("every run script has a header").is_empty());
         }
     }
 
     #[test]
-    fn what_is_named_runs_however_long_it_takes() {
-        let names = |length, wanted: &[&str]| -> Vec<String> {
+    fn explicitly_named_long_checks_are_selected() {
+        let names = |tier, wanted: &[&str]| -> Vec<String> {
             let wanted: Vec<String> = wanted.iter().map(|&word| word.to_owned()).collect();
-            checks(length, &wanted).expect("the table").into_iter().map(|check| check.name).collect()
+            checks(tier, &wanted).expect("the table").into_iter().map(|check| check.name).collect()
         };
-        assert!(!names(Length::Ordinary, &[]).contains(&"mutants".to_owned()));
-        assert!(names(Length::Long, &[]).contains(&"mutants".to_owned()));
-        assert!(!names(Length::Ordinary, &[]).contains(&"clients/three".to_owned()));
-        assert!(names(Length::Long, &[]).contains(&"clients/three".to_owned()));
-        assert_eq!(names(Length::Ordinary, &["mutants"]), ["mutants"]);
-        assert_eq!(names(Length::Ordinary, &["kcat"]), [BUILD, "clients/kcat"]);
-        assert_eq!(names(Length::Quick, &[]), ["fmt", "tidy", "clippy", "unit"]);
+        assert!(!names(Tier::Standard, &[]).contains(&"mutants".to_owned()));
+        assert!(names(Tier::Long, &[]).contains(&"mutants".to_owned()));
+        assert!(!names(Tier::Standard, &[]).contains(&"clients/three".to_owned()));
+        assert!(names(Tier::Long, &[]).contains(&"clients/three".to_owned()));
+        assert_eq!(names(Tier::Standard, &["mutants"]), ["mutants"]);
+        assert_eq!(names(Tier::Standard, &["kcat"]), [BUILD, "clients/kcat"]);
+        assert_eq!(names(Tier::Quick, &[]), ["fmt", "tidy", "clippy", "unit"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Runs one check with a timeout, logs its output and parses its test counts.
 
 use super::plan::Check;
-use super::summary::{Counts, Finished, Verdict};
+use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,43 +18,43 @@ const POLL: Duration = Duration::from_millis(50);
 /// Time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(10);
 
-pub(crate) fn run(check: &Check) -> Finished {
+pub(crate) fn run(check: &Check) -> CheckResult {
     if let Some(missing) = check.needs.iter().find(|program| !is_installed(program)) {
-        return Finished::missing(&check.name, missing);
+        return CheckResult::missing(&check.name, missing);
     }
     let log = paths::target().join("test-logs").join(format!("{}.log", check.name.replace('/', "-")));
-    let begun = Instant::now();
+    let started = Instant::now();
     let ended = spawn(check, &log).and_then(|child| wait(child, check.timeout));
     let text = fs::read(&log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
     let counts = counts(&text);
-    let took = begun.elapsed();
+    let elapsed = started.elapsed();
     let (verdict, remark) = match ended {
         Ok(Some(status)) if status.success() && counts.failed == 0 => {
-            (Verdict::Passed, over_budget(took, check.budget))
+            (Verdict::Passed, over_budget(elapsed, check.budget))
         }
         Ok(Some(status)) => (Verdict::Failed, status.to_string()),
-        Ok(None) => (Verdict::Killed, format!("not done after {} s", check.timeout.as_secs())),
+        Ok(None) => (Verdict::Killed, format!("timed out after {} s", check.timeout.as_secs())),
         Err(reason) => (Verdict::Failed, reason),
     };
-    Finished {
+    CheckResult {
         name: check.name.clone(),
         verdict,
         counts: counts.at_least_one(verdict == Verdict::Passed),
-        parts: parts(&text),
-        took,
+        binary_times: binary_times(&text),
+        elapsed,
         remark,
         log: Some(log),
-        by_hand: by_hand(check),
+        reproduce_command: reproduce_command(check),
     }
 }
 
 fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     let out = File::create(log).map_err(|e| format!("{}: {e}", log.display()))?;
     let err = out.try_clone().map_err(|e| format!("{}: {e}", log.display()))?;
-    let words: Vec<&str> = check.command.iter().map(String::as_str).collect();
-    let (program, args) = match &words[..] {
+    let args_with_program: Vec<&str> = check.command.iter().map(String::as_str).collect();
+    let (program, args) = match &args_with_program[..] {
         // Re-execute this binary directly, because Cargo would block on the build lock.
-        ["cargo", "xtask", args @ ..] => (this_program()?, args),
+        ["cargo", "xtask", args @ ..] => (current_exe()?, args),
         [program, args @ ..] => (PathBuf::from(program), args),
         [] => return Err("an empty command".to_owned()),
     };
@@ -67,10 +67,10 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
 }
 
 /// Returns the path of this executable, even if Cargo has since replaced the file.
-fn this_program() -> Result<PathBuf, String> {
+fn current_exe() -> Result<PathBuf, String> {
     let path = std::env::current_exe().map_err(|e| e.to_string())?;
-    let is_gone = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
-    Ok(is_gone.map_or_else(|| path.clone(), PathBuf::from))
+    let original_path = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
+    Ok(original_path.map_or_else(|| path.clone(), PathBuf::from))
 }
 
 /// Returns the exit status, or `None` if the child timed out and was killed.
@@ -83,32 +83,32 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
             None => break,
         }
     }
-    end(&mut child);
+    kill_tree(&mut child);
     Ok(None)
 }
 
 /// Kills a process and its descendants, which are found through `/proc`. Children share this process group so that
 /// Ctrl-C reaches them, so the group cannot be signaled.
-fn end(child: &mut Child) {
-    let family = descendants(child.id());
-    signal(&family, "TERM");
+fn kill_tree(child: &mut Child) {
+    let process_tree = descendants(child.id());
+    signal(&process_tree, "TERM");
     let deadline = Instant::now() + GRACE;
     while Instant::now() < deadline && matches!(child.try_wait(), Ok(None)) {
         sleep(POLL);
     }
-    signal(&family, "KILL");
+    signal(&process_tree, "KILL");
     let _ = child.wait();
 }
 
 fn descendants(root: u32) -> Vec<u32> {
-    let mut family = vec![root];
+    let mut process_tree = vec![root];
     let mut index = 0;
-    while let Some(&parent) = family.get(index) {
+    while let Some(&parent) = process_tree.get(index) {
         let children = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
-        family.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
+        process_tree.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
         index += 1;
     }
-    family
+    process_tree
 }
 
 fn signal(pids: &[u32], name: &str) {
@@ -122,13 +122,13 @@ pub(crate) fn is_installed(program: &str) -> bool {
     std::env::split_paths(&path).map(|dir: PathBuf| dir.join(program)).any(|file| file.is_file())
 }
 
-fn over_budget(took: Duration, budget: Duration) -> String {
-    if took <= budget { String::new() } else { format!("over its budget of {} s", budget.as_secs()) }
+fn over_budget(elapsed: Duration, budget: Duration) -> String {
+    if elapsed <= budget { String::new() } else { format!("over its budget of {} s", budget.as_secs()) }
 }
 
 /// Parses each test binary's duration from Cargo's `Running tests/a.rs (…)` and `…; finished in 1.20s` lines.
-fn parts(text: &str) -> Vec<(String, Duration)> {
-    let mut parts = Vec::new();
+fn binary_times(text: &str) -> Vec<(String, Duration)> {
+    let mut binary_times = Vec::new();
     let mut binary = None;
     for line in text.lines() {
         if let Some(running) = line.trim_start().strip_prefix("Running ") {
@@ -140,10 +140,10 @@ fn parts(text: &str) -> Vec<(String, Duration)> {
             && let Some(name) = binary.take()
             && let Ok(seconds) = time.trim_end_matches('s').parse()
         {
-            parts.push((name, Duration::from_secs_f64(seconds)));
+            binary_times.push((name, Duration::from_secs_f64(seconds)));
         }
     }
-    parts
+    binary_times
 }
 
 /// Parses the test counts printed by Cargo's test harness and by the client suites.
@@ -151,29 +151,29 @@ fn counts(text: &str) -> Counts {
     let mut sum = Counts::default();
     for line in text.lines() {
         if let Some(result) = line.trim_start().strip_prefix("test result: ") {
-            sum.passed += before(result, " passed");
-            sum.failed += before(result, " failed");
-            sum.skipped += before(result, " ignored");
+            sum.passed += number_before(result, " passed");
+            sum.failed += number_before(result, " failed");
+            sum.skipped += number_before(result, " ignored");
         } else if let Some(result) = line.strip_prefix("RESULT ") {
-            sum.passed += after(result, "passed=");
-            sum.failed += after(result, "failed=");
-            sum.skipped += after(result, "skipped=");
+            sum.passed += number_after(result, "passed=");
+            sum.failed += number_after(result, "failed=");
+            sum.skipped += number_after(result, "skipped=");
         }
     }
     sum
 }
 
-fn before(line: &str, word: &str) -> u64 {
+fn number_before(line: &str, word: &str) -> u64 {
     let head = line.split(word).next().unwrap_or_default();
     head.rsplit(' ').next().and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
-fn after(line: &str, word: &str) -> u64 {
-    let mut words = line.split_whitespace();
-    words.find_map(|pair| pair.strip_prefix(word)).and_then(|number| number.parse().ok()).unwrap_or(0)
+fn number_after(line: &str, word: &str) -> u64 {
+    let mut args_with_program = line.split_whitespace();
+    args_with_program.find_map(|pair| pair.strip_prefix(word)).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
-fn by_hand(check: &Check) -> String {
+fn reproduce_command(check: &Check) -> String {
     if check.is_client() {
         return format!("cargo build --release && tests/{}/run", check.name);
     }
@@ -197,17 +197,17 @@ mod tests {
         let text = "     Running unittests src/lib.rs (target/debug/deps/broker-0123)\n\
                     test result: ok. 1 passed; 0 filtered out; finished in 1.50s\n\
                     Running tests/cli.rs (target/debug/deps/cli-4567)\nerror: it crashed\n";
-        assert_eq!(parts(text), [("broker unittests src/lib.rs".to_owned(), Duration::from_millis(1500))]);
+        assert_eq!(binary_times(text), [("broker unittests src/lib.rs".to_owned(), Duration::from_millis(1500))]);
     }
 
     #[test]
-    fn a_check_that_takes_too_long_is_ended_with_its_children() {
+    fn timed_out_check_is_killed_with_its_children() {
         let child = Command::new("sh").args(["-c", "sleep 1000 & wait"]).spawn().expect("sh exists");
-        let family = descendants(child.id());
+        let process_tree = descendants(child.id());
         let ended = wait(child, Duration::from_millis(300)).expect("a child can be waited for");
         assert!(ended.is_none());
-        let gone =
+        let is_running =
             |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("sleep"));
-        assert!(!family.iter().any(gone));
+        assert!(!process_tree.iter().any(is_running));
     }
 }

@@ -46,33 +46,33 @@ pub(crate) enum Verdict {
     Skipped,
 }
 
-pub(crate) struct Finished {
+pub(crate) struct CheckResult {
     pub(crate) name: String,
     pub(crate) verdict: Verdict,
     pub(crate) counts: Counts,
-    pub(crate) took: Duration,
+    pub(crate) elapsed: Duration,
     /// Durations of the check's test binaries, parsed from its log.
-    pub(crate) parts: Vec<(String, Duration)>,
+    pub(crate) binary_times: Vec<(String, Duration)>,
     pub(crate) remark: String,
     pub(crate) log: Option<PathBuf>,
-    pub(crate) by_hand: String,
+    pub(crate) reproduce_command: String,
 }
 
-impl Finished {
+impl CheckResult {
     pub(crate) fn missing(name: &str, program: &str) -> Self {
-        Finished { verdict: Verdict::Missing, ..Self::skipped(name, &format!("{program} is not installed")) }
+        CheckResult { verdict: Verdict::Missing, ..Self::skipped(name, &format!("{program} is not installed")) }
     }
 
     pub(crate) fn skipped(name: &str, reason: &str) -> Self {
-        Finished {
+        CheckResult {
             name: name.to_owned(),
             verdict: Verdict::Skipped,
             counts: Counts { skipped: 1, ..Counts::default() },
-            took: Duration::ZERO,
-            parts: Vec::new(),
+            elapsed: Duration::ZERO,
+            binary_times: Vec::new(),
             remark: reason.to_owned(),
             log: None,
-            by_hand: String::new(),
+            reproduce_command: String::new(),
         }
     }
 
@@ -86,7 +86,7 @@ impl Finished {
     }
 }
 
-pub(crate) fn print_line(done: &Finished) {
+pub(crate) fn print_line(done: &CheckResult) {
     let verdict = match done.verdict {
         Verdict::Passed => "ok",
         Verdict::Flaky => "FLAKY",
@@ -94,33 +94,33 @@ pub(crate) fn print_line(done: &Finished) {
         Verdict::Missing => "MISSING",
         Verdict::Skipped => "skipped",
     };
-    println!("{:<28} {verdict:<8} {:>7.1} s  {}", done.name, done.took.as_secs_f64(), done.remark);
+    println!("{:<28} {verdict:<8} {:>7.1} s  {}", done.name, done.elapsed.as_secs_f64(), done.remark);
 }
 
 /// Prints the summary table and each failure. Returns an error if any check failed.
-pub(crate) fn print(all: &[Finished], took: Duration) -> Result<(), String> {
+pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String> {
     println!("\n{:<28} {:>8} {:>8} {:>8} {:>8} {:>9}", "check", "passed", "flaky", "failed", "skipped", "seconds");
     for done in all {
         let Counts { passed, flaky, failed, skipped } = done.counts;
-        let seconds = done.took.as_secs_f64();
+        let seconds = done.elapsed.as_secs_f64();
         println!("{:<28} {passed:>8} {flaky:>8} {failed:>8} {skipped:>8} {seconds:>9.1}  {}", done.name, done.remark);
     }
-    println!("{:<28} {:>45.1}", "all", took.as_secs_f64());
+    println!("{:<28} {:>45.1}", "all", elapsed.as_secs_f64());
     println!("\nthe slowest:");
-    for (name, took) in slowest(all) {
-        println!("{:>9.1}  {name}", took.as_secs_f64());
+    for (name, elapsed) in slowest(all) {
+        println!("{:>9.1}  {name}", elapsed.as_secs_f64());
     }
     for done in all.iter().filter(|done| done.verdict == Verdict::Flaky) {
         let first = done.log.as_ref().map(|log| log.with_extension(FIRST_LOG)).unwrap_or_default();
         println!("\n==== {} is flaky; its first try ====\n{}\nlog: {}", done.name, tail(&first), first.display());
     }
-    let failures: Vec<&Finished> = all.iter().filter(|done| done.is_failure()).collect();
+    let failures: Vec<&CheckResult> = all.iter().filter(|done| done.is_failure()).collect();
     for done in &failures {
         println!("\n==== {} ====", done.name);
         if let Some(log) = &done.log {
             println!("{}", tail(log));
             println!("log: {}", log.display());
-            println!("reproduce: {}", done.by_hand);
+            println!("reproduce: {}", done.reproduce_command);
         } else {
             println!("{}", done.remark);
         }
@@ -132,15 +132,16 @@ pub(crate) fn print(all: &[Finished], took: Duration) -> Result<(), String> {
 }
 
 /// Returns the slowest items: individual test binaries, and each check's remaining time, which is usually compilation.
-fn slowest(all: &[Finished]) -> Vec<(String, Duration)> {
+fn slowest(all: &[CheckResult]) -> Vec<(String, Duration)> {
     let mut found = Vec::new();
     for done in all {
-        let in_parts: Duration = done.parts.iter().map(|(_, took)| *took).sum();
-        let rest = if done.parts.is_empty() { done.name.clone() } else { format!("{}: all but its tests", done.name) };
-        found.push((rest, done.took.saturating_sub(in_parts)));
-        found.extend(done.parts.iter().map(|(part, took)| (format!("{}: {part}", done.name), *took)));
+        let in_tests: Duration = done.binary_times.iter().map(|(_, elapsed)| *elapsed).sum();
+        let rest =
+            if done.binary_times.is_empty() { done.name.clone() } else { format!("{}: build and setup", done.name) };
+        found.push((rest, done.elapsed.saturating_sub(in_tests)));
+        found.extend(done.binary_times.iter().map(|(part, elapsed)| (format!("{}: {part}", done.name), *elapsed)));
     }
-    found.sort_by_key(|(_, took)| std::cmp::Reverse(*took));
+    found.sort_by_key(|(_, elapsed)| std::cmp::Reverse(*elapsed));
     found.truncate(SLOWEST);
     found
 }

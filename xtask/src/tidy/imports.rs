@@ -9,7 +9,7 @@ struct Row {
     /// Workspace crates that the crate may depend on.
     may_import: &'static [&'static str],
     /// Strings that must not occur in the crate's code or as dependency names.
-    never_sees: &'static [&'static str],
+    forbidden: &'static [&'static str],
 }
 
 const CLOCKS: [&str; 2] = ["Instant::now", "SystemTime"];
@@ -19,11 +19,11 @@ const HTTP_CLIENT: &str = "security/src/http/mod.rs";
 
 /// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
 const TABLE: &[Row] = &[
-    Row { name: "protocol", may_import: &[], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "protocol", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
     Row {
         name: "state",
         may_import: &["protocol"],
-        never_sees: &[
+        forbidden: &[
             "tokio",
             "std::fs",
             "std::net",
@@ -35,65 +35,65 @@ const TABLE: &[Row] = &[
             CLOCKS[1],
         ],
     },
-    Row { name: "storage", may_import: &["protocol"], never_sees: &["tokio", "std::net"] },
-    Row { name: "simdisk", may_import: &["storage"], never_sees: &["tokio", "std::net", "std::fs"] },
-    Row { name: "raft", may_import: &["protocol", "storage", "state", "security"], never_sees: &[] },
-    Row { name: "security", may_import: &[], never_sees: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "client", may_import: &["protocol", "security"], never_sees: &[] },
-    Row { name: "declared", may_import: &[], never_sees: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "re2", may_import: &[], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
+    Row { name: "simdisk", may_import: &["storage"], forbidden: &["tokio", "std::net", "std::fs"] },
+    Row { name: "raft", may_import: &["protocol", "storage", "state", "security"], forbidden: &[] },
+    Row { name: "security", may_import: &[], forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "client", may_import: &["protocol", "security"], forbidden: &[] },
+    Row { name: "declared", may_import: &[], forbidden: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "re2", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
     Row {
         name: "readable",
         may_import: &["protocol", "security"],
-        never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "schemas", may_import: &["re2"], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "schemas", may_import: &["re2"], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
     Row {
         name: "registry",
         may_import: &["schemas"],
-        never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "console", may_import: &[], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "snippets", may_import: &[], never_sees: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "load", may_import: &["protocol", "security", "client"], never_sees: &[] },
-    Row { name: "benches", may_import: &["protocol", "security", "client", "load"], never_sees: &[] },
+    Row { name: "console", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "snippets", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "load", may_import: &["protocol", "security", "client"], forbidden: &[] },
+    Row { name: "benches", may_import: &["protocol", "security", "client", "load"], forbidden: &[] },
     Row {
         name: "broker",
         may_import: &[
             "protocol", "state", "storage", "raft", "security", "client", "declared", "re2", "registry", "schemas",
             "console", "readable", "snippets",
         ],
-        never_sees: &[],
+        forbidden: &[],
     },
     Row {
         name: "cli",
         may_import: &[
             "protocol", "raft", "security", "client", "declared", "re2", "readable", "schemas", "snippets", "load",
         ],
-        never_sees: &[],
+        forbidden: &[],
     },
-    Row { name: "xtask", may_import: &[], never_sees: &["tokio"] },
+    Row { name: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 
 /// Compares the manifests with the table.
 pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
-    let mut broken = Vec::new();
+    let mut violations = Vec::new();
     for row in TABLE {
         let manifest = root.join(row.name).join("Cargo.toml");
         let text = fs::read_to_string(&manifest).map_err(|e| format!("{}: {e}", manifest.display()))?;
         for dependency in dependencies(&text) {
-            let is_ours = TABLE.iter().any(|other| other.name == dependency);
-            if is_ours && !row.may_import.contains(&dependency) || row.never_sees.contains(&dependency) {
-                broken.push(format!("{}/Cargo.toml: {} must not know {dependency}", row.name, row.name));
+            let is_workspace_crate = TABLE.iter().any(|other| other.name == dependency);
+            if is_workspace_crate && !row.may_import.contains(&dependency) || row.forbidden.contains(&dependency) {
+                violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", row.name, row.name));
             }
         }
     }
-    broken.extend(unknown_members(root)?);
-    Ok(broken)
+    violations.extend(unknown_members(root)?);
+    Ok(violations)
 }
 
 /// Checks one source file for its crate's forbidden strings.
-pub(crate) fn check_source(file: &str, source: &RustSource<'_>, broken: &mut Vec<String>) {
+pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
     let Some((crate_name, _)) = file.split_once("/src/") else { return };
     let Some(row) = TABLE.iter().find(|row| row.name == crate_name) else { return };
     // xtask's own tables contain the forbidden strings.
@@ -101,8 +101,8 @@ pub(crate) fn check_source(file: &str, source: &RustSource<'_>, broken: &mut Vec
         return;
     }
     for (number, line) in source.code_lines() {
-        for word in row.never_sees.iter().filter(|word| line.contains(**word)) {
-            broken.push(format!("{file}:{number}: {crate_name} must never see {word}"));
+        for word in row.forbidden.iter().filter(|word| line.contains(**word)) {
+            violations.push(format!("{file}:{number}: {crate_name} must not use {word}"));
         }
     }
 }
@@ -135,16 +135,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dependencies_of_tests_do_not_count() {
+    fn dev_dependencies_are_ignored() {
         let manifest = "[package]\nname = \"x\"\n[dependencies]\nbytes.workspace = true\nraft = { path = \"../raft\" }\n\n[dev-dependencies]\nclient.workspace = true\n";
         assert_eq!(dependencies(manifest), ["bytes", "raft"]);
     }
 
     #[test]
-    fn a_word_in_code_is_found_and_one_in_a_comment_is_not() {
+    fn forbidden_api_is_reported_in_code_but_not_in_comments() {
         let text = "// HashMap would do\nuse std::collections::HashMap;\n";
-        let mut broken = Vec::new();
-        check_source("state/src/x.rs", &RustSource::new("state/src/x.rs", text), &mut broken);
-        assert_eq!(broken, ["state/src/x.rs:2: state must never see HashMap"]);
+        let mut violations = Vec::new();
+        check_source("state/src/x.rs", &RustSource::new("state/src/x.rs", text), &mut violations);
+        assert_eq!(violations, ["state/src/x.rs:2: state must not use HashMap"]);
     }
 }

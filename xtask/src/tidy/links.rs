@@ -6,8 +6,8 @@ use std::path::Path;
 
 pub(super) fn check(root: &Path, files: &[String]) -> Vec<String> {
     // Git still lists files whose deletion is not staged.
-    let there: Vec<&str> = files.iter().map(String::as_str).filter(|file| root.join(file).exists()).collect();
-    check_pages(&there, |file| fs::read_to_string(root.join(file)).ok())
+    let existing: Vec<&str> = files.iter().map(String::as_str).filter(|file| root.join(file).exists()).collect();
+    check_pages(&existing, |file| fs::read_to_string(root.join(file)).ok())
 }
 
 fn check_pages(files: &[&str], read: impl Fn(&str) -> Option<String>) -> Vec<String> {
@@ -16,8 +16,8 @@ fn check_pages(files: &[&str], read: impl Fn(&str) -> Option<String>) -> Vec<Str
     let mut broken = Vec::new();
     for page in files {
         for (number, line) in pages.get(page).into_iter().flat_map(|text| prose(text)) {
-            for link in targets(&line).filter(|link| !leaves_the_repository(link)) {
-                if let Some(reason) = dead_end(page, link, files, &pages) {
+            for link in targets(&line).filter(|link| !is_external(link)) {
+                if let Some(reason) = link_error(page, link, files, &pages) {
                     broken.push(format!("{page}:{number}: {link}: {reason}"));
                 }
             }
@@ -26,7 +26,7 @@ fn check_pages(files: &[&str], read: impl Fn(&str) -> Option<String>) -> Vec<Str
     broken
 }
 
-fn dead_end(page: &str, link: &str, files: &[&str], pages: &HashMap<&str, String>) -> Option<String> {
+fn link_error(page: &str, link: &str, files: &[&str], pages: &HashMap<&str, String>) -> Option<String> {
     let (path, anchor) = link.split_once('#').map_or((link, None), |(path, anchor)| (path, Some(anchor)));
     let file = if path.is_empty() { page.to_owned() } else { resolve(page, path) };
     let directory = format!("{file}/");
@@ -51,7 +51,7 @@ fn resolve(page: &str, path: &str) -> String {
     parts.join("/")
 }
 
-fn leaves_the_repository(link: &str) -> bool {
+fn is_external(link: &str) -> bool {
     link.contains("://") || link.starts_with("mailto:")
 }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_lead_somewhere_are_fine() {
+    fn valid_links_are_accepted() {
         let page = "# Here\n[a](other.md) [`b`](../README.md \"title\") [c](../tests/clients) [d](#here)\n\
             [e](other.md#kafkas-logdirs-and-more) [f](other.md#twice-1) [g](https://example.org/x.md#y)\n\
             `[code](gone.md)`\n```\n[code](gone.md)\n```\n";
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_or_heading_is_told() {
+    fn missing_file_or_heading_is_reported() {
         let page = "[a](gone.md)\n[b](#gone) and [c](other.md#no-heading)\n[d](/README.md)\n";
         assert_eq!(
             broken(page),

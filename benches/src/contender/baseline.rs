@@ -1,0 +1,18 @@
+//! Starts the baseline server by re-executing this program with the `limit` subcommand.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use super::RunningServer;
+
+pub(super) fn start(directory: &Path, key_store: Option<&Path>) -> Result<RunningServer, String> {
+    let program = std::env::current_exe().map_err(|error| error.to_string())?;
+    let mut command = Command::new(program);
+    command.arg("limit").arg(directory.join("data"));
+    if let Some(key_store) = key_store {
+        command.arg("--keys").arg(key_store);
+    }
+    let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(|error| error.to_string())?;
+    let stdout = process.stdout.take().ok_or("its output is not piped")?;
+    RunningServer::await_listening(process, stdout, |line| line.strip_prefix("listening on ").map(str::to_owned))
+}

@@ -1,0 +1,126 @@
+//! A three-broker cluster whose brokers can be killed, stopped, paused and restarted on their existing data.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{Contender, RunningServer, kafka, ottla};
+use crate::usage::is_running;
+
+/// The broker IDs.
+pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];
+/// Timeout for a graceful stop. Kafka's controlled shutdown waits for the other brokers.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Number of clusters that this process has started.
+static STARTED: AtomicU32 = AtomicU32::new(0);
+
+/// Starts a broker by ID on its existing data, if any, and waits until it listens.
+type StartFn = Box<dyn Fn(i32) -> Result<RunningServer, String> + Send + Sync>;
+
+/// The running brokers, stopped on drop.
+pub(crate) struct BrokerCluster {
+    /// Comma-separated addresses of all three brokers.
+    pub(crate) bootstrap: String,
+    running: BTreeMap<i32, RunningServer>,
+    start: StartFn,
+}
+
+impl BrokerCluster {
+    /// Starts three brokers on an empty `directory` and waits until all listen. `ottla` is the Ottla binary.
+    pub(crate) fn start(contender: Contender, directory: &Path, ottla: &Path) -> Result<BrokerCluster, String> {
+        match contender {
+            Contender::Ottla => BrokerCluster::start_ottla(directory, ottla, "fsync"),
+            Contender::OttlaKafkaMode => BrokerCluster::start_ottla(directory, ottla, "kafka"),
+            Contender::Kafka => BrokerCluster::start_kafka(directory, "1g"),
+            Contender::Kafka512m => BrokerCluster::start_kafka(directory, "512m"),
+            Contender::Nisshi | Contender::Baseline => Err("it replicates nothing".to_owned()),
+        }
+    }
+
+    fn start_ottla(directory: &Path, binary: &Path, durability: &'static str) -> Result<BrokerCluster, String> {
+        // All of 127/8 is loopback. Each node gets its own address, so it can use Kafka's default ports across
+        // restarts.
+        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
+        let bootstrap = BROKER_IDS.map(|id| format!("{subnet}.{id}:9092")).join(",");
+        let (directory, binary) = (directory.to_owned(), binary.to_owned());
+        let start: StartFn =
+            Box::new(move |id| ottla::start_node(&directory.join(id.to_string()), &binary, durability, (&subnet, id)));
+        let started = std::thread::scope(|scope| {
+            let start = &start;
+            let threads = BROKER_IDS.map(|id| (id, scope.spawn(move || start(id))));
+            let joined = threads.map(|(id, thread)| {
+                let running = thread.join().unwrap_or_else(|_| Err("starting it panicked".to_owned()));
+                running.map(|running| (id, running))
+            });
+            joined.into_iter().collect::<Result<BTreeMap<_, _>, String>>()
+        });
+        Ok(BrokerCluster { bootstrap, running: started?, start })
+    }
+
+    fn start_kafka(directory: &Path, heap: &'static str) -> Result<BrokerCluster, String> {
+        let addresses = kafka::start_all(directory, heap, BROKER_IDS.len())?;
+        let running =
+            BROKER_IDS.iter().zip(&addresses).map(|(id, address)| Ok((*id, kafka::node(directory, *id, address)?)));
+        let running = running.collect::<Result<BTreeMap<_, _>, String>>()?;
+        let (directory, bootstrap) = (directory.to_owned(), addresses.join(","));
+        Ok(BrokerCluster { bootstrap, running, start: Box::new(move |id| kafka::restart(&directory, id, heap)) })
+    }
+
+    /// PIDs of the running brokers.
+    pub(crate) fn pids(&self) -> Vec<u32> {
+        self.running.values().map(|running| running.pid).collect()
+    }
+
+    /// Sends SIGKILL.
+    pub(crate) fn kill(&mut self, id: i32) {
+        drop(self.running.remove(&id));
+    }
+
+    /// Sends SIGTERM and waits up to `STOP_TIMEOUT` for the broker to exit.
+    pub(crate) fn stop(&mut self, id: i32) -> Result<(), String> {
+        let running = self.running.remove(&id).ok_or("it does not run")?;
+        signal(running.pid, Signal::TERM)?;
+        let started_at = Instant::now();
+        while is_running(running.pid) {
+            if started_at.elapsed() > STOP_TIMEOUT {
+                return Err(format!("broker {id} did not stop within {STOP_TIMEOUT:?}"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Sends SIGSTOP. The broker's connections stay open.
+    pub(crate) fn pause(&self, id: i32) -> Result<(), String> {
+        signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::STOP)
+    }
+
+    /// Sends SIGCONT.
+    pub(crate) fn resume(&self, id: i32) -> Result<(), String> {
+        signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::CONT)
+    }
+
+    /// Restarts a broker that was killed or stopped.
+    pub(crate) fn restart(&mut self, id: i32) -> Result<(), String> {
+        self.running.insert(id, (self.start)(id)?);
+        Ok(())
+    }
+}
+
+fn signal(pid: u32, signal: Signal) -> Result<(), String> {
+    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or("no process id")?;
+    kill_process(pid, signal).map_err(|error| format!("process {}: {error}", pid.as_raw_nonzero()))
+}
+
+/// Sends SIGKILL to a process that is not a child, and waits until it is gone.
+pub(super) fn kill_and_wait(pid: u32) {
+    while is_running(pid) && signal(pid, Signal::KILL).is_ok() {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,34 @@
+//! Raises the open-file limit. Thousands of connections and partitions exceed a shell's default.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Raises the limit for this process and its children to the hard limit, or to `wanted` if that is higher. Returns
+/// advice for the user if the limit stays below `wanted`.
+pub(crate) fn raise(wanted: u64) -> Option<String> {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let enough = maximum.is_none_or(|maximum| maximum >= wanted);
+    let target = if enough { maximum } else { Some(wanted) };
+    let raised = setrlimit(Resource::Nofile, Rlimit { current: target, maximum: target });
+    if raised.is_err() {
+        // Raising the hard limit requires privileges and may be forbidden even for root.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    }
+    let current = getrlimit(Resource::Nofile).current.or(current);
+    let current = current.filter(|current| *current < wanted)?;
+    Some(format!(
+        "a process may have {current} files open here and what is asked for wants {wanted}: what fails for it is in the \
+         report; `ulimit -Hn {wanted}` as the superuser, before it starts, helps"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reachable_limit_gives_no_advice() {
+        assert_eq!(raise(16), None);
+        let limit = getrlimit(Resource::Nofile);
+        assert_eq!(limit.current, limit.maximum);
+    }
+}

@@ -1,0 +1,184 @@
+//! Benchmark metrics and the table of results.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::contender::Contender;
+use crate::statistics::Spread;
+
+/// A metric of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Metric {
+    MbPerSecond,
+    RecordsPerSecond,
+    RequestsPerSecond,
+    TransactionsPerSecond,
+    /// New connections per second of broker CPU time.
+    ConnectsPerCore,
+    ConnectsPerSecond,
+    /// Percentage of new connections that resumed a TLS session.
+    ResumedPercent,
+    /// Broker memory per idle connection.
+    KbPerConnection,
+    P50Ms,
+    P99Ms,
+    P999Ms,
+    MaxMs,
+    /// Broker CPU time only, excluding clients.
+    CpuSecondsPerGb,
+    CpuSecondsPerMillionRequests,
+    /// Percentage of one core.
+    CpuPercent,
+    AnonymousMb,
+    /// Growth of anonymous RSS during the run.
+    #[serde(rename = "grown_mb")]
+    RssGrowthMb,
+    FileMb,
+    /// Peak of anonymous and file-backed RSS combined.
+    ResidentMb,
+    DiskMb,
+    /// Records that were due but not sent before the run ended.
+    Unsent,
+    /// Time until performance stopped improving.
+    WarmUpSeconds,
+    /// Total duration of the workload.
+    Seconds,
+    /// The longest time without an acknowledgement in any one partition.
+    GapMs,
+}
+
+impl Metric {
+    /// The metric's name and unit, as shown in tables.
+    pub(crate) fn title(self) -> &'static str {
+        match self {
+            Metric::MbPerSecond => "MB/s",
+            Metric::RecordsPerSecond => "records/s",
+            Metric::RequestsPerSecond => "requests/s",
+            Metric::TransactionsPerSecond => "transactions/s",
+            Metric::ConnectsPerCore => "new connections/s of a core",
+            Metric::ConnectsPerSecond => "new connections/s",
+            Metric::ResumedPercent => "sessions resumed, %",
+            Metric::KbPerConnection => "kB a connection",
+            Metric::P50Ms => "p50, ms",
+            Metric::P99Ms => "p99, ms",
+            Metric::P999Ms => "p99.9, ms",
+            Metric::MaxMs => "max, ms",
+            Metric::CpuSecondsPerGb => "broker CPU-s/GB",
+            Metric::CpuSecondsPerMillionRequests => "broker CPU-s/million requests",
+            Metric::CpuPercent => "broker CPU, % of one",
+            Metric::AnonymousMb => "peak anonymous RSS, MB",
+            Metric::RssGrowthMb => "anonymous RSS more than before, MB",
+            Metric::FileMb => "peak file RSS, MB",
+            Metric::ResidentMb => "peak RSS, MB",
+            Metric::DiskMb => "written to disk, MB",
+            Metric::Unsent => "records not sent in time",
+            Metric::WarmUpSeconds => "warm-up before the first round, s",
+            Metric::Seconds => "s",
+            Metric::GapMs => "longest without an acknowledgement, ms",
+        }
+    }
+}
+
+/// The metrics of one run.
+pub(crate) type Measurements = BTreeMap<Metric, f64>;
+
+/// The results of all rounds, with workloads in execution order.
+#[derive(Default)]
+pub(crate) struct ResultTable {
+    workloads: Vec<String>,
+    /// Values are keyed by round because a failed round has none.
+    values: BTreeMap<(String, Metric, Contender), BTreeMap<usize, f64>>,
+    failures: Vec<String>,
+}
+
+impl ResultTable {
+    /// Records a contender's results for a round.
+    pub(crate) fn add(&mut self, round: usize, workload: &str, contender: Contender, measurements: &Measurements) {
+        if !self.workloads.iter().any(|known| known == workload) {
+            self.workloads.push(workload.to_owned());
+        }
+        for (metric, value) in measurements {
+            self.values.entry((workload.to_owned(), *metric, contender)).or_default().insert(round, *value);
+        }
+    }
+
+    /// Records that a contender failed a workload or a round.
+    pub(crate) fn add_failure(&mut self, round: usize, contender: Contender, description: &str) {
+        self.failures.push(format!("round {}: {}: {description}", round + 1, contender.name()));
+    }
+
+    /// Descriptions of the failed measurements.
+    pub(crate) fn failures(&self) -> &[String] {
+        &self.failures
+    }
+
+    pub(crate) fn workloads(&self) -> &[String] {
+        &self.workloads
+    }
+
+    /// The metrics recorded for a workload.
+    pub(crate) fn metrics(&self, workload: &str) -> Vec<Metric> {
+        let mut metrics: Vec<_> =
+            self.values.keys().filter(|(name, ..)| name == workload).map(|(_, metric, _)| *metric).collect();
+        metrics.dedup();
+        metrics
+    }
+
+    /// The contenders that have any results.
+    pub(crate) fn contenders(&self) -> Vec<Contender> {
+        let ran = |contender: &Contender| self.values.keys().any(|(_, _, other)| other == contender);
+        Contender::ALL.into_iter().filter(ran).collect()
+    }
+
+    /// Returns one value for each round that measured the metric.
+    pub(crate) fn rounds(&self, workload: &str, metric: Metric, contender: Contender) -> Vec<f64> {
+        let rounds = self.values.get(&(workload.to_owned(), metric, contender));
+        rounds.map(|rounds| rounds.values().copied().collect()).unwrap_or_default()
+    }
+
+    /// Returns the median and range, or `None` if the metric was not measured.
+    pub(crate) fn spread(&self, workload: &str, metric: Metric, contender: Contender) -> Option<Spread> {
+        let values = self.rounds(workload, metric, contender);
+        (!values.is_empty()).then(|| Spread::of(&values))
+    }
+
+    /// Returns the ratio `of / to`, computed per round so that changes in machine speed between rounds cancel out.
+    /// `None` if no round has both values.
+    pub(crate) fn ratio(
+        &self,
+        workload: &str,
+        metric: Metric,
+        (numerator, denominator): (Contender, Contender),
+    ) -> Option<Spread> {
+        let rounds = |contender| self.values.get(&(workload.to_owned(), metric, contender));
+        let (numerator, denominator) = (rounds(numerator)?, rounds(denominator)?);
+        let pairs = numerator
+            .iter()
+            .filter_map(|(round, value)| Some((value, denominator.get(round).filter(|other| **other != 0.0)?)));
+        let ratios: Vec<f64> = pairs.map(|(value, other)| value / other).collect();
+        (!ratios.is_empty()).then(|| Spread::of(&ratios))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ratios_are_computed_per_round() {
+        let mut table = ResultTable::default();
+        for (round, (ottla, kafka)) in [(10.0, 5.0), (30.0, 10.0), (8.0, 2.0)].into_iter().enumerate() {
+            table.add(round, "w", Contender::Ottla, &Measurements::from([(Metric::MbPerSecond, ottla)]));
+            table.add(round, "w", Contender::Kafka, &Measurements::from([(Metric::MbPerSecond, kafka)]));
+        }
+        // A round in which one contender failed.
+        table.add(3, "w", Contender::Ottla, &Measurements::from([(Metric::MbPerSecond, 1000.0)]));
+        let pair = (Contender::Ottla, Contender::Kafka);
+        assert_eq!(table.ratio("w", Metric::MbPerSecond, pair), Some(Spread { median: 3.0, min: 2.0, max: 4.0 }));
+        assert_eq!(table.ratio("w", Metric::P99Ms, pair), None);
+        assert_eq!(table.spread("w", Metric::MbPerSecond, Contender::Kafka).map(|spread| spread.median), Some(5.0));
+        assert_eq!((table.metrics("w"), table.contenders()), (vec![Metric::MbPerSecond], vec![pair.0, pair.1]));
+    }
+}

@@ -1,0 +1,181 @@
+//! Performance targets and their evaluation.
+
+use crate::contender::Contender::{self, Baseline, Kafka, Ottla, OttlaKafkaMode};
+use crate::metrics::Metric::{self, *};
+use crate::metrics::ResultTable;
+use crate::report::format_number;
+use crate::workloads as w;
+
+/// A bound on one metric of a workload, either absolute or as a ratio to another contender.
+struct PerfTarget {
+    workload: &'static str,
+    metric: Metric,
+    contender: Contender,
+    relative_to: Option<Contender>,
+    bound: Bound,
+}
+
+#[derive(Clone, Copy)]
+enum Bound {
+    AtLeast(f64),
+    AtMost(f64),
+}
+use Bound::{AtLeast, AtMost};
+
+/// The result of checking one target.
+pub(crate) struct Verdict {
+    pub(crate) workload: &'static str,
+    pub(crate) metric: String,
+    pub(crate) target: String,
+    pub(crate) measured: String,
+    pub(crate) is_met: bool,
+}
+
+const fn ratio(
+    workload: &'static str,
+    metric: Metric,
+    (contender, relative_to): (Contender, Contender),
+    bound: Bound,
+) -> PerfTarget {
+    PerfTarget { workload, metric, contender, relative_to: Some(relative_to), bound }
+}
+
+const fn value(workload: &'static str, metric: Metric, contender: Contender, bound: Bound) -> PerfTarget {
+    PerfTarget { workload, metric, contender, relative_to: None, bound }
+}
+
+const TARGETS: &[PerfTarget] = &[
+    ratio(w::CATCH_UP, MbPerSecond, (Ottla, Kafka), AtLeast(1.5)),
+    ratio(w::CATCH_UP, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.5)),
+    ratio(w::CATCH_UP, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::CATCH_UP_WIDE, MbPerSecond, (Ottla, Kafka), AtLeast(1.5)),
+    ratio(w::CATCH_UP_WIDE, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.5)),
+    ratio(w::CATCH_UP_WIDE, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::CATCH_UP_MANY, MbPerSecond, (Ottla, Kafka), AtLeast(1.5)),
+    ratio(w::CATCH_UP_MANY, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.5)),
+    ratio(w::CATCH_UP_MANY, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::CATCH_UP_MANY_WIDE, MbPerSecond, (Ottla, Kafka), AtLeast(1.5)),
+    ratio(w::CATCH_UP_MANY_WIDE, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.5)),
+    ratio(w::CATCH_UP_MANY_WIDE, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::CATCH_UP_COLD, MbPerSecond, (Ottla, Kafka), AtLeast(1.5)),
+    ratio(w::CATCH_UP_COLD, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::LARGE, MbPerSecond, (Ottla, Kafka), AtLeast(1.4)),
+    ratio(w::LARGE, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::LARGE, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.4)),
+    ratio(w::LARGEST, MbPerSecond, (Ottla, Kafka), AtLeast(1.4)),
+    ratio(w::LARGEST, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::LARGEST, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.4)),
+    ratio(w::DURABLE_1, MbPerSecond, (Ottla, Kafka), AtLeast(1.0)),
+    ratio(w::DURABLE_1, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::DURABLE_4, MbPerSecond, (Ottla, Kafka), AtLeast(1.0)),
+    ratio(w::DURABLE_4, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::DURABLE_16, MbPerSecond, (Ottla, Kafka), AtLeast(1.0)),
+    ratio(w::DURABLE_16, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::SMALL, RequestsPerSecond, (Ottla, Kafka), AtLeast(2.5)),
+    ratio(w::SMALL, RequestsPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::SMALLEST, RequestsPerSecond, (Ottla, Kafka), AtLeast(2.5)),
+    ratio(w::SMALLEST, RequestsPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::BATCHED, MbPerSecond, (Ottla, Kafka), AtLeast(2.5)),
+    ratio(w::BATCHED, MbPerSecond, (Ottla, Baseline), AtLeast(0.9)),
+    ratio(w::TAIL, CpuSecondsPerGb, (Ottla, Kafka), AtMost(0.7)),
+    ratio(w::PACED, P99Ms, (OttlaKafkaMode, Kafka), AtMost(0.3)),
+    ratio(w::PACED, CpuPercent, (OttlaKafkaMode, Kafka), AtMost(0.35)),
+    value(w::PACED, P99Ms, Ottla, AtMost(5.0)),
+    value(w::PACED, P999Ms, Ottla, AtMost(20.0)),
+    value(w::MILLION, RecordsPerSecond, Ottla, AtLeast(999_000.0)),
+    value(w::MILLION, P99Ms, Ottla, AtMost(100.0)),
+    value(w::HEAVIEST, AnonymousMb, Ottla, AtMost(64.0)),
+    ratio(w::HEAVIEST, AnonymousMb, (Ottla, Kafka), AtMost(0.1)),
+    ratio(w::TRANSACTIONS, TransactionsPerSecond, (OttlaKafkaMode, Kafka), AtLeast(2.0)),
+    ratio(w::TRANSACTIONS, P99Ms, (OttlaKafkaMode, Kafka), AtMost(0.5)),
+    ratio(w::TRANSACTIONS_ONE_PRODUCER, TransactionsPerSecond, (OttlaKafkaMode, Kafka), AtLeast(2.0)),
+    ratio(w::TRANSACTIONS_ONE_PRODUCER, P99Ms, (OttlaKafkaMode, Kafka), AtMost(0.5)),
+    value(w::TRANSACTIONAL_IDS, RssGrowthMb, Ottla, AtMost(30.0)),
+    ratio(w::CLUSTER_LARGE, MbPerSecond, (OttlaKafkaMode, Kafka), AtLeast(2.0)),
+    ratio(w::CLUSTER_LARGE, MbPerSecond, (Ottla, Kafka), AtLeast(1.0)),
+    ratio(w::TLS_LARGE, CpuSecondsPerGb, (Ottla, Baseline), AtMost(1.25)),
+    ratio(w::TLS_LARGE, MbPerSecond, (Ottla, Kafka), AtLeast(2.0)),
+    ratio(w::TLS_CONSUME, CpuSecondsPerGb, (Ottla, Baseline), AtMost(1.25)),
+    ratio(w::TLS_CONSUME, MbPerSecond, (Ottla, Kafka), AtLeast(2.0)),
+    ratio(w::TLS_SMALL, CpuSecondsPerMillionRequests, (Ottla, Baseline), AtMost(1.25)),
+    ratio(w::TLS_SMALL, RequestsPerSecond, (Ottla, Kafka), AtLeast(2.0)),
+    value(w::TLS_NEW, ConnectsPerCore, Ottla, AtLeast(1000.0)),
+    value(w::TLS_RESUMED, ConnectsPerCore, Ottla, AtLeast(1000.0)),
+    value(w::TLS_IDLE, KbPerConnection, Ottla, AtMost(40.0)),
+    value(w::START, Seconds, Ottla, AtMost(0.05)),
+    ratio(w::START, Seconds, (Ottla, Kafka), AtMost(1.0 / 40.0)),
+    ratio(w::THOUSAND_PARTITIONS, Seconds, (Ottla, Kafka), AtMost(0.25)),
+    ratio(w::THOUSAND_PARTITIONS, AnonymousMb, (Ottla, Kafka), AtMost(0.1)),
+];
+
+/// Regression thresholds: two thirds of what the test build reaches, to allow for a few short rounds on a busy
+/// machine.
+const GATE_THRESHOLDS: &[PerfTarget] = &[
+    ratio(w::LARGE, MbPerSecond, (Ottla, Baseline), AtLeast(0.35)),
+    ratio(w::LARGE, CpuSecondsPerGb, (Ottla, Baseline), AtMost(2.3)),
+    ratio(w::SMALL, RequestsPerSecond, (Ottla, Baseline), AtLeast(0.4)),
+    ratio(w::CATCH_UP, MbPerSecond, (Ottla, Baseline), AtLeast(0.5)),
+    ratio(w::CATCH_UP, CpuSecondsPerGb, (Ottla, Baseline), AtMost(1.85)),
+];
+
+/// Evaluates the regression thresholds.
+pub(crate) fn evaluate_gate(table: &ResultTable) -> Vec<Verdict> {
+    GATE_THRESHOLDS.iter().filter_map(|target| target.evaluate(table)).collect()
+}
+
+/// Evaluates every target for which the required measurements exist.
+pub(crate) fn evaluate(table: &ResultTable) -> Vec<Verdict> {
+    TARGETS.iter().filter_map(|target| target.evaluate(table)).collect()
+}
+
+impl PerfTarget {
+    fn evaluate(&self, table: &ResultTable) -> Option<Verdict> {
+        let spread = match self.relative_to {
+            Some(relative_to) => table.ratio(self.workload, self.metric, (self.contender, relative_to)),
+            None => table.spread(self.workload, self.metric, self.contender),
+        }?;
+        let title = self.metric.title();
+        let metric = match self.relative_to {
+            Some(relative_to) => format!("{title}, {} ÷ {}", self.contender.name(), relative_to.name()),
+            None => format!("{title}, {}", self.contender.name()),
+        };
+        let (target, is_met) = match self.bound {
+            AtLeast(min) => (format!("≥ {}", format_number(min)), spread.median >= min),
+            AtMost(max) => (format!("≤ {}", format_number(max)), spread.median <= max),
+        };
+        let measured =
+            format!("{} ({}–{})", format_number(spread.median), format_number(spread.min), format_number(spread.max));
+        Some(Verdict { workload: self.workload, metric, target, measured, is_met })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Measurements;
+
+    #[test]
+    fn gate_passes_only_results_near_the_baseline() {
+        let evaluated = |megabytes, cpu| {
+            let mut table = ResultTable::default();
+            for (contender, numbers) in [(Ottla, [megabytes, cpu]), (Baseline, [500.0, 0.5])] {
+                let [megabytes, cpu] = numbers;
+                table.add(0, w::LARGE, contender, &[(MbPerSecond, megabytes), (CpuSecondsPerGb, cpu)].into());
+            }
+            evaluate_gate(&table).iter().map(|verdict| verdict.is_met).collect::<Vec<_>>()
+        };
+        assert_eq!(evaluated(250.0, 1.0), [true, true]);
+        assert_eq!(evaluated(140.0, 1.6), [false, false]);
+    }
+
+    #[test]
+    fn only_targets_with_measurements_are_evaluated() {
+        let mut table = ResultTable::default();
+        table.add(0, w::START, Ottla, &Measurements::from([(Seconds, 0.03)]));
+        let verdicts = evaluate(&table);
+        assert_eq!(verdicts.len(), 1);
+        assert!(verdicts[0].is_met && verdicts[0].target == "≤ 0.050", "{}", verdicts[0].target);
+        table.add(0, w::START, Kafka, &Measurements::from([(Seconds, 0.9)]));
+        assert_eq!(evaluate(&table).iter().map(|verdict| verdict.is_met).collect::<Vec<_>>(), [true, false]);
+    }
+}

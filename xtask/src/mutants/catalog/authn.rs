@@ -1,0 +1,46 @@
+//! Mutants in authentication and session expiry.
+
+use super::Mutant;
+
+pub(super) const MUTANTS: &[Mutant] = &[
+    Mutant {
+        name: "asked-before-the-login",
+        file: "broker/src/dispatch.rs",
+        find: "if is_authn_api { SessionValidity::Valid } else { session.validity() }",
+        replace: "if is_authn_api || !session.has_authenticated() { SessionValidity::Valid } else { session.validity() }",
+        package: "broker",
+        target: "logins",
+        test: "mechanisms::other_requests_are_rejected_before_authentication",
+        consequence: "requests are served without authentication",
+    },
+    Mutant {
+        name: "renewed-as-somebody-else",
+        file: "broker/src/authn/sasl_session.rs",
+        find: "if *before != principal {",
+        replace: "if before.is_token_authenticated != principal.is_token_authenticated {",
+        package: "broker",
+        target: "logins",
+        test: "reauthentication::sessions_reauthenticate_between_pipelined_requests_or_expire",
+        consequence: "re-authentication switches a connection to another principal",
+    },
+    Mutant {
+        name: "revoked-user-stays",
+        file: "broker/src/authn/sasl_session.rs",
+        find: "Some(identity) if identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
+        replace: "Some(identity) if !identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
+        package: "broker",
+        target: "logins",
+        test: "reauthentication::deleting_credentials_closes_the_users_connections",
+        consequence: "a deleted user can keep reading",
+    },
+    Mutant {
+        name: "certificates-at-first-sight",
+        file: "broker/src/authn/certificates.rs",
+        find: "        } else if !std::mem::replace(&mut last_check.is_handled, true) {",
+        replace: "        }\n        if !std::mem::replace(&mut last_check.is_handled, true) {",
+        package: "broker",
+        target: "lib",
+        test: "authn::certificates::tests::certificates_reload_only_when_files_are_consistent_and_stable",
+        consequence: "a partly written certificate renewal is applied",
+    },
+];
