@@ -1,12 +1,12 @@
-// Asking the broker. Paths are relative, so that the console works behind a prefix.
+// HTTP API client. Paths are relative, so the console works behind a path prefix.
 
-import { make, moment } from "./dom.js";
+import { el, utcTime } from "./dom.js";
 
-/** What the broker refused, and why. */
-export class Refusal extends Error {
+/** A failed API request. */
+export class ApiError extends Error {
   /**
    * @param {string} message
-   * @param {boolean} [isForbidden] whether others may. To ask again would have the browser ask for a password again
+   * @param {boolean} [isForbidden] HTTP 401 or 403. A retry would repeat the browser's password prompt
    */
   constructor(message, isForbidden = false) {
     super(message);
@@ -21,31 +21,31 @@ export class Refusal extends Error {
  * @param {AbortSignal} [signal]
  * @returns {Promise<Response>}
  */
-async function send(method, path, body, signal) {
-  path = sayable(path);
-  if (/(^|\/)\.{1,2}(\/|\?|$)/.test(path)) throw new Refusal("Browsers cannot request a resource named . or .. (one or two dots). Use the ottla command instead.");
+async function request(method, path, body, signal) {
+  path = escapeDots(path);
+  if (/(^|\/)\.{1,2}(\/|\?|$)/.test(path)) throw new ApiError("Browsers cannot request a resource named . or .. (one or two dots). Use the ottla command instead.");
   const headers = body === undefined ? undefined : { "Content-Type": "application/json" };
   const text = body === undefined ? undefined : JSON.stringify(body);
   const response = await fetch(`api/${path}`, { method, headers, body: text, signal }).catch((error) => {
-    throw signal?.aborted ? error : new Refusal("The broker is unreachable.");
+    throw signal?.aborted ? error : new ApiError("The broker is unreachable.");
   });
   if (response.ok) return response;
-  const answer = await response.text();
-  let message = answer;
+  const content = await response.text();
+  let message = content;
   try {
-    message = JSON.parse(answer).message ?? answer;
+    message = JSON.parse(content).message ?? content;
   } catch {
-    // It is a sentence already, or the page of a proxy.
-    if (/^\s*</.test(answer)) message = "";
+    // The body is plain text or a proxy's HTML error page.
+    if (/^\s*</.test(content)) message = "";
   }
-  throw new Refusal(message.trim() || `The request failed with HTTP ${response.status} ${response.statusText}.`, [401, 403].includes(response.status));
+  throw new ApiError(message.trim() || `The request failed with HTTP ${response.status} ${response.statusText}.`, [401, 403].includes(response.status));
 }
 
 /**
- * Browsers take the names `.` and `..` out of paths. Then they stand behind the question mark.
+ * Browsers normalize `.` and `..` out of paths, so these names go in the query string.
  * @param {string} path
  */
-const sayable = (path) => path.replace(/^(\w+)\/(\.{1,2})(?=$|[/?])([^?]*)\??/, "$1/-$3?name=$2&");
+const escapeDots = (path) => path.replace(/^(\w+)\/(\.{1,2})(?=$|[/?])([^?]*)\??/, "$1/-$3?name=$2&");
 
 /**
  * @param {string} path
@@ -53,7 +53,7 @@ const sayable = (path) => path.replace(/^(\w+)\/(\.{1,2})(?=$|[/?])([^?]*)\??/, 
  * @returns {Promise<any>}
  */
 export async function get(path, signal) {
-  return (await send("GET", path, undefined, signal)).json();
+  return (await request("GET", path, undefined, signal)).json();
 }
 
 /**
@@ -62,18 +62,18 @@ export async function get(path, signal) {
  * @param {unknown} [body]
  * @returns {Promise<any>}
  */
-export async function change(method, path, body) {
-  return (await send(method, path, body)).json();
+export async function mutate(method, path, body) {
+  return (await request(method, path, body)).json();
 }
 
 /**
- * Lines of JSON, as they come.
+ * Streams a JSON Lines response.
  * @param {string} path
  * @param {AbortSignal} [signal]
  * @returns {AsyncGenerator<any>}
  */
-export async function* lines(path, signal) {
-  const response = await send("GET", path, undefined, signal);
+export async function* streamJson(path, signal) {
+  const response = await request("GET", path, undefined, signal);
   if (!response.body) return;
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -87,31 +87,31 @@ export async function* lines(path, signal) {
 }
 
 /**
- * Looks again and again until the page is left. One answer that fails is no reason to stop, but to say how old the page is.
- * @param {() => Promise<unknown>} look
+ * Polls until `signal` aborts. After a failure, shows the age of the data and keeps polling.
+ * @param {() => Promise<unknown>} load
  * @param {AbortSignal} signal
  * @param {number} intervalMs
- * @param {boolean} [hasLooked] whether the first look has been, so that the next one is due later
+ * @param {boolean} [isLoaded] skips the immediate first call
  */
-export async function repeat(look, signal, intervalMs, hasLooked = false) {
-  const silence = make("p", { class: "notice warn stale", role: "status" });
-  let seenMs = Date.now();
-  const lookOnce = () => look().then(() => {
-    seenMs = Date.now();
-    silence.remove();
+export async function poll(load, signal, intervalMs, isLoaded = false) {
+  const notice = el("p", { class: "notice warn stale", role: "status" });
+  let updatedMs = Date.now();
+  const loadOnce = () => load().then(() => {
+    updatedMs = Date.now();
+    notice.remove();
   }, (error) => {
     if (signal.aborted) return;
-    silence.textContent = `Stale data: last updated at ${moment(seenMs).slice(11, 19)} UTC. ${error instanceof Error ? error.message : error}`;
-    document.querySelector("main h1")?.after(silence);
+    notice.textContent = `Stale data: last updated at ${utcTime(updatedMs).slice(11, 19)} UTC. ${error instanceof Error ? error.message : error}`;
+    document.querySelector("main h1")?.after(notice);
   });
-  for (let isDue = !hasLooked; !signal.aborted; isDue = true) {
-    const begun = performance.now();
-    if (isDue && document.visibilityState === "visible") await lookOnce();
-    // Where there is much to tell, it is asked less often.
-    const waitMs = Math.max(intervalMs, 10 * (performance.now() - begun));
+  for (let isDue = !isLoaded; !signal.aborted; isDue = true) {
+    const startMs = performance.now();
+    if (isDue && document.visibilityState === "visible") await loadOnce();
+    // Slow requests are polled less often.
+    const waitMs = Math.max(intervalMs, 10 * (performance.now() - startMs));
     await new Promise((resolve) => setTimeout(resolve, waitMs));
   }
 }
 
 /** @param {string} name */
-export const encoded = (name) => encodeURIComponent(name);
+export const encode = (name) => encodeURIComponent(name);

@@ -1,8 +1,8 @@
-// Which page is shown. Each is a function that fills `main`; what it still does ends with `signal` when another comes.
+// The router. A page is a function that fills `main`; `signal` cancels its work on navigation.
 
-import { Refusal, get } from "./api.js";
+import { ApiError, get } from "./api.js";
 import { showBroker, showBrokers } from "./brokers.js";
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 import { showHealth } from "./health.js";
 import { showOverview } from "./overview.js";
 import { showTopic } from "./topic.js";
@@ -27,11 +27,11 @@ const pages = {
   clients: [showConnect, showConnect],
 };
 
-/** An answer that comes sooner needs no excuse. */
-const PATIENCE_MS = 300;
+/** A page that loads faster shows no loading indicator. */
+const LOADING_DELAY_MS = 300;
 
 const main = /** @type {HTMLElement} */ (document.querySelector("main"));
-let leaving = new AbortController();
+let navigation = new AbortController();
 
 /** The user and their cluster permissions, fetched once. @type {any} */
 let me = null;
@@ -41,7 +41,7 @@ async function identify() {
   const [home, brokers] = document.querySelectorAll("header nav a");
   home.textContent = me.can.describe_cluster ? "Health" : "Overview";
   brokers.toggleAttribute("hidden", !me.can.describe_cluster);
-  document.querySelector("header .principal")?.replaceChildren(make("span", null, me.anonymous ? "" : me.principal));
+  document.querySelector("header .principal")?.replaceChildren(el("span", null, me.anonymous ? "" : me.principal));
 }
 
 /** @type {Page} */
@@ -52,21 +52,21 @@ async function showHome(main, signal) {
 }
 
 async function show() {
-  leaving.abort();
-  leaving = new AbortController();
-  const { signal } = leaving;
+  navigation.abort();
+  navigation = new AbortController();
+  const { signal } = navigation;
   // Earlier versions had the client examples at #/connect.
   if (/^#\/connect(\/|$)/.test(location.hash)) history.replaceState(null, "", location.hash.replace("connect", "clients"));
   const [first = "", ...names] = location.hash.replace(/^#\/?|\?.*/g, "").split("/");
   for (const link of document.querySelectorAll("header nav a")) {
-    const isHere = link.getAttribute("href") === `#/${first}`;
-    if (isHere) link.setAttribute("aria-current", "page");
+    const isCurrent = link.getAttribute("href") === `#/${first}`;
+    if (isCurrent) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
   const before = main.firstChild;
-  const excuse = setTimeout(() => {
-    if (main.firstChild === before) main.replaceChildren(make("p", { class: "quiet", role: "status" }, "Loading …"));
-  }, PATIENCE_MS);
+  const timer = setTimeout(() => {
+    if (main.firstChild === before) main.replaceChildren(el("p", { class: "quiet", role: "status" }, "Loading …"));
+  }, LOADING_DELAY_MS);
   try {
     const name = names.map(decodeURIComponent).join("/");
     const page = (name && pages[first]?.[1]) || pages[first]?.[0] || showHome;
@@ -75,10 +75,10 @@ async function show() {
   } catch (error) {
     if (signal.aborted) return;
     const message = error instanceof Error ? error.message : String(error);
-    main.replaceChildren(make("h1", null, error instanceof Refusal && error.isForbidden ? "Access denied" : "Cannot load this page"), make("p", { role: "alert", class: "notice bad" }, message),
-      make("div", { class: "actions" }, make("button", { type: "button", onclick: show }, "Retry")));
+    main.replaceChildren(el("h1", null, error instanceof ApiError && error.isForbidden ? "Access denied" : "Cannot load this page"), el("p", { role: "alert", class: "notice bad" }, message),
+      el("div", { class: "actions" }, el("button", { type: "button", onclick: show }, "Retry")));
   } finally {
-    clearTimeout(excuse);
+    clearTimeout(timer);
   }
   if (!signal.aborted) document.title = first ? `${main.querySelector("h1")?.textContent} · Ottla` : "Ottla";
 }
@@ -89,7 +89,7 @@ addEventListener("hashchange", async () => {
   main.focus({ preventScroll: true });
 });
 document.querySelector(".skip")?.addEventListener("click", (event) => {
-  // Its address would be taken for a page's.
+  // The router would treat the link's hash as a route.
   event.preventDefault();
   main.focus();
 });

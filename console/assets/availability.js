@@ -1,13 +1,13 @@
-// Marks for results that are partial or stale, so that they are never taken for complete.
+// Warnings for partial or stale results, so that users never mistake them for complete.
 
-import { count, make } from "./dom.js";
+import { count, el } from "./dom.js";
 
 /**
  * "partition 1" or "partitions 1, 4".
  * @param {string} noun
  * @param {number[]} ids
  */
-export function named(noun, ids) {
+export function idList(noun, ids) {
   return `${noun}${ids.length > 1 ? "s" : ""} ${ids.slice(0, 20).join(", ")}${ids.length > 20 ? ` and ${count(ids.length - 20)} more` : ""}`;
 }
 
@@ -15,7 +15,7 @@ export function named(noun, ids) {
  * @param {string} title
  * @param {string} text
  */
-export const warning = (title, text) => make("p", { class: "notice warn", role: "status" }, make("strong", null, title), ` ${text}`);
+export const warning = (title, text) => el("p", { class: "notice warn", role: "status" }, el("strong", null, title), ` ${text}`);
 
 /** @param {{stale?: boolean}} response */
 export function staleNotice({ stale }) {
@@ -24,7 +24,7 @@ export function staleNotice({ stale }) {
 
 /** @param {{complete?: boolean, unreachable_brokers?: number[], unavailable_coordinators?: number}} response */
 export function partialGroupsNotice({ complete, unreachable_brokers: brokers = [], unavailable_coordinators: coordinators = 0 }) {
-  const causes = [brokers.length && `Unreachable: ${named("broker", brokers)}. `, coordinators && `${count(coordinators)} of the __consumer_offsets partitions ${coordinators > 1 ? "are" : "is"} unavailable. `];
+  const causes = [brokers.length && `Unreachable: ${idList("broker", brokers)}. `, coordinators && `${count(coordinators)} of the __consumer_offsets partitions ${coordinators > 1 ? "are" : "is"} unavailable. `];
   return complete === false && warning("Some consumer groups may be missing.", `${causes.filter(Boolean).join("")}Groups whose coordinator is unavailable cannot be listed, and their lag is unknown.`);
 }
 
@@ -34,7 +34,7 @@ export function partialGroupsNotice({ complete, unreachable_brokers: brokers = [
  */
 export function lagText({ lag, lag_at_least: known }) {
   if (lag !== null) return lag === undefined ? "…" : count(lag);
-  return make("span", { class: "warn", title: "A partition or group coordinator is unavailable" }, known ? `≥ ${count(known)}` : "unknown");
+  return el("span", { class: "warn", title: "A partition or group coordinator is unavailable" }, known ? `≥ ${count(known)}` : "unknown");
 }
 
 /**
@@ -46,7 +46,7 @@ export const lagOrder = (entry) => entry?.lag ?? entry?.lag_at_least;
 /** @param {{offline_partitions: number, under_replicated_partitions: number}} topic */
 export function topicStatus({ offline_partitions: offline, under_replicated_partitions: underReplicated }) {
   return [
-    offline > 0 && make("span", { class: "badge bad" }, `${count(offline)} offline`),
-    underReplicated > 0 && make("span", { class: "badge warn" }, `${count(underReplicated)} under-replicated`),
+    offline > 0 && el("span", { class: "badge bad" }, `${count(offline)} offline`),
+    underReplicated > 0 && el("span", { class: "badge warn" }, `${count(underReplicated)} under-replicated`),
   ];
 }

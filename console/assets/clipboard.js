@@ -1,6 +1,6 @@
 // Copy buttons.
 
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 
 const FEEDBACK_MS = 2000;
 
@@ -10,7 +10,7 @@ const FEEDBACK_MS = 2000;
  * @param {HTMLElement} [source] the element that shows the text; it is selected, so that the user sees what was copied
  */
 export function copyButton(label, text, source) {
-  const button = make("button", { type: "button", "aria-live": "polite", onclick: async () => {
+  const button = el("button", { type: "button", "aria-live": "polite", onclick: async () => {
     try {
       await copy(await text(), button);
       button.textContent = "Copied";

@@ -2,31 +2,31 @@
 
 import { get } from "./api.js";
 import { copyButton } from "./clipboard.js";
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 import { attempt } from "./forms.js";
-import { sheet } from "./sheet.js";
+import { modalButton } from "./sheet.js";
 
 /** Kafka's console consumer cannot stop at the end of a partition. This ends it if records were deleted in the meantime. */
 const TIMEOUT_MS = "10000";
 /** The broker sorts this many offsets of each partition at once, so up to this limit the newest records are exact. */
 const WINDOW_RECORDS = 500;
 
-/** Control characters, which a terminal takes for keys when they are pasted, and those that hide others. */
-const TREACHEROUS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
+/** Control characters, which a terminal treats as keystrokes when pasted, and invisible ones. */
+const UNSAFE_CHARS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
 
 /**
- * A word as a shell takes it, whatever is in it.
+ * Quotes any string as one shell word.
  * @param {string} word
  */
-export function quoted(word) {
+export function shellQuote(word) {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
-  if (!TREACHEROUS.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
+  if (!UNSAFE_CHARS.test(word)) return `'${word.replaceAll("'", "'\\''")}'`;
   const escaped = [...new TextEncoder().encode(word)].map((byte) =>
     byte > 0x1f && byte < 0x7f && byte !== 0x27 && byte !== 0x5c ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`);
   return `$'${escaped.join("")}'`;
 }
 
-/** How a shell gets to the broker. @typedef {{broker: string, isOpen: boolean, kcat: string[]}} Access */
+/** Connection settings for CLI tools. @typedef {{broker: string, isPlaintext: boolean, kcat: string[]}} Access */
 
 /** @typedef {import("./messages.js").View} View */
 
@@ -36,12 +36,12 @@ export function quoted(word) {
  */
 function ranges({ records }) {
   /** @type {Map<number, {first: number, count: number}>} */
-  const found = new Map();
+  const spans = new Map();
   for (const { partition, offset } of records) {
-    const { first, count } = found.get(partition) ?? { first: offset, count: 0 };
-    found.set(partition, { first: Math.min(first, offset), count: count + 1 });
+    const { first, count } = spans.get(partition) ?? { first: offset, count: 0 };
+    spans.set(partition, { first: Math.min(first, offset), count: count + 1 });
   }
-  return [...found].sort(([a], [b]) => a - b).map(([partition, { first, count }]) => [partition, first, count].map(String));
+  return [...spans].sort(([a], [b]) => a - b).map(([partition, { first, count }]) => [partition, first, count].map(String));
 }
 
 /**
@@ -78,13 +78,13 @@ function selections(view, isOne) {
  * @param {View} view
  * @returns {[string, string[][]][]}
  */
-function written({ broker, isOpen, kcat }, topic, isOne, view) {
+function toolCommands({ broker, isPlaintext, kcat }, topic, isOne, view) {
   const { partition, from, contains, filter } = view.search;
   const text = JSON.stringify(contains);
   const texts = contains && `(key contains ${text} || value contains ${text} || headers[*] contains ${text})`;
   const condition = [texts, filter && (contains ? `(${filter})` : filter)].filter(Boolean).join(" && ");
   const isolation = view.search.isolation || "read_committed";
-  const config = (/** @type {string} */ flag) => (isOpen ? [] : [flag, "client.properties"]);
+  const config = (/** @type {string} */ flag) => (isPlaintext ? [] : [flag, "client.properties"]);
   const ottla = selections(view, isOne).map((selection) => ["ottla", "consume", "-b", broker, ...config("--command-config"), ...selection,
     "--isolation-level", isolation, ...(condition ? [`--filter=${condition}`] : []), "-o", "json", "--", topic]);
   const isLive = from === "now" && (view.isRunning || !view.records.length);
@@ -106,19 +106,19 @@ function written({ broker, isOpen, kcat }, topic, isOne, view) {
  * @param {boolean} isOne
  * @param {() => View} currentView
  */
-export function commands(topic, isOne, currentView) {
-  const list = make("div");
-  return sheet("CLI command", [list], () => attempt(list, async () => {
+export function commandButton(topic, isOne, currentView) {
+  const list = el("div");
+  return modalButton("CLI command", [list], () => attempt(list, async () => {
     list.replaceChildren();
-    const [way, view] = [await access(), currentView()];
+    const [access, view] = [await fetchAccess(), currentView()];
     const isLive = view.search.from === "now" && (view.isRunning || !view.records.length);
-    return make("div", null,
-      make("p", { class: "quiet" }, isLive ? "Prints new records until you press Ctrl-C." : "Prints the records in the current view, then exits.",
-        !way.isOpen && [" See ", make("a", { href: "#/clients/properties" }, "Client setup"), " for the contents of client.properties."]),
-      written(way, topic, isOne, view).map(([name, all], index) => {
-        const script = all.map((words) => words.map(quoted).join(" ")).join("\n");
-        const text = make("pre", null, script);
-        return make("details", { open: index === 0 }, make("summary", null, name), text, make("div", { class: "actions" }, copyButton("Copy", () => script, text)));
+    return el("div", null,
+      el("p", { class: "quiet" }, isLive ? "Prints new records until you press Ctrl-C." : "Prints the records in the current view, then exits.",
+        !access.isPlaintext && [" See ", el("a", { href: "#/clients/properties" }, "Client setup"), " for the contents of client.properties."]),
+      toolCommands(access, topic, isOne, view).map(([name, all], index) => {
+        const script = all.map((words) => words.map(shellQuote).join(" ")).join("\n");
+        const text = el("pre", null, script);
+        return el("details", { open: index === 0 }, el("summary", null, name), text, el("div", { class: "actions" }, copyButton("Copy", () => script, text)));
       }));
   }));
 }
@@ -127,10 +127,10 @@ export function commands(topic, isOne, currentView) {
  * The address and settings that the Client setup page shows.
  * @returns {Promise<Access>}
  */
-async function access() {
+async function fetchAccess() {
   const { listener, listeners, snippets } = await get("snippets");
   const { address, protocol } = listeners.find((/** @type {any} */ one) => one.name === listener);
   /** @type {string} */
   const kcat = snippets.find((/** @type {any} */ one) => one.name === "kcat")?.text ?? "";
-  return { broker: address, isOpen: protocol === "PLAINTEXT", kcat: [...kcat.matchAll(/-X (\S+)/g)].flatMap(([, setting]) => ["-X", setting]) };
+  return { broker: address, isPlaintext: protocol === "PLAINTEXT", kcat: [...kcat.matchAll(/-X (\S+)/g)].flatMap(([, setting]) => ["-X", setting]) };
 }

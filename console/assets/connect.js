@@ -1,59 +1,59 @@
-// What to write into a program so that it finds this broker.
+// The Client setup page: example code and configuration.
 
-import { encoded, get } from "./api.js";
+import { encode, get } from "./api.js";
 import { copyButton } from "./clipboard.js";
-import { make, prose } from "./dom.js";
-import { attempt, choice } from "./forms.js";
+import { el, prose } from "./dom.js";
+import { attempt, select } from "./forms.js";
 
 /** @type {Record<string, string>} */
-const NEEDS = {
+const AUTH_HINTS = {
   none: "This listener requires no authentication.",
   password: "Replace PASSWORD with your password.",
   certificate: "This listener requires a client certificate. Create one with `ottla cert client NAME`.",
 };
 
-/** What is chosen, while the page is open. */
+/** The selection persists until the console is reloaded. */
 let listener = "";
 let topic = "orders";
 
 /** @type {import("./app.js").Page} */
 export async function showConnect(main, signal, name) {
-  const ask = () => get(`snippets?topic=${encoded(topic)}&listener=${encoded(listener)}`, signal);
-  const found = await ask();
-  const place = make("div", null, drawn(found, name));
-  const again = (/** @type {Event} */ event) => {
+  const load = () => get(`snippets?topic=${encode(topic)}&listener=${encode(listener)}`, signal);
+  const data = await load();
+  const content = el("div", null, example(data, name));
+  const reload = (/** @type {Event} */ event) => {
     event.preventDefault();
     [listener, topic] = [listeners.value, topics.value];
-    attempt(place, async () => make("div", null, drawn(await ask(), name)));
+    attempt(content, async () => el("div", null, example(await load(), name)));
   };
-  const listeners = choice(found.listeners.map((/** @type {any} */ one) => [one.name, `${one.address}, ${one.protocol}`]), { onchange: again });
-  listeners.value = found.listener;
-  const topics = /** @type {HTMLInputElement} */ (make("input", { value: topic, pattern: "[A-Za-z0-9._\\-]+", required: true, spellcheck: "false", autocomplete: "off" }));
+  const listeners = select(data.listeners.map((/** @type {any} */ one) => [one.name, `${one.address}, ${one.protocol}`]), { onchange: reload });
+  listeners.value = data.listener;
+  const topics = /** @type {HTMLInputElement} */ (el("input", { value: topic, pattern: "[A-Za-z0-9._\\-]+", required: true, spellcheck: "false", autocomplete: "off" }));
   main.replaceChildren(
-    make("h1", null, "Client setup"),
-    make("p", { class: "quiet" }, "Example code and configuration for connecting a client to this cluster."),
-    make("form", { onsubmit: again }, make("label", null, "Listener", listeners), make("label", null, "Topic", topics), make("button", null, "Update example")),
-    place,
+    el("h1", null, "Client setup"),
+    el("p", { class: "quiet" }, "Example code and configuration for connecting a client to this cluster."),
+    el("form", { onsubmit: reload }, el("label", null, "Listener", listeners), el("label", null, "Topic", topics), el("button", null, "Update example")),
+    content,
   );
 }
 
 /**
- * The example that is looked at, and the way to the others.
- * @param {any} found
+ * The selected example, with tabs for the others.
+ * @param {any} data
  * @param {string} name
  */
-function drawn(found, name) {
-  const chosen = found.snippets.find((/** @type {any} */ one) => one.name === name) ?? found.snippets[0];
-  if (!chosen) return [make("p", { class: "notice" }, prose("This listener authenticates clients with OAuth tokens. Get a token from your identity provider. `docs/security.md` lists the claims that the broker requires."))];
-  const tabs = found.snippets.map((/** @type {any} */ one) =>
-    make("a", { href: `#/clients/${one.name}`, "aria-current": one === chosen && "page" }, one.title.replace(/ \(.*/, "")));
-  const text = make("pre", null, chosen.text);
-  const authority = found.authority && make("a", { download: "ca.pem", href: `data:application/x-pem-file,${encodeURIComponent(found.authority)}` }, "ca.pem");
+function example(data, name) {
+  const selected = data.snippets.find((/** @type {any} */ one) => one.name === name) ?? data.snippets[0];
+  if (!selected) return [el("p", { class: "notice" }, prose("This listener authenticates clients with OAuth tokens. Get a token from your identity provider. `docs/security.md` lists the claims that the broker requires."))];
+  const tabs = data.snippets.map((/** @type {any} */ one) =>
+    el("a", { href: `#/clients/${one.name}`, "aria-current": one === selected && "page" }, one.title.replace(/ \(.*/, "")));
+  const text = el("pre", null, selected.text);
+  const caLink = data.authority && el("a", { download: "ca.pem", href: `data:application/x-pem-file,${encodeURIComponent(data.authority)}` }, "ca.pem");
   return [
-    make("nav", { class: "tabs", "aria-label": "Clients" }, tabs),
-    make("h2", null, `${chosen.title}: ${chosen.file}`),
-    make("p", { class: "quiet" }, prose(NEEDS[found.login]), authority && " Download the CA certificate ", authority, authority && " and save it in the same directory."),
+    el("nav", { class: "tabs", "aria-label": "Clients" }, tabs),
+    el("h2", null, `${selected.title}: ${selected.file}`),
+    el("p", { class: "quiet" }, prose(AUTH_HINTS[data.login]), caLink && " Download the CA certificate ", caLink, caLink && " and save it in the same directory."),
     text,
-    make("div", { class: "actions" }, copyButton("Copy", () => chosen.text, text)),
+    el("div", { class: "actions" }, copyButton("Copy", () => selected.text, text)),
   ];
 }

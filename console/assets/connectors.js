@@ -1,83 +1,83 @@
-// What clusters of Kafka Connect run, and how it is.
+// The Kafka Connect page: connector status and actions.
 
-import { change, encoded, get, repeat } from "./api.js";
-import { count, make, prose, renew, table } from "./dom.js";
+import { encode, get, mutate, poll } from "./api.js";
+import { count, el, patch, prose, table } from "./dom.js";
 import { attempt } from "./forms.js";
 
-const INTERVAL_MS = 5000;
-/** Of so many rows a browser makes a table at once; what has failed comes first. */
-const ROWS = 200;
+const POLL_MS = 5000;
+/** Limits rendering time. Failed connectors are listed first. */
+const MAX_ROWS = 200;
 /** @type {Record<string, string>} */
-const LOOKS = { RUNNING: "good", FAILED: "bad" };
+const STYLES = { RUNNING: "good", FAILED: "bad" };
 
 /** @type {import("./app.js").Page} */
 export async function showConnectors(main, signal) {
-  const list = make("div", { onclick: act });
-  const outcome = make("p", { role: "status" });
+  const list = el("div", { onclick: onAction });
+  const result = el("p", { role: "status" });
 
-  async function look() {
+  async function load() {
     const { clusters } = await get("connectors", signal);
-    renew(list, clusters.length ? clusters.map(cluster) : make("div", { class: "empty" },
-      make("p", null, "No Kafka Connect cluster is configured."),
-      make("p", null, prose("To manage connectors here, start the broker with `--set ottla.connect.urls=http://connect:8083`."))));
+    patch(list, clusters.length ? clusters.map(cluster) : el("div", { class: "empty" },
+      el("p", null, "No Kafka Connect cluster is configured."),
+      el("p", null, prose("To manage connectors here, start the broker with `--set ottla.connect.urls=http://connect:8083`."))));
   }
 
-  /** Buttons say what they are for, since their places are used again for others. */
-  async function act(/** @type {Event} */ event) {
+  /** Reads the action from `data-path`, because `patch` reuses buttons for other rows. */
+  async function onAction(/** @type {Event} */ event) {
     const button = event.target instanceof Element && event.target.closest("button");
     const path = button && button.getAttribute("data-path");
     if (!path) return;
-    await attempt(outcome, async () => {
-      await change("POST", `connectors/${path}`);
-      await look();
+    await attempt(result, async () => {
+      await mutate("POST", `connectors/${path}`);
+      await load();
       return null;
     });
   }
 
-  await look();
-  main.replaceChildren(make("h1", null, "Kafka Connect"), outcome, list);
-  repeat(look, signal, INTERVAL_MS, true);
+  await load();
+  main.replaceChildren(el("h1", null, "Kafka Connect"), result, list);
+  poll(load, signal, POLL_MS, true);
 }
 
 /**
- * @param {{url: string, problem: string | null, connectors: any[]}} found
- * @param {number} place
+ * @param {{url: string, problem: string | null, connectors: any[]}} data
+ * @param {number} index
  */
-function cluster(found, place) {
+function cluster(data, index) {
   const hasFailed = (/** @type {any} */ one) => [one.connector, ...one.tasks].some(({ state }) => state === "FAILED");
-  const all = found.connectors.sort((one, other) => Number(hasFailed(other)) - Number(hasFailed(one)));
-  const rows = all.slice(0, ROWS).map(({ name, type, connector, tasks }) => {
-    const path = `${place}/${encoded(name)}`;
+  const all = data.connectors.sort((one, other) => Number(hasFailed(other)) - Number(hasFailed(one)));
+  const rows = all.slice(0, MAX_ROWS).map(({ name, type, connector, tasks }) => {
+    const path = `${index}/${encode(name)}`;
     const isPaused = connector.state === "PAUSED";
     return [
-      make("div", null, name, failures("Stack trace", connector.trace)),
+      el("div", null, name, stackTrace("Stack trace", connector.trace)),
       type ?? "",
       state(connector.state),
-      make("div", null, tasks.map((/** @type {any} */ task) => make("div", null, `${task.id} `, state(task.state),
-        task.state === "FAILED" && make("span", null, " ", button("Restart", `task ${task.id} of ${name}`, `${path}/tasks/${task.id}/restart`)),
-        failures("Stack trace", task.trace)))),
-      make("div", { class: "actions" }, button("Restart", name, `${path}/restart`),
+      el("div", null, tasks.map((/** @type {any} */ task) => el("div", null, `${task.id} `, state(task.state),
+        task.state === "FAILED" && el("span", null, " ", button("Restart", `task ${task.id} of ${name}`, `${path}/tasks/${task.id}/restart`)),
+        stackTrace("Stack trace", task.trace)))),
+      el("div", { class: "actions" }, button("Restart", name, `${path}/restart`),
         isPaused ? button("Resume", name, `${path}/resume`) : button("Pause", name, `${path}/pause`)),
     ];
   });
-  return make("section", null, make("h2", null, found.url),
-    found.problem && make("div", { class: "notice bad" }, make("p", null, found.problem)),
-    rows.length ? table(["Connector", "Type~", "State", "Tasks", "Actions"], rows) : !found.problem && make("p", { class: "empty" }, "This cluster has no connectors."),
-    all.length > ROWS && make("p", { class: "quiet" }, prose(`${count(all.length - ROWS)} more connectors are not shown. Run \`ottla connector list\` to see them all.`)));
+  return el("section", null, el("h2", null, data.url),
+    data.problem && el("div", { class: "notice bad" }, el("p", null, data.problem)),
+    rows.length ? table(["Connector", "Type~", "State", "Tasks", "Actions"], rows) : !data.problem && el("p", { class: "empty" }, "This cluster has no connectors."),
+    all.length > MAX_ROWS && el("p", { class: "quiet" }, prose(`${count(all.length - MAX_ROWS)} more connectors are not shown. Run \`ottla connector list\` to see them all.`)));
 }
 
 /** @param {string} name */
-const state = (name) => make("span", { class: `state ${LOOKS[name] ?? "warn"}` }, name.toLowerCase());
+const state = (name) => el("span", { class: `state ${STYLES[name] ?? "warn"}` }, name.toLowerCase());
 
 /**
  * @param {string} label
- * @param {string} what
+ * @param {string} target
  * @param {string} path
  */
-const button = (label, what, path) => make("button", { type: "button", "data-path": path, "aria-label": `${label} ${what}` }, label);
+const button = (label, target, path) => el("button", { type: "button", "data-path": path, "aria-label": `${label} ${target}` }, label);
 
 /**
  * @param {string} title
  * @param {string | undefined} trace
  */
-const failures = (title, trace) => trace && make("details", null, make("summary", null, title), make("pre", null, trace));
+const stackTrace = (title, trace) => trace && el("details", null, el("summary", null, title), el("pre", null, trace));

@@ -1,17 +1,17 @@
-// Making elements. Texts are set as texts, never read as HTML, so that what people write into topics stays what it is.
+// DOM and formatting helpers. Strings become text nodes, never HTML, which prevents XSS.
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 
 /**
- * An element. Names that begin with "on" are listeners, the others are attributes; false and null leave one out.
+ * Creates an element. `on*` attributes are event listeners; false and null omit an attribute.
  * @param {string} tag
- * @param {Record<string, unknown> | null} [attributes]
+ * @param {Record<string, unknown> | null} [attrs]
  * @param {...(Child | Child[])} children
  * @returns {HTMLElement}
  */
-export function make(tag, attributes, ...children) {
+export function el(tag, attrs, ...children) {
   const element = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes ?? {})) {
+  for (const [name, value] of Object.entries(attrs ?? {})) {
     if (typeof value === "function") {
       element.addEventListener(name.slice(2), /** @type {EventListener} */ (value));
     } else if (value !== false && value !== null && value !== undefined) {
@@ -29,7 +29,7 @@ export function make(tag, attributes, ...children) {
 function nodes(children) {
   return children.flat().flatMap((child) => {
     if (child === null || child === undefined || child === false) return [];
-    return [child instanceof Node ? child : withoutBidi(String(child))];
+    return [child instanceof Node ? child : escapeBidi(String(child))];
   });
 }
 
@@ -37,60 +37,60 @@ function nodes(children) {
  * Replaces bidi control characters with escapes. In a name they would reorder the text around it.
  * @param {string} text
  */
-export const withoutBidi = (text) =>
+export const escapeBidi = (text) =>
   text.replace(/[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 /**
- * A table. A heading that begins with # is over numbers, and a phone has no room for a column whose heading ends with ~.
+ * A heading that starts with # marks a numeric column. One that ends with ~ is hidden on phones.
  * @param {string[]} headings
  * @param {Child[][]} rows
  */
 export function table(headings, rows) {
-  const looks = headings.map((heading) => [heading.startsWith("#") && "number", heading.endsWith("~") && "roomy"].filter(Boolean).join(" ") || null);
-  const head = headings.map((heading, place) => make("th", { scope: "col", class: looks[place] }, heading.replace(/^#|~$/g, "")));
-  const body = rows.map((row) => make("tr", null, ...row.map((cell, place) => make("td", { class: looks[place] }, cell))));
-  const holder = make("div", { class: "scroll" }, make("table", null, make("thead", null, make("tr", null, ...head)), make("tbody", null, ...body)));
-  // Who has no mouse scrolls what has the focus.
+  const classes = headings.map((heading) => [heading.startsWith("#") && "number", heading.endsWith("~") && "desktop"].filter(Boolean).join(" ") || null);
+  const head = headings.map((heading, index) => el("th", { scope: "col", class: classes[index] }, heading.replace(/^#|~$/g, "")));
+  const body = rows.map((row) => el("tr", null, ...row.map((cell, index) => el("td", { class: classes[index] }, cell))));
+  const holder = el("div", { class: "scroll" }, el("table", null, el("thead", null, el("tr", null, ...head)), el("tbody", null, ...body)));
+  // Keyboard users can scroll only a focusable element.
   new ResizeObserver(() => { holder.tabIndex = holder.scrollWidth > holder.clientWidth ? 0 : -1; }).observe(holder);
   return holder;
 }
 
 /**
- * A few numbers side by side, each with its name. What is null is left out.
+ * A row of labelled values. Null entries are omitted.
  * @param {...([string, Child | Child[]] | null | false)} all
  */
 export function facts(...all) {
-  return make("dl", { class: "facts" }, all.flatMap((one) => (one ? [make("div", null, make("dt", null, one[0]), make("dd", null, one[1]))] : [])));
+  return el("dl", { class: "facts" }, all.flatMap((one) => (one ? [el("div", null, el("dt", null, one[0]), el("dd", null, one[1]))] : [])));
 }
 
 /**
- * A sentence of the broker's, whose commands stand between backticks.
+ * Renders a message, with text between backticks as code.
  * @param {string} text
  */
 export function prose(text) {
-  return text.split("`").map((part, place) => (place % 2 ? make("code", null, part) : part));
+  return text.split("`").map((part, index) => (index % 2 ? el("code", null, part) : part));
 }
 
 /**
- * Makes what an element has inside into what is given, and touches nothing that is the same already: so a page that is drawn
- * again and again keeps its focus, its selection and its place. Elements that stay keep their old listeners.
+ * Updates an element's children in place, changing only what differs, so that a refresh
+ * preserves focus, selection and scroll position. Reused elements keep their old listeners.
  * @param {Element} element
  * @param {...(Child | Child[])} children
  */
-export function renew(element, ...children) {
+export function patch(element, ...children) {
   const all = nodes(children);
-  all.forEach((given, place) => {
-    const fresh = given instanceof Node ? given : document.createTextNode(given);
-    const old = element.childNodes[place];
+  all.forEach((child, index) => {
+    const fresh = child instanceof Node ? child : document.createTextNode(child);
+    const old = element.childNodes[index];
     if (old instanceof Element && fresh instanceof Element && old.tagName === fresh.tagName) {
       for (const { name } of [...old.attributes, ...fresh.attributes]) {
         const value = fresh.getAttribute(name);
-        // Whoever looks has opened it, or closed it; and how wide a table is nobody knows before it is drawn.
+        // The user controls `open`, and `tabindex` depends on a table's rendered width.
         if (["open", "tabindex"].includes(name) || old.getAttribute(name) === value) continue;
         if (value === null) old.removeAttribute(name);
         else old.setAttribute(name, value);
       }
-      renew(old, ...fresh.childNodes);
+      patch(old, ...fresh.childNodes);
     } else if (old instanceof Text && fresh instanceof Text) {
       if (old.data !== fresh.data) old.data = fresh.data;
     } else if (old) {
@@ -104,11 +104,11 @@ export function renew(element, ...children) {
 
 /**
  * @param {number | null | undefined} bytes
- * @param {string[]} [units] of bytes on disks and in memory `ROOM`, as other tools tell them
+ * @param {string[]} [units] `IEC_UNITS` for disk and memory, to match other tools
  */
 export function size(bytes, units = ["B", "kB", "MB", "GB", "TB"]) {
   if (bytes === null || bytes === undefined) return "–";
-  const step = units === ROOM ? 1024 : 1000;
+  const step = units === IEC_UNITS ? 1024 : 1000;
   let unit = 0;
   while (bytes >= step && unit < units.length - 1) {
     bytes /= step;
@@ -117,7 +117,7 @@ export function size(bytes, units = ["B", "kB", "MB", "GB", "TB"]) {
   return `${unit && bytes < 100 ? bytes.toFixed(1) : Math.round(bytes)} ${units[unit]}`;
 }
 
-export const ROOM = ["B", "KiB", "MiB", "GiB", "TiB"];
+export const IEC_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 
 /**
  * @param {number | null | undefined} value
@@ -126,24 +126,24 @@ export function count(value) {
   return value === null || value === undefined ? "–" : value.toLocaleString("en");
 }
 
-/** The last one that a date can have. Some programs write nanoseconds. */
-const LAST_MS = 8.64e15;
+/** The maximum of `Date`. Some producers write nanoseconds, which exceed it. */
+const DATE_MAX_MS = 8.64e15;
 
 /**
- * A moment as people and other programs read it.
+ * Formats a timestamp in UTC.
  * @param {number} ms
  */
-export function moment(ms) {
-  return ms < 0 ? "–" : ms > LAST_MS ? `${count(ms)} ms` : new Date(ms).toISOString().replace("T", " ").replace("Z", "");
+export function utcTime(ms) {
+  return ms < 0 ? "–" : ms > DATE_MAX_MS ? `${count(ms)} ms` : new Date(ms).toISOString().replace("T", " ").replace("Z", "");
 }
 
 /**
- * A curve of the last values.
+ * An inline SVG chart of recent values.
  * @param {number[]} values
  */
-export function curve(values) {
-  const most = Math.max(...values, 1);
-  const points = values.map((value, place) => `${(place * 100) / Math.max(values.length - 1, 1)},${19 - (18 * value) / most}`);
+export function sparkline(values) {
+  const max = Math.max(...values, 1);
+  const points = values.map((value, index) => `${(index * 100) / Math.max(values.length - 1, 1)},${19 - (18 * value) / max}`);
   const svg = document.createElementNS("http://www.w3.org/2000/svg", "svg");
   svg.setAttribute("class", "rate");
   svg.setAttribute("viewBox", "0 0 100 20");

@@ -1,43 +1,43 @@
-// What forms have in common: how they tell what became of it, choices, and names to be typed before anything is deleted.
+// Form helpers: result reporting, selects and delete confirmation.
 
-import { make, withoutBidi } from "./dom.js";
+import { el, escapeBidi } from "./dom.js";
 
-/** What was begun last, by where it tells its outcome. @type {WeakMap<HTMLElement, symbol>} */
+/** The latest action for each result element. @type {WeakMap<HTMLElement, symbol>} */
 const newest = new WeakMap();
 
 /**
- * Does something, and puts into `outcome` what came of it or why it was refused, unless something else was begun since.
- * @param {HTMLElement} outcome
- * @param {() => Promise<import("./dom.js").Child>} act
+ * Runs an action and shows its result or error in `result`, unless a newer action has started.
+ * @param {HTMLElement} result
+ * @param {() => Promise<import("./dom.js").Child>} action
  */
-export async function attempt(outcome, act) {
-  const mine = Symbol();
-  newest.set(outcome, mine);
-  const told = await act().then((answer) => make("span", null, answer),
-    (error) => make("span", { class: "bad" }, error instanceof Error ? error.message : String(error)));
-  if (newest.get(outcome) === mine) outcome.replaceChildren(told);
+export async function attempt(result, action) {
+  const token = Symbol();
+  newest.set(result, token);
+  const content = await action().then((value) => el("span", null, value),
+    (error) => el("span", { class: "bad" }, error instanceof Error ? error.message : String(error)));
+  if (newest.get(result) === token) result.replaceChildren(content);
 }
 
 /**
- * @param {(string | [string, string])[]} options values, or values with words for them
- * @param {Record<string, unknown>} [attributes]
+ * @param {(string | [string, string])[]} options values, or [value, label] pairs
+ * @param {Record<string, unknown>} [attrs]
  */
-export function choice(options, attributes) {
+export function select(options, attrs) {
   const all = options.map((one) => (typeof one === "string" ? [one, one] : one));
-  return /** @type {HTMLSelectElement} */ (make("select", attributes, ...all.map(([value, words]) => make("option", { value }, words))));
+  return /** @type {HTMLSelectElement} */ (el("select", attrs, ...all.map(([value, label]) => el("option", { value }, label))));
 }
 
 /**
- * Takes something away for good, after somebody has typed its name. A field has no place for the ends of lines.
- * @param {string} words what it is
+ * A delete form that requires typing the name. Line breaks are ignored: an input cannot hold them.
+ * @param {string} label
  * @param {string} name
  * @param {() => Promise<import("./dom.js").Child>} remove
  */
-export function deletion(words, name, remove) {
-  const typed = /** @type {HTMLInputElement} */ (make("input", { autocomplete: "off", oninput: () => { button.disabled = withoutBidi(typed.value) !== withoutBidi(name).replace(/[\r\n]/g, ""); } }));
-  const button = /** @type {HTMLButtonElement} */ (make("button", { class: "danger", disabled: true }, "Delete"));
-  const outcome = make("p", { role: "status" });
-  const form = make("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); attempt(outcome, remove); } },
-    make("label", null, "Type the name to confirm", typed), button);
-  return make("details", null, make("summary", null, words), form, outcome);
+export function deleteForm(label, name, remove) {
+  const input = /** @type {HTMLInputElement} */ (el("input", { autocomplete: "off", oninput: () => { button.disabled = escapeBidi(input.value) !== escapeBidi(name).replace(/[\r\n]/g, ""); } }));
+  const button = /** @type {HTMLButtonElement} */ (el("button", { class: "danger", disabled: true }, "Delete"));
+  const result = el("p", { role: "status" });
+  const form = el("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); attempt(result, remove); } },
+    el("label", null, "Type the name to confirm", input), button);
+  return el("details", null, el("summary", null, label), form, result);
 }

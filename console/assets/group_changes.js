@@ -1,108 +1,108 @@
-// Where a group goes on, what it forgets, and its end.
+// Consumer group actions: reset offsets, delete offsets and delete the group.
 
-import { change } from "./api.js";
-import { count, facts, make, table } from "./dom.js";
+import { mutate } from "./api.js";
+import { count, el, facts, table } from "./dom.js";
 import * as forms from "./forms.js";
 
-/** Of so many rows a browser makes a table at once. */
-const ROWS = 200;
+/** Limits rendering time. */
+const MAX_ROWS = 200;
 
 /**
- * The group reads on elsewhere, after a look at what that means.
- * @param {string} path the group's
- * @param {string[]} topics those it has read
- * @param {() => Promise<unknown>} look at how the group is then
+ * The offset reset form, which previews the change first.
+ * @param {string} path the group's API path
+ * @param {string[]} topics the topics that the group has consumed
+ * @param {() => Promise<unknown>} reload reloads the group
  */
-export function moving(path, topics, look) {
-  const to = forms.choice([
+export function resetForm(path, topics, reload) {
+  const to = forms.select([
     ["earliest", "Earliest"], ["latest", "Latest"], ["since_ms", "Timestamp"], ["offset", "Specific offset"], ["by", "Shift by"],
-  ], { onchange: ask });
-  const time = /** @type {HTMLInputElement} */ (make("input", { type: "datetime-local", step: 1, required: true }));
-  const number = /** @type {HTMLInputElement} */ (make("input", { type: "number", step: 1, required: true }));
-  const numberName = make("span");
-  const [atTime, atNumber] = [make("label", { hidden: true }, "Time (UTC)", time), make("label", { hidden: true }, numberName, number)];
-  const topic = forms.choice([["", "All topics"], ...topics], { onchange: ask });
-  const partition = /** @type {HTMLInputElement} */ (make("input", { type: "number", min: 0, step: 1, placeholder: "All" }));
-  const atPartition = make("label", { hidden: true }, "Partition", partition);
-  const outcome = make("div", { role: "status" });
+  ], { onchange: update });
+  const time = /** @type {HTMLInputElement} */ (el("input", { type: "datetime-local", step: 1, required: true }));
+  const number = /** @type {HTMLInputElement} */ (el("input", { type: "number", step: 1, required: true }));
+  const numberName = el("span");
+  const [timeLabel, numberLabel] = [el("label", { hidden: true }, "Time (UTC)", time), el("label", { hidden: true }, numberName, number)];
+  const topic = forms.select([["", "All topics"], ...topics], { onchange: update });
+  const partition = /** @type {HTMLInputElement} */ (el("input", { type: "number", min: 0, step: 1, placeholder: "All" }));
+  const partitionLabel = el("label", { hidden: true }, "Partition", partition);
+  const result = el("div", { role: "status" });
 
-  function ask() {
-    atTime.hidden = to.value !== "since_ms";
-    atNumber.hidden = !["offset", "by"].includes(to.value);
+  function update() {
+    timeLabel.hidden = to.value !== "since_ms";
+    numberLabel.hidden = !["offset", "by"].includes(to.value);
     numberName.textContent = to.value === "by" ? "Records (negative to rewind)" : "Offset";
-    atPartition.hidden = !topic.value;
-    // What nobody sees must not keep the form from being sent.
-    [time.disabled, number.disabled, partition.disabled] = [atTime.hidden, atNumber.hidden, atPartition.hidden];
-    outcome.replaceChildren();
+    partitionLabel.hidden = !topic.value;
+    // A hidden field must not fail validation.
+    [time.disabled, number.disabled, partition.disabled] = [timeLabel.hidden, numberLabel.hidden, partitionLabel.hidden];
+    result.replaceChildren();
   }
 
-  function order() {
-    const target = to.value === "since_ms" ? { since_ms: Date.parse(`${time.value}Z`) } : atNumber.hidden ? to.value : { [to.value]: Number(number.value) };
+  function readForm() {
+    const target = to.value === "since_ms" ? { since_ms: Date.parse(`${time.value}Z`) } : numberLabel.hidden ? to.value : { [to.value]: Number(number.value) };
     return { to: target, ...(topic.value && { topic: topic.value, ...(partition.value && { partition: Number(partition.value) }) }) };
   }
 
   function preview(/** @type {Event} */ event) {
     event.preventDefault();
-    const wanted = order();
-    forms.attempt(outcome, async () => {
-      const plan = await change("POST", `${path}/offsets`, { ...wanted, dry_run: true });
-      const move = /** @type {HTMLButtonElement} */ (make("button", { type: "button", disabled: plan.members > 0, onclick: () => {
-        // Twice so many records back would be elsewhere.
-        move.disabled = true;
-        forms.attempt(outcome, async () => {
-          await change("POST", `${path}/offsets`, wanted);
-          await look();
+    const request = readForm();
+    forms.attempt(result, async () => {
+      const plan = await mutate("POST", `${path}/offsets`, { ...request, dry_run: true });
+      const confirm = /** @type {HTMLButtonElement} */ (el("button", { type: "button", disabled: plan.members > 0, onclick: () => {
+        // A second click would apply a relative shift twice.
+        confirm.disabled = true;
+        forms.attempt(result, async () => {
+          await mutate("POST", `${path}/offsets`, request);
+          await reload();
           return "The offsets were reset.";
         });
       } }, "Reset offsets"));
-      return make("div", null,
+      return el("div", null,
         facts(["Records to reprocess", count(plan.again)], ["Records to skip", count(plan.skipped)]),
-        plan.members > 0 && make("p", { class: "notice warn" }, "The group is active. Stop its consumers before you reset its offsets."),
-        table(["Topic", "#Partition", "#Current offset~", "#New offset", "#Reprocess", "#Skip"], plan.partitions.slice(0, ROWS).map((/** @type {any} */ one) => [
+        plan.members > 0 && el("p", { class: "notice warn" }, "The group is active. Stop its consumers before you reset its offsets."),
+        table(["Topic", "#Partition", "#Current offset~", "#New offset", "#Reprocess", "#Skip"], plan.partitions.slice(0, MAX_ROWS).map((/** @type {any} */ one) => [
           one.topic, one.partition, count(one.from), count(one.to), count(one.again), count(one.skipped),
         ])),
-        plan.partitions.length > ROWS && make("p", { class: "quiet" }, `${count(plan.partitions.length - ROWS)} more partitions are not shown.`),
-        make("div", { class: "actions" }, move));
+        plan.partitions.length > MAX_ROWS && el("p", { class: "quiet" }, `${count(plan.partitions.length - MAX_ROWS)} more partitions are not shown.`),
+        el("div", { class: "actions" }, confirm));
     });
   }
 
-  ask();
-  return make("details", null, make("summary", null, "Reset offsets"),
-    make("form", { onsubmit: preview },
-      make("label", null, "Reset to", to), atTime, atNumber, make("label", null, "Topic", topic), atPartition,
-      make("button", null, "Preview")),
-    outcome);
+  update();
+  return el("details", null, el("summary", null, "Reset offsets"),
+    el("form", { onsubmit: preview },
+      el("label", null, "Reset to", to), timeLabel, numberLabel, el("label", null, "Topic", topic), partitionLabel,
+      el("button", null, "Preview")),
+    result);
 }
 
 /**
  * @param {string} path
  * @param {string[]} topics
- * @param {() => Promise<unknown>} look
+ * @param {() => Promise<unknown>} reload
  */
-export function forgetting(path, topics, look) {
-  const topic = forms.choice(topics);
-  const outcome = make("p", { role: "status" });
-  function forget(/** @type {Event} */ event) {
+export function deleteOffsetsForm(path, topics, reload) {
+  const topic = forms.select(topics);
+  const result = el("p", { role: "status" });
+  function submit(/** @type {Event} */ event) {
     event.preventDefault();
-    forms.attempt(outcome, async () => {
-      await change("DELETE", `${path}/offsets?topic=${encodeURIComponent(topic.value)}`);
-      await look();
+    forms.attempt(result, async () => {
+      await mutate("DELETE", `${path}/offsets?topic=${encodeURIComponent(topic.value)}`);
+      await reload();
       return `The group's offsets for ${topic.value} were deleted.`;
     });
   }
-  return make("details", null, make("summary", null, "Delete offsets"),
-    make("p", { class: "quiet" }, "Delete the committed offsets for a topic that the group no longer consumes. The topic then stops counting toward the group's lag."),
-    make("form", { onsubmit: forget }, make("label", null, "Topic", topic), make("button", { class: "danger" }, "Delete offsets")), outcome);
+  return el("details", null, el("summary", null, "Delete offsets"),
+    el("p", { class: "quiet" }, "Delete the committed offsets for a topic that the group no longer consumes. The topic then stops counting toward the group's lag."),
+    el("form", { onsubmit: submit }, el("label", null, "Topic", topic), el("button", { class: "danger" }, "Delete offsets")), result);
 }
 
 /**
- * @param {string} words
+ * @param {string} label
  * @param {string} id
  * @param {string} path
  */
-export function deletion(words, id, path) {
-  return forms.deletion(words, id, async () => {
-    await change("DELETE", path);
+export function deleteGroupForm(label, id, path) {
+  return forms.deleteForm(label, id, async () => {
+    await mutate("DELETE", path);
     location.hash = "#/groups";
     return "";
   });

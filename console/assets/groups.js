@@ -1,34 +1,34 @@
-// Groups: who reads, how far they are, and how much is left.
+// The consumer group pages: members, offsets and lag.
 
-import { encoded, get, repeat } from "./api.js";
+import { encode, get, poll } from "./api.js";
 import { lagOrder, lagText, partialGroupsNotice, staleNotice, warning } from "./availability.js";
-import { count, curve, facts, make, moment, renew, table } from "./dom.js";
-import { deletion, moving, forgetting } from "./group_changes.js";
+import { count, el, facts, patch, sparkline, table, utcTime } from "./dom.js";
+import { deleteGroupForm, deleteOffsetsForm, resetForm } from "./group_changes.js";
 import { listing } from "./listing.js";
 
-const INTERVAL_MS = 5000;
-const HISTORY_INTERVAL_MS = 60_000;
-/** Of so many rows a browser makes a table at once. */
-const ROWS = 200;
+const POLL_MS = 5000;
+const HISTORY_POLL_MS = 60_000;
+/** Limits rendering time. */
+const MAX_ROWS = 200;
 
 /**
  * A table of groups, with a warning if the list is partial.
- * @param {string} none the text for an empty list
+ * @param {string} emptyText the text for an empty list
  */
-export function groupList(none) {
+export function groupList(emptyText) {
   const list = listing([
-    { title: "Group ID", value: (group) => group.id, show: ({ id }) => make("a", { href: `#/groups/${encoded(id)}` }, id) },
+    { title: "Group ID", value: (group) => group.id, show: ({ id }) => el("a", { href: `#/groups/${encode(id)}` }, id) },
     { title: "State", value: (group) => group.state, show: (group) => state(group.state) },
     { title: "Protocol~", value: (group) => group.protocol },
     { title: "#Lag", value: lagOrder, show: lagText },
-  ], none);
-  const notices = make("div");
+  ], emptyText);
+  const notices = el("div");
   return {
     filter: list.filter,
-    element: make("div", null, notices, list.element),
+    element: el("div", null, notices, list.element),
     /** @param {any} response */
     show(response) {
-      renew(notices, staleNotice(response), partialGroupsNotice(response));
+      patch(notices, staleNotice(response), partialGroupsNotice(response));
       list.show(response.groups);
       // An empty partial list does not mean that there are no groups.
       list.element.hidden = response.complete === false && !response.groups.length;
@@ -40,9 +40,9 @@ export function groupList(none) {
 export async function showGroups(main, signal) {
   const list = groupList("No consumer groups yet.");
   list.show(await get("groups", signal));
-  main.replaceChildren(make("h1", null, "Consumer groups"),
-    make("div", { class: "actions" }, make("label", { class: "wide" }, "Filter by group ID", list.filter)), list.element);
-  repeat(async () => list.show(await get("groups?lag=true", signal)), signal, INTERVAL_MS);
+  main.replaceChildren(el("h1", null, "Consumer groups"),
+    el("div", { class: "actions" }, el("label", { class: "wide" }, "Filter by group ID", list.filter)), list.element);
+  poll(async () => list.show(await get("groups?lag=true", signal)), signal, POLL_MS);
 }
 
 /**
@@ -53,49 +53,49 @@ export async function showGroups(main, signal) {
 export async function topicGroups(topic, signal) {
   const list = groupList("No consumer group has committed offsets on this topic.");
   // The topic's page already warns of stale metadata.
-  const look = async () => list.show({ ...(await get(`topics/${encoded(topic)}/groups`, signal)), stale: false });
-  await look();
-  repeat(look, signal, INTERVAL_MS, true);
+  const load = async () => list.show({ ...(await get(`topics/${encode(topic)}/groups`, signal)), stale: false });
+  await load();
+  poll(load, signal, POLL_MS, true);
   return list.element;
 }
 
 /** @param {string} name */
 function state(name) {
-  const look = { Stable: "good", Empty: "quiet", Dead: "quiet" }[name] ?? "warn";
-  return make("span", { class: `state ${look}` }, name);
+  const style = { Stable: "good", Empty: "quiet", Dead: "quiet" }[name] ?? "warn";
+  return el("span", { class: `state ${style}` }, name);
 }
 
 /** @type {import("./app.js").Page} */
 export async function showGroup(main, signal, id) {
-  const path = `groups/${encoded(id)}`;
-  const [standing, history, places] = [make("div"), make("section", { hidden: true, "aria-label": "Lag history" }), make("div")];
-  async function look() {
+  const path = `groups/${encode(id)}`;
+  const [overview, history, tables] = [el("div"), el("section", { hidden: true, "aria-label": "Lag history" }), el("div")];
+  async function load() {
     const group = await get(`${path}?behind=true`, signal);
     const missing = group.partitions.filter((/** @type {any} */ one) => one.available === false).length;
-    renew(standing, missing > 0 && warning("Lag is incomplete.", `Unavailable partitions are not counted: ${count(missing)} of ${count(group.partitions.length)}.`), summary(group));
-    renew(places, ...reading(group));
+    patch(overview, missing > 0 && warning("Lag is incomplete.", `Unavailable partitions are not counted: ${count(missing)} of ${count(group.partitions.length)}.`), summary(group));
+    patch(tables, ...groupTables(group));
     return group;
   }
-  async function lookBack() {
+  async function loadHistory() {
     const { moments } = await get(`${path}/history`, signal);
     const known = moments.filter((/** @type {any} */ one) => one.lag !== null);
     history.hidden = known.length < 2;
     if (!history.hidden) history.replaceChildren(...plot(known));
   }
-  const group = await look();
+  const group = await load();
   const topics = [...new Set(group.partitions.map((/** @type {any} */ one) => one.topic))];
   main.replaceChildren(
-    make("h1", null, id),
-    standing,
+    el("h1", null, id),
+    overview,
     history,
-    places,
-    make("h2", null, "Actions"),
-    moving(path, topics, look),
-    ...(topics.length ? [forgetting(path, topics, look)] : []),
-    deletion("Delete group", id, path),
+    tables,
+    el("h2", null, "Actions"),
+    resetForm(path, topics, load),
+    ...(topics.length ? [deleteOffsetsForm(path, topics, load)] : []),
+    deleteGroupForm("Delete group", id, path),
   );
-  repeat(look, signal, INTERVAL_MS, true);
-  repeat(lookBack, signal, HISTORY_INTERVAL_MS);
+  poll(load, signal, POLL_MS, true);
+  poll(loadHistory, signal, HISTORY_POLL_MS);
 }
 
 /** @param {any} group */
@@ -106,31 +106,31 @@ function summary(group) {
     ["Time lag", age(group.behind_ms)],
     ["Members", count(group.members.length)],
     ["Coordinator", `Broker ${group.coordinator}`],
-    ["Protocol", [group.protocol, group.assignor && make("small", null, ` ${group.assignor}`)]],
+    ["Protocol", [group.protocol, group.assignor && el("small", null, ` ${group.assignor}`)]],
   );
 }
 
 /**
- * What it reads, and who does.
+ * The offset and member tables.
  * @param {any} group
  */
-function reading({ members, partitions }) {
-  // Of many, those first that are furthest behind.
-  const most = partitions.length > ROWS ? partitions.toSorted((/** @type {any} */ a, /** @type {any} */ b) => (b.lag ?? -1) - (a.lag ?? -1)).slice(0, ROWS) : partitions;
-  const who = new Map(members.map((/** @type {any} */ one) => [one.id, one]));
+function groupTables({ members, partitions }) {
+  // If not all partitions fit, show those with the highest lag.
+  const shown = partitions.length > MAX_ROWS ? partitions.toSorted((/** @type {any} */ a, /** @type {any} */ b) => (b.lag ?? -1) - (a.lag ?? -1)).slice(0, MAX_ROWS) : partitions;
+  const membersById = new Map(members.map((/** @type {any} */ one) => [one.id, one]));
   return [
-    make("h2", null, "Offsets"),
+    el("h2", null, "Offsets"),
     partitions.length
-      ? table(["Topic", "#Partition", "#Committed offset~", "#End offset~", "#Lag", "#Time lag", "Consumer~"], most.map((/** @type {any} */ one) => [
-        make("a", { href: `#/topics/${encoded(one.topic)}` }, one.topic), one.partition, count(one.committed), count(one.next_offset), one.available === false ? lagText(one) : count(one.lag), age(one.behind_ms),
-        one.member === null ? "–" : who.get(one.member)?.client_id,
+      ? table(["Topic", "#Partition", "#Committed offset~", "#End offset~", "#Lag", "#Time lag", "Consumer~"], shown.map((/** @type {any} */ one) => [
+        el("a", { href: `#/topics/${encode(one.topic)}` }, one.topic), one.partition, count(one.committed), count(one.next_offset), one.available === false ? lagText(one) : count(one.lag), age(one.behind_ms),
+        one.member === null ? "–" : membersById.get(one.member)?.client_id,
       ]))
-      : make("p", { class: "empty" }, "The group has no committed offsets."),
-    partitions.length > ROWS && make("p", { class: "quiet" }, `${count(partitions.length - ROWS)} more partitions with lower lag are not shown.`),
-    make("h2", null, "Members"),
+      : el("p", { class: "empty" }, "The group has no committed offsets."),
+    partitions.length > MAX_ROWS && el("p", { class: "quiet" }, `${count(partitions.length - MAX_ROWS)} more partitions with lower lag are not shown.`),
+    el("h2", null, "Members"),
     members.length
-      ? table(["Client ID", "Host", "Assignment", "Member ID~"], members.slice(0, ROWS).map((/** @type {any} */ one) => [one.client_id, one.host.replace(/^\//, ""), assigned(one.assigned), make("code", null, one.id)]))
-      : make("p", { class: "quiet" }, "The group has no active members."),
+      ? table(["Client ID", "Host", "Assignment", "Member ID~"], members.slice(0, MAX_ROWS).map((/** @type {any} */ one) => [one.client_id, one.host.replace(/^\//, ""), assigned(one.assigned), el("code", null, one.id)]))
+      : el("p", { class: "quiet" }, "The group has no active members."),
   ];
 }
 
@@ -143,13 +143,13 @@ function assigned(topics) {
 /** @param {number[]} numbers */
 function ranges(numbers) {
   /** @type {[number, number][]} */
-  const found = [];
+  const spans = [];
   for (const number of numbers.toSorted((a, b) => a - b)) {
-    const last = found.at(-1);
+    const last = spans.at(-1);
     if (last?.[1] === number - 1) last[1] = number;
-    else found.push([number, number]);
+    else spans.push([number, number]);
   }
-  return found.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
+  return spans.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
 }
 
 /** @param {number | null | undefined} ms */
@@ -160,12 +160,12 @@ function age(ms) {
   return `${count(Math.round(ms / unit))} ${name}`;
 }
 
-/** @param {{time_ms: number, lag: number}[]} moments */
-function plot(moments) {
-  const most = moments.reduce((a, b) => (b.lag > a.lag ? b : a));
-  const [first, last] = [moments[0], moments[moments.length - 1]];
-  const drawn = curve(moments.map((one) => one.lag));
-  drawn.classList.add("wide");
-  const words = `Lag went from ${count(first.lag)} to ${count(last.lag)} in the last ${age(last.time_ms - first.time_ms)}. It peaked at ${count(most.lag)} on ${moment(most.time_ms).slice(0, 16)} UTC.`;
-  return [make("h2", null, "Lag history"), drawn, make("p", { class: "quiet" }, words)];
+/** @param {{time_ms: number, lag: number}[]} samples */
+function plot(samples) {
+  const peak = samples.reduce((a, b) => (b.lag > a.lag ? b : a));
+  const [first, last] = [samples[0], samples[samples.length - 1]];
+  const chart = sparkline(samples.map((one) => one.lag));
+  chart.classList.add("wide");
+  const caption = `Lag went from ${count(first.lag)} to ${count(last.lag)} in the last ${age(last.time_ms - first.time_ms)}. It peaked at ${count(peak.lag)} on ${utcTime(peak.time_ms).slice(0, 16)} UTC.`;
+  return [el("h2", null, "Lag history"), chart, el("p", { class: "quiet" }, caption)];
 }

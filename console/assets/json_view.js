@@ -1,6 +1,6 @@
 // Highlighted, foldable JSON. Tokens are shown as they were written: parsing would round large numbers and drop duplicate keys.
 
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 
 /** Longer JSON is shown as plain text, because an element per token would freeze the page. */
 const HIGHLIGHT_MAX_CHARS = 300_000;
@@ -20,7 +20,7 @@ export function visible(text) {
     const digits = character.charCodeAt(0).toString(16);
     return digits.length > 2 ? `\\u${digits.padStart(4, "0")}` : `\\x${digits.padStart(2, "0")}`;
   };
-  return text.split(INVISIBLE).map((part, index) => (index % 2 ? make("span", { class: "escape" }, [...part].map(escape).join("")) : part));
+  return text.split(INVISIBLE).map((part, index) => (index % 2 ? el("span", { class: "escape" }, [...part].map(escape).join("")) : part));
 }
 
 /**
@@ -43,7 +43,7 @@ export function isJson(text) {
  */
 function token(text, isName) {
   const kind = text.startsWith('"') ? (isName ? "name" : "string") : /^-?\d/.test(text) ? "number" : /^[tfn]/.test(text) ? "literal" : null;
-  return kind ? [make("span", { class: `json-${kind}` }, visible(text))] : visible(text);
+  return kind ? [el("span", { class: `json-${kind}` }, visible(text))] : visible(text);
 }
 
 /**
@@ -77,7 +77,7 @@ export function jsonTree(text) {
       return true;
     }
     if (depth === DEPTH_MAX) return false;
-    const body = make("span");
+    const body = el("span");
     let items = 0;
     for (; tokens[at] !== close; items++) {
       body.append(`${items ? tokens[at++] : ""}\n${"  ".repeat(depth + 1)}`);
@@ -90,10 +90,10 @@ export function jsonTree(text) {
     at++;
     body.append(`\n${"  ".repeat(depth)}`);
     const size = `${items} ${open === "{" ? "field" : "item"}${items === 1 ? "" : "s"}`;
-    parent.append(open, make("button", { type: "button", class: "fold", "aria-expanded": "true", "aria-label": size }), body, close);
+    parent.append(open, el("button", { type: "button", class: "fold", "aria-expanded": "true", "aria-label": size }), body, close);
     return true;
   }
-  const tree = make("pre", { onclick: fold });
+  const tree = el("pre", { onclick: fold });
   return value(tree, 0) ? tree : null;
 }
 

@@ -1,9 +1,9 @@
 // The records of a topic: search, live tail and export.
 
-import { encoded, lines } from "./api.js";
-import { named, warning } from "./availability.js";
-import { commands } from "./commands.js";
-import { count, make, renew, table } from "./dom.js";
+import { encode, streamJson } from "./api.js";
+import { idList, warning } from "./availability.js";
+import { commandButton } from "./commands.js";
+import { count, el, patch, table } from "./dom.js";
 import { HEADINGS, row } from "./record.js";
 import { queryString, searchForm } from "./search_form.js";
 import { produceButton } from "./writing.js";
@@ -22,12 +22,12 @@ const LIMIT_MAX = 10_000;
 
 /**
  * @param {any} topic
- * @param {AbortSignal} left
+ * @param {AbortSignal} signal
  * @param {URLSearchParams} initial the search in the page's URL
  */
-export function messages({ name, partitions }, left, initial) {
+export function messages({ name, partitions }, signal, initial) {
   const numbers = partitions.map((/** @type {any} */ one) => String(one.partition));
-  const results = resultTable(name, left, run);
+  const results = resultTable(name, signal, run);
   const form = searchForm(numbers, initial, () => run(form.read(), LIMIT), results.stop);
 
   /**
@@ -36,42 +36,42 @@ export function messages({ name, partitions }, left, initial) {
    */
   function run(search, limit) {
     const query = queryString({ ...search, from: search.from === "newest" ? "" : search.from, limit: limit === LIMIT ? "" : limit });
-    const hash = `#/topics/${encoded(name)}${query && `?${query}`}`;
+    const hash = `#/topics/${encode(name)}${query && `?${query}`}`;
     if (hash !== location.hash) history.pushState(null, "", hash);
     results.read(search, limit);
   }
 
   results.read(form.read(), Math.min(Math.max(Math.trunc(Number(initial.get("limit"))) || LIMIT, 1), LIMIT_MAX));
-  return make("section", { "aria-label": "Records" }, form.element,
-    make("div", { class: "actions" }, produceButton(name), commands(name, numbers.length === 1, results.view), results.exports),
+  return el("section", { "aria-label": "Records" }, form.element,
+    el("div", { class: "actions" }, produceButton(name), commandButton(name, numbers.length === 1, results.view), results.exports),
     results.element);
 }
 
 /**
  * Shows records as the search finds them.
  * @param {string} topic
- * @param {AbortSignal} left
+ * @param {AbortSignal} signal
  * @param {(search: Search, limit: number) => void} run
  */
-function resultTable(topic, left, run) {
-  const path = `topics/${encoded(topic)}/messages`;
-  const state = make("p", { class: "quiet", role: "status" });
-  const progress = /** @type {HTMLProgressElement} */ (make("progress", { hidden: true, "aria-label": "Search progress" }));
-  const [notice, holder, exports] = [make("div"), make("div", { class: "records" }), make("span")];
-  const stop = /** @type {HTMLButtonElement} */ (make("button", { type: "button", disabled: true, onclick: () => reading.abort() }, "Stop"));
-  const more = make("button", { type: "button", hidden: true }, "Load more");
-  let reading = new AbortController();
+function resultTable(topic, signal, run) {
+  const path = `topics/${encode(topic)}/messages`;
+  const state = el("p", { class: "quiet", role: "status" });
+  const progress = /** @type {HTMLProgressElement} */ (el("progress", { hidden: true, "aria-label": "Search progress" }));
+  const [notice, holder, exports] = [el("div"), el("div", { class: "records" }), el("span")];
+  const stop = /** @type {HTMLButtonElement} */ (el("button", { type: "button", disabled: true, onclick: () => active.abort() }, "Stop"));
+  const more = el("button", { type: "button", hidden: true }, "Load more");
+  let active = new AbortController();
   /** @type {View} */
   let current;
-  left.addEventListener("abort", () => reading.abort());
+  signal.addEventListener("abort", () => active.abort());
 
   /**
    * @param {Search} search
    * @param {number} limit
    */
   async function read(search, limit) {
-    reading.abort();
-    const mine = (reading = new AbortController());
+    active.abort();
+    const request = (active = new AbortController());
     /** @type {View} */
     const view = (current = { search, limit, records: [], isComplete: false, isRunning: true });
     const isTail = search.from === "now";
@@ -80,14 +80,14 @@ function resultTable(topic, left, run) {
     holder.replaceChildren(empty);
     let [found, scanned, total, hasEnded] = [0, 0, 0, false];
     /** @type {any[]} */
-    let waiting = [];
-    const draw = () => {
+    let pending = [];
+    const flush = () => {
       // Rows may contain tables.
-      const rows = [...(table(HEADINGS, waiting.map((record) => row(record, topic, search.as))).querySelector("tbody")?.children ?? [])];
+      const rows = [...(table(HEADINGS, pending.map((record) => row(record, topic, search.as))).querySelector("tbody")?.children ?? [])];
       for (const one of rows) one.className = "record";
       found += rows.length;
-      for (const { marker, partition, offset, timestamp_ms } of waiting) if (!marker) view.records.push({ partition, offset, timestamp_ms });
-      waiting = [];
+      for (const { marker, partition, offset, timestamp_ms } of pending) if (!marker) view.records.push({ partition, offset, timestamp_ms });
+      pending = [];
       if (!isTail) return body.append(...rows);
       body.prepend(...rows.reverse());
       while (body.childElementCount > TAIL_ROWS) body.lastElementChild?.remove();
@@ -99,15 +99,15 @@ function resultTable(topic, left, run) {
     [stop.disabled, progress.hidden, more.hidden] = [false, true, true];
     more.onclick = () => run(search, Math.min(10 * limit, LIMIT_MAX));
     state.textContent = "Searching …";
-    renew(notice);
-    renew(exports, exportLinks(path, search));
+    patch(notice);
+    patch(exports, exportLinks(path, search));
     try {
-      for await (const line of lines(`${path}?${queryString({ ...search, limit: isTail ? LIMIT_MAX : limit })}`, mine.signal)) {
+      for await (const line of streamJson(`${path}?${queryString({ ...search, limit: isTail ? LIMIT_MAX : limit })}`, request.signal)) {
         if (line.message) {
-          waiting.push(line.message);
+          pending.push(line.message);
           continue;
         }
-        if (waiting.length) draw();
+        if (pending.length) flush();
         if (line.problem) throw new Error(line.problem.message);
         const { ahead = 0, complete, unavailable_partitions: missing, ...rest } = line.end ?? line;
         [scanned, total, hasEnded, view.isComplete] = [rest.scanned, Math.max(total, ahead), Boolean(line.end), complete === true];
@@ -115,21 +115,21 @@ function resultTable(topic, left, run) {
         const isLimited = complete === false && !isTail && found >= limit;
         more.hidden = !isLimited || limit === LIMIT_MAX;
         report(missing ? "incomplete" : isTail ? (hasEnded ? "live tail ended" : "live") : !hasEnded ? "searching" : isLimited ? "limit reached" : complete ? "" : "incomplete");
-        renew(notice, missing && warning("Incomplete results.", `Records in unavailable partitions were not searched: ${named("partition", missing)}.`));
-        renew(exports, missing ? "Export is disabled while a partition is unavailable." : exportLinks(path, search));
+        patch(notice, missing && warning("Incomplete results.", `Records in unavailable partitions were not searched: ${idList("partition", missing)}.`));
+        patch(exports, missing ? "Export is disabled while a partition is unavailable." : exportLinks(path, search));
       }
       if (!hasEnded) throw new Error("The connection to the broker was closed.");
     } catch (error) {
-      if (reading !== mine) return;
-      draw();
-      report(mine.signal.aborted ? "stopped" : "incomplete");
-      if (!mine.signal.aborted) renew(notice, make("p", { class: "notice bad", role: "alert" }, make("strong", null, "Search failed. "), error instanceof Error ? error.message : String(error)));
+      if (active !== request) return;
+      flush();
+      report(request.signal.aborted ? "stopped" : "incomplete");
+      if (!request.signal.aborted) patch(notice, el("p", { class: "notice bad", role: "alert" }, el("strong", null, "Search failed. "), error instanceof Error ? error.message : String(error)));
     }
     view.isRunning = false;
-    if (reading === mine) [stop.disabled, progress.hidden] = [true, true];
+    if (active === request) [stop.disabled, progress.hidden] = [true, true];
   }
 
-  return { stop, read, exports, view: () => current, element: make("div", null, notice, make("div", { class: "actions status" }, state, progress), holder, more) };
+  return { stop, read, exports, view: () => current, element: el("div", null, notice, el("div", { class: "actions status" }, state, progress), holder, more) };
 }
 
 /**
@@ -140,6 +140,6 @@ function resultTable(topic, left, run) {
 function exportLinks(path, search) {
   const all = { ...search, from: ["newest", "now"].includes(search.from) ? "oldest" : search.from };
   const link = (/** @type {string} */ label, /** @type {Record<string, string>} */ options) =>
-    make("a", { download: "", href: `api/${path}?${queryString({ ...all, ...options })}` }, label);
+    el("a", { download: "", href: `api/${path}?${queryString({ ...all, ...options })}` }, label);
   return ["Export all matches as ", link("JSON Lines", { format: "jsonl" }), " or ", link("CSV", { format: "csv", as: "", isolation: "" })];
 }

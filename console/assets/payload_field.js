@@ -1,10 +1,10 @@
 // The editor for a key, value or header value in the produce form.
 
-import { encoded, get } from "./api.js";
-import { make, withoutBidi } from "./dom.js";
-import { choice } from "./forms.js";
+import { encode, get } from "./api.js";
+import { el, escapeBidi } from "./dom.js";
+import { select } from "./forms.js";
 import { isJson } from "./json_view.js";
-import { content, spaced } from "./payload.js";
+import { content, formatHex } from "./payload.js";
 
 /** @typedef {import("./payload.js").Payload} Payload */
 /** @typedef {{text: string | null, encoding?: "hex", schema?: number, indexes?: number[]}} Encoded */
@@ -14,11 +14,11 @@ import { content, spaced } from "./payload.js";
  * @param {{rows: number, hasSchemas?: boolean, isEmptyNull?: boolean}} options
  */
 export function payloadField(name, { rows, hasSchemas = false, isEmptyNull = false }) {
-  const input = /** @type {HTMLTextAreaElement} */ (make("textarea", { rows, spellcheck: "false", "aria-label": name }));
-  const subject = /** @type {HTMLInputElement} */ (make("input", { list: "subjects", autocomplete: "off", required: true }));
-  const subjectLabel = make("label", null, `${name} subject`, subject);
-  const format = choice([["text", "Text"], ["hex", "Hex"], ["null", name === "Value" ? "Null (tombstone)" : "Null"]], { onchange: update });
-  if (hasSchemas) format.append(make("option", { value: "subject" }, "Schema of another subject"));
+  const input = /** @type {HTMLTextAreaElement} */ (el("textarea", { rows, spellcheck: "false", "aria-label": name }));
+  const subject = /** @type {HTMLInputElement} */ (el("input", { list: "subjects", autocomplete: "off", required: true }));
+  const subjectLabel = el("label", null, `${name} subject`, subject);
+  const format = select([["text", "Text"], ["hex", "Hex"], ["null", name === "Value" ? "Null (tombstone)" : "Null"]], { onchange: update });
+  if (hasSchemas) format.append(el("option", { value: "subject" }, "Schema of another subject"));
   /** The record that is being resent. @type {{format: string, text: string, exact: Encoded, indexes?: number[]} | null} */
   let original = null;
 
@@ -33,7 +33,7 @@ export function payloadField(name, { rows, hasSchemas = false, isEmptyNull = fal
    * @param {string} label
    */
   function useSchema(id, label) {
-    format.prepend(make("option", { value: id }, label));
+    format.prepend(el("option", { value: id }, label));
     format.value = String(id);
     update();
   }
@@ -50,10 +50,10 @@ export function payloadField(name, { rows, hasSchemas = false, isEmptyNull = fal
       input.value = payload.json;
     } else {
       format.value = payload.text === undefined ? "hex" : "text";
-      input.value = payload.text ?? spaced(content(bytes));
+      input.value = payload.text ?? formatHex(content(bytes));
     }
     // Bidi controls would scramble the editor. In JSON their escapes mean the same.
-    if (isJson(input.value)) input.value = withoutBidi(input.value);
+    if (isJson(input.value)) input.value = escapeBidi(input.value);
     // A textarea changes line endings, and encoding JSON again may give other bytes. So an unedited field is sent as it was read.
     const exact = payload?.text !== undefined || !bytes ? { text: payload?.text ?? null } : { text: content(bytes), encoding: /** @type {const} */ ("hex") };
     original = { format: format.value, text: input.value, exact, indexes: payload?.message_indexes };
@@ -67,10 +67,10 @@ export function payloadField(name, { rows, hasSchemas = false, isEmptyNull = fal
     if (format.value === "null" || (isEmptyNull && !text)) return { text: null };
     if (format.value === "text") return { text };
     if (format.value === "hex") return { text: text.replace(/\s/g, ""), encoding: "hex" };
-    if (format.value === "subject") return { text, schema: (await get(`schemas/subjects/${encoded(subject.value)}/versions/latest`)).id };
+    if (format.value === "subject") return { text, schema: (await get(`schemas/subjects/${encode(subject.value)}/versions/latest`)).id };
     return { text, schema: Number(format.value), indexes: original?.format === format.value ? original.indexes : undefined };
   }
 
   update();
-  return { useSchema, fill, read, elements: [make("label", { class: "wide" }, name, input), make("label", null, `${name} format`, format), subjectLabel] };
+  return { useSchema, fill, read, elements: [el("label", { class: "wide" }, name, input), el("label", null, `${name} format`, format), subjectLabel] };
 }

@@ -1,21 +1,21 @@
-// Schemas as people read them, and what has changed from one to the next.
+// Schema formatting and line diffs.
 
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 
 const WIDTH = 100;
-/** Nobody sees more, and it would be most of the text. */
-const INDENTED_MAX = 20;
-/** Lines around a change. */
-const AROUND = 3;
-/** Pairs of lines that are compared at most; where more differ, all are shown as changed. */
+/** Deeper indentation is unreadable and would dominate the output. */
+const INDENT_MAX = 20;
+/** Unchanged lines shown around a change. */
+const CONTEXT = 3;
+/** The most line pairs to compare. Above it, all the lines are shown as changed. */
 const PAIRS_MAX = 4_000_000;
 
 /**
- * A JSON text where short things stand in one line; whatever else it is, as it came. Numbers stay as they are written.
+ * Indents JSON, keeping short values on one line and numbers as written. Other text is not reformatted.
  * @param {string} text
  * @returns {string}
  */
-export function readable(text) {
+export function formatSchema(text) {
   try {
     JSON.parse(text);
   } catch {
@@ -24,7 +24,7 @@ export function readable(text) {
   const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\]:,]|[^\s{}[\]:,"]+/g) ?? [];
   let at = 0;
   /**
-   * The text, and whether it is in one line.
+   * Returns the next value's text and whether it fits on one line.
    * @param {number} depth
    * @returns {[string, boolean]}
    */
@@ -44,22 +44,22 @@ export function readable(text) {
       if (tokens[at] === ",") at++;
     }
     const close = tokens[at++] ?? "";
-    // Fields have a line each, so that one more is one line more.
+    // One field per line, so that adding a field adds one line to the diff.
     if (isFlat && width <= WIDTH && objects < (open === "[" ? 1 : 2)) return [open + items.join(", ") + close, true];
-    const line = `\n${"  ".repeat(Math.min(depth, INDENTED_MAX))}`;
+    const line = `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
     return [`${open}${line}  ${items.join(`,${line}  `)}${line}${close}`, false];
   }
   return value(0)[0];
 }
 
 /**
- * The lines of two texts: `-` was taken away, `+` is new, a space stands before what both have.
+ * Marks each line: `-` removed, `+` added, a space unchanged.
  * @param {string} old
- * @param {string} now
+ * @param {string} current
  * @returns {[string, string][]}
  */
-export function compared(old, now) {
-  const [a, b] = [old.split("\n"), now.split("\n")];
+export function diffLines(old, current) {
+  const [a, b] = [old.split("\n"), current.split("\n")];
   let first = 0;
   while (first < a.length && first < b.length && a[first] === b[first]) first++;
   let last = 0;
@@ -68,56 +68,56 @@ export function compared(old, now) {
   const marked = (mark) => (line) => [mark, line];
   return [
     ...a.slice(0, first).map(marked(" ")),
-    ...middle(a.slice(first, a.length - last), b.slice(first, b.length - last)),
+    ...lcsDiff(a.slice(first, a.length - last), b.slice(first, b.length - last)),
     ...a.slice(a.length - last).map(marked(" ")),
   ];
 }
 
 /**
- * By the longest list of lines that both have.
+ * Diffs by longest common subsequence (LCS).
  * @param {string[]} a
  * @param {string[]} b
  * @returns {[string, string][]}
  */
-function middle(a, b) {
+function lcsDiff(a, b) {
   const width = b.length + 1;
   const isLong = a.length * b.length > PAIRS_MAX;
-  // How many lines are common to what begins at each pair.
+  // The LCS length of each pair of suffixes.
   const common = new Uint32Array(isLong ? 0 : (a.length + 1) * width);
-  for (let at = a.length - 1; at >= 0 && !isLong; at--) {
-    for (let to = b.length - 1; to >= 0; to--) {
-      common[at * width + to] = a[at] === b[to]
-        ? common[(at + 1) * width + to + 1] + 1
-        : Math.max(common[(at + 1) * width + to], common[at * width + to + 1]);
+  for (let i = a.length - 1; i >= 0 && !isLong; i--) {
+    for (let j = b.length - 1; j >= 0; j--) {
+      common[i * width + j] = a[i] === b[j]
+        ? common[(i + 1) * width + j + 1] + 1
+        : Math.max(common[(i + 1) * width + j], common[i * width + j + 1]);
     }
   }
   /** @type {[string, string][]} */
   const lines = [];
-  let [at, to] = [0, 0];
-  while (at < a.length || to < b.length) {
-    if (!isLong && at < a.length && to < b.length && a[at] === b[to]) lines.push([" ", a[at++]]), to++;
-    else if (at < a.length && (to === b.length || isLong || common[(at + 1) * width + to] >= common[at * width + to + 1])) lines.push(["-", a[at++]]);
-    else lines.push(["+", b[to++]]);
+  let [i, j] = [0, 0];
+  while (i < a.length || j < b.length) {
+    if (!isLong && i < a.length && j < b.length && a[i] === b[j]) lines.push([" ", a[i++]]), j++;
+    else if (i < a.length && (j === b.length || isLong || common[(i + 1) * width + j] >= common[i * width + j + 1])) lines.push(["-", a[i++]]);
+    else lines.push(["+", b[j++]]);
   }
   return lines;
 }
 
 /**
- * What has changed, with a few lines around it.
+ * Renders the changed lines with context.
  * @param {string} old
- * @param {string} now
+ * @param {string} current
  */
-export function difference(old, now) {
-  const lines = compared(old, now);
+export function diffView(old, current) {
+  const lines = diffLines(old, current);
   const isNear = new Uint8Array(lines.length);
-  lines.forEach(([mark], place) => {
-    if (mark !== " ") isNear.fill(1, Math.max(0, place - AROUND), place + AROUND + 1);
+  lines.forEach(([mark], index) => {
+    if (mark !== " ") isNear.fill(1, Math.max(0, index - CONTEXT), index + CONTEXT + 1);
   });
-  if (!isNear.includes(1)) return make("p", { class: "quiet" }, "The two versions are identical.");
-  const shown = lines.flatMap(([mark, line], place) => {
-    if (!isNear[place]) return isNear[place - 1] || place === 0 ? ["  …\n"] : [];
+  if (!isNear.includes(1)) return el("p", { class: "quiet" }, "The two versions are identical.");
+  const shown = lines.flatMap(([mark, line], index) => {
+    if (!isNear[index]) return isNear[index - 1] || index === 0 ? ["  …\n"] : [];
     const text = `${mark} ${line}`;
-    return [mark === "+" ? make("ins", null, text) : mark === "-" ? make("del", null, text) : `${text}\n`];
+    return [mark === "+" ? el("ins", null, text) : mark === "-" ? el("del", null, text) : `${text}\n`];
   });
-  return make("pre", null, shown);
+  return el("pre", null, shown);
 }

@@ -1,7 +1,7 @@
-// The settings of a topic: what each is and means, and what it would be without this topic's own value.
+// A topic's Configuration tab: each config's value, description and default.
 
-import { change, encoded } from "./api.js";
-import { make, prose, table } from "./dom.js";
+import { encode, mutate } from "./api.js";
+import { el, prose, table } from "./dom.js";
 import { attempt } from "./forms.js";
 
 const SOURCES = { topic: "topic override", broker: "broker config", default: "" };
@@ -10,19 +10,19 @@ const SOURCES = { topic: "topic override", broker: "broker config", default: "" 
 
 /** @param {{name: string, settings: Setting[]}} topic */
 export function settings({ name, settings: all }) {
-  const filter = /** @type {HTMLInputElement} */ (make("input", { type: "search", oninput: () => draw() }));
-  const list = make("div");
-  const outcome = make("p", { role: "status" });
+  const filter = /** @type {HTMLInputElement} */ (el("input", { type: "search", oninput: () => draw() }));
+  const list = el("div");
+  const result = el("p", { role: "status" });
 
   /**
    * @param {string} setting
-   * @param {string | null} value null takes the topic's own value away
+   * @param {string | null} value null removes the topic override
    */
   function alter(setting, value) {
-    attempt(outcome, async () => {
-      all = (await change("PATCH", `topics/${encoded(name)}/settings`, { [setting]: value })).settings;
+    attempt(result, async () => {
+      all = (await mutate("PATCH", `topics/${encode(name)}/settings`, { [setting]: value })).settings;
       draw();
-      // Who has no mouse goes on from there.
+      // Restore focus for keyboard users.
       /** @type {HTMLElement | null} */ (list.querySelector(`[aria-label="Edit ${CSS.escape(setting)}"]`))?.focus();
       return value === null ? `${setting} was reset to its default.` : `${setting} was set to ${value}.`;
     });
@@ -30,37 +30,37 @@ export function settings({ name, settings: all }) {
 
   function draw() {
     const text = filter.value.trim().toLowerCase();
-    const wanted = all.filter((one) => `${one.name} ${one.means}`.toLowerCase().includes(text));
-    // What was changed comes first.
-    wanted.sort((a, b) => Number(b.source === "topic") - Number(a.source === "topic"));
-    list.replaceChildren(wanted.length ? table(["Name", "Value", "Default~"], wanted.map((one) => row(one, alter)))
-      : make("p", { class: "empty" }, all.length ? "No configs match the filter." : "You need the DESCRIBE_CONFIGS permission on this topic to view its configuration."));
+    const matches = all.filter((config) => `${config.name} ${config.means}`.toLowerCase().includes(text));
+    // Topic overrides come first.
+    matches.sort((a, b) => Number(b.source === "topic") - Number(a.source === "topic"));
+    list.replaceChildren(matches.length ? table(["Name", "Value", "Default~"], matches.map((config) => row(config, alter)))
+      : el("p", { class: "empty" }, all.length ? "No configs match the filter." : "You need the DESCRIBE_CONFIGS permission on this topic to view its configuration."));
   }
 
   draw();
-  return make("section", { "aria-label": "Configuration" },
-    make("div", { class: "actions" }, make("label", { class: "wide" }, "Filter by name or description", filter)), outcome, list);
+  return el("section", { "aria-label": "Configuration" },
+    el("div", { class: "actions" }, el("label", { class: "wide" }, "Filter by name or description", filter)), result, list);
 }
 
 /**
- * @param {Setting} one
+ * @param {Setting} config
  * @param {(setting: string, value: string | null) => void} alter
  */
-function row(one, alter) {
+function row(config, alter) {
   const shown = [
-    make(one.source === "topic" ? "strong" : "span", null, one.value || "–"), " ",
-    make("span", { class: "quiet" }, SOURCES[one.source]), " ",
+    el(config.source === "topic" ? "strong" : "span", null, config.value || "–"), " ",
+    el("span", { class: "quiet" }, SOURCES[config.source]), " ",
   ];
-  const cell = make("div", null, ...shown, make("button", { type: "button", "aria-label": `Edit ${one.name}`, onclick: () => edit() }, "Edit"));
+  const cell = el("div", null, ...shown, el("button", { type: "button", "aria-label": `Edit ${config.name}`, onclick: () => edit() }, "Edit"));
   function edit() {
-    const value = /** @type {HTMLInputElement} */ (make("input", { value: one.value ?? "", autocomplete: "off", spellcheck: "false", "aria-label": one.name }));
+    const value = /** @type {HTMLInputElement} */ (el("input", { value: config.value ?? "", autocomplete: "off", spellcheck: "false", "aria-label": config.name }));
     const save = (/** @type {Event} */ event) => {
       event.preventDefault();
-      alter(one.name, value.value);
+      alter(config.name, value.value);
     };
-    cell.replaceChildren(make("form", { onsubmit: save }, value, make("button", null, "Save"),
-      one.source === "topic" && make("button", { type: "button", onclick: () => alter(one.name, null) }, "Reset to default")));
+    cell.replaceChildren(el("form", { onsubmit: save }, value, el("button", null, "Save"),
+      config.source === "topic" && el("button", { type: "button", onclick: () => alter(config.name, null) }, "Reset to default")));
     value.focus();
   }
-  return [make("div", null, make("code", null, one.name), make("div", { class: "quiet" }, prose(one.means ?? ""))), cell, one.default || "–"];
+  return [el("div", null, el("code", null, config.name), el("div", { class: "quiet" }, prose(config.means ?? ""))), cell, config.default || "–"];
 }

@@ -1,15 +1,15 @@
 // Modal dialogs.
 
-import { make } from "./dom.js";
+import { el } from "./dom.js";
 
 /**
  * Opens a dialog, and removes it from the page when it closes.
  * @param {string} title
  * @param {...import("./dom.js").Child} content
  */
-export function openSheet(title, ...content) {
-  const dialog = /** @type {HTMLDialogElement} */ (make("dialog", { "aria-label": title, onclose: () => dialog.remove() },
-    make("div", { class: "actions" }, make("h2", null, title), make("button", { type: "button", onclick: () => dialog.close() }, "Close")),
+export function openDialog(title, ...content) {
+  const dialog = /** @type {HTMLDialogElement} */ (el("dialog", { "aria-label": title, onclose: () => dialog.remove() },
+    el("div", { class: "actions" }, el("h2", null, title), el("button", { type: "button", onclick: () => dialog.close() }, "Close")),
     content));
   document.querySelector("main")?.append(dialog);
   dialog.showModal();
@@ -18,14 +18,14 @@ export function openSheet(title, ...content) {
 
 /**
  * A button that opens a dialog. The content keeps its state between openings.
- * @param {string} title of both
+ * @param {string} title of the button and the dialog
  * @param {import("./dom.js").Child[]} content
  * @param {() => void} [prepare] runs before the dialog opens
  */
-export function sheet(title, content, prepare) {
+export function modalButton(title, content, prepare) {
   const open = () => {
     prepare?.();
-    openSheet(title, ...content);
+    openDialog(title, ...content);
   };
-  return make("button", { type: "button", onclick: open }, title);
+  return el("button", { type: "button", onclick: open }, title);
 }

@@ -1,101 +1,101 @@
-// All topics: how fast they grow, how large they are, and who is behind.
+// The topic list, with throughput, size and lag.
 
-import { encoded, get, repeat } from "./api.js";
+import { encode, get, poll } from "./api.js";
 import { lagOrder, lagText, partialGroupsNotice, staleNotice, topicStatus } from "./availability.js";
-import { count, curve, make, renew, size } from "./dom.js";
+import { count, el, patch, size, sparkline } from "./dom.js";
 import { listing } from "./listing.js";
-import { creation } from "./new_topic.js";
+import { newTopicButton } from "./new_topic.js";
 
-const INTERVAL_MS = 2000;
-/** What groups have left to read is more work to find out. */
-const LAG_INTERVAL_MS = 10_000;
-/** Of a curve. */
-const VALUES = 30;
+const POLL_MS = 2000;
+/** Lag is more expensive to compute. */
+const LAG_POLL_MS = 10_000;
+/** Samples per sparkline. */
+const SAMPLES = 30;
 
-/** What was written each second since the page was opened. @typedef {{written: number, bytes: number | null, atMs: number, records: number[], traffic: number[]}} Seen */
+/** A topic's latest counters and recent rates. @typedef {{written: number, bytes: number | null, atMs: number, records: number[], traffic: number[]}} Rates */
 
-/** @typedef {{group: string, lag: number | null, lag_at_least?: number}} Slowest */
+/** @typedef {{group: string, lag: number | null, lag_at_least?: number}} MaxLag */
 
 /** @type {import("./app.js").Page} */
 export async function showTopics(main, signal) {
-  /** @type {Map<string, Seen>} */
-  let seen = new Map();
-  /** @type {Map<string, Slowest>} */
-  let slowest = new Map();
+  /** @type {Map<string, Rates>} */
+  let rates = new Map();
+  /** @type {Map<string, MaxLag>} */
+  let maxLag = new Map();
   /** @type {any[]} */
   let topics = [];
-  const [metadataNotice, lagNotice] = [make("div"), make("div")];
-  const isInternalShown = /** @type {HTMLInputElement} */ (make("input", { type: "checkbox", onchange: () => draw() }));
+  const [metadataNotice, lagNotice] = [el("div"), el("div")];
+  const showInternal = /** @type {HTMLInputElement} */ (el("input", { type: "checkbox", onchange: () => draw() }));
   const list = listing([
-    { title: "Name", value: (topic) => topic.name, show: (topic) => make("div", null, make("a", { href: `#/topics/${encoded(topic.name)}` }, topic.name), topicStatus(topic)) },
-    { title: "#Records/s", value: ({ name }) => seen.get(name)?.records.at(-1), show: ({ name, written }) => (written === null ? "–" : rate(seen.get(name)?.records, count)) },
-    { title: "#Bytes/s~", value: ({ name }) => seen.get(name)?.traffic.at(-1), show: ({ name, bytes }) => (bytes === null ? "–" : rate(seen.get(name)?.traffic, size)) },
+    { title: "Name", value: (topic) => topic.name, show: (topic) => el("div", null, el("a", { href: `#/topics/${encode(topic.name)}` }, topic.name), topicStatus(topic)) },
+    { title: "#Records/s", value: ({ name }) => rates.get(name)?.records.at(-1), show: ({ name, written }) => (written === null ? "–" : rate(rates.get(name)?.records, count)) },
+    { title: "#Bytes/s~", value: ({ name }) => rates.get(name)?.traffic.at(-1), show: ({ name, bytes }) => (bytes === null ? "–" : rate(rates.get(name)?.traffic, size)) },
     { title: "#Size~", value: (topic) => topic.bytes, show: (topic) => size(topic.bytes) },
     { title: "#Partitions~", value: (topic) => topic.partitions, show: (topic) => count(topic.partitions) },
     { title: "#Replication factor~", value: (topic) => topic.replicas },
-    { title: "#Max lag", value: ({ name }) => lagOrder(slowest.get(name)), show: ({ name }) => behind(slowest.get(name)) },
+    { title: "#Max lag", value: ({ name }) => lagOrder(maxLag.get(name)), show: ({ name }) => lagLink(maxLag.get(name)) },
   ], "No topics yet.");
 
   function draw() {
-    list.show(topics.filter((topic) => isInternalShown.checked || !topic.internal));
+    list.show(topics.filter((topic) => showInternal.checked || !topic.internal));
   }
 
-  async function look() {
-    const found = await get("topics", signal);
-    topics = found.topics;
-    renew(metadataNotice, staleNotice(found));
-    const [atMs, now] = [performance.now(), new Map()];
+  async function load() {
+    const data = await get("topics", signal);
+    topics = data.topics;
+    patch(metadataNotice, staleNotice(data));
+    const [atMs, next] = [performance.now(), new Map()];
     for (const { name, written, bytes } of topics) {
-      const before = seen.get(name);
-      // While nobody leads it, it is not known how far it is.
+      const before = rates.get(name);
+      // The count is unknown while a partition has no leader.
       if (written === null) {
-        if (before) now.set(name, before);
+        if (before) next.set(name, before);
         continue;
       }
       const [records, traffic] = [before?.records ?? [], before?.traffic ?? []];
       if (before) {
         const seconds = (atMs - before.atMs) / 1000;
-        // What retention takes away was written long ago.
+        // Retention can make a delta negative, so clamp it to 0.
         records.push(Math.max(0, (written - before.written) / seconds));
         if (bytes !== null && before.bytes !== null) traffic.push(Math.max(0, (bytes - before.bytes) / seconds));
       }
-      now.set(name, { written, bytes, atMs, records: records.slice(-VALUES), traffic: traffic.slice(-VALUES) });
+      next.set(name, { written, bytes, atMs, records: records.slice(-SAMPLES), traffic: traffic.slice(-SAMPLES) });
     }
-    seen = now;
+    rates = next;
     draw();
   }
 
-  await look();
+  await load();
   main.replaceChildren(
-    make("h1", null, "Topics"),
+    el("h1", null, "Topics"),
     metadataNotice,
     lagNotice,
-    make("div", { class: "actions" },
-      make("label", { class: "wide" }, "Filter by name", list.filter),
-      make("label", null, isInternalShown, "Show internal topics"),
-      creation()),
+    el("div", { class: "actions" },
+      el("label", { class: "wide" }, "Filter by name", list.filter),
+      el("label", null, showInternal, "Show internal topics"),
+      newTopicButton()),
     list.element,
   );
-  repeat(look, signal, INTERVAL_MS, true);
-  repeat(async () => {
-    const found = await get("lag", signal);
-    slowest = new Map(Object.entries(found.topics));
-    renew(lagNotice, partialGroupsNotice(found));
+  poll(load, signal, POLL_MS, true);
+  poll(async () => {
+    const data = await get("lag", signal);
+    maxLag = new Map(Object.entries(data.topics));
+    patch(lagNotice, partialGroupsNotice(data));
     draw();
-  }, signal, LAG_INTERVAL_MS);
+  }, signal, LAG_POLL_MS);
 }
 
 /**
  * @param {number[] | undefined} values
- * @param {(value: number) => string} words
+ * @param {(value: number) => string} format
  */
-function rate(values, words) {
+function rate(values, format) {
   if (!values?.length) return "…";
-  return make("span", null, values.some(Boolean) && curve(values), ` ${words(Math.round(values[values.length - 1]))}`);
+  return el("span", null, values.some(Boolean) && sparkline(values), ` ${format(Math.round(values[values.length - 1]))}`);
 }
 
-/** @param {Slowest | undefined} slowest */
-function behind(slowest) {
-  if (!slowest) return "–";
-  return make("a", { href: `#/groups/${encoded(slowest.group)}`, title: `Group with the highest lag: ${slowest.group}` }, lagText(slowest));
+/** @param {MaxLag | undefined} maxLag */
+function lagLink(maxLag) {
+  if (!maxLag) return "–";
+  return el("a", { href: `#/groups/${encode(maxLag.group)}`, title: `Group with the highest lag: ${maxLag.group}` }, lagText(maxLag));
 }

@@ -1,22 +1,22 @@
 // Producing a record: a new one, or an edited copy of an existing one.
 
-import { change, encoded, get } from "./api.js";
-import { count, make } from "./dom.js";
+import { encode, get, mutate } from "./api.js";
+import { count, el } from "./dom.js";
 import { attempt } from "./forms.js";
 import { payloadField } from "./payload_field.js";
-import { openSheet } from "./sheet.js";
+import { openDialog } from "./sheet.js";
 
 /** @param {string} topic */
 export function produceButton(topic) {
   return dialogButton("Produce record", "Produce record", async () => {
     const form = produceForm(topic, false);
-    const schemas = await get(`topics/${encoded(topic)}/schemas`).catch((error) => {
-      form.element.prepend(make("p", { class: "notice warn" }, `Cannot look up the topic's schemas: ${error.message}`));
+    const schemas = await get(`topics/${encode(topic)}/schemas`).catch((error) => {
+      form.element.prepend(el("p", { class: "notice warn" }, `Cannot look up the topic's schemas: ${error.message}`));
       return {};
     });
     for (const name of /** @type {const} */ (["key", "value"])) {
-      const found = schemas[name];
-      if (found) form[name].useSchema(found.id, `${found.subject} v${found.version} (${found.type})`);
+      const schema = schemas[name];
+      if (schema) form[name].useSchema(schema.id, `${schema.subject} v${schema.version} (${schema.type})`);
     }
     return form.element;
   });
@@ -45,11 +45,11 @@ export function resendButton(label, topic, load) {
  * @param {() => Promise<HTMLElement>} build
  */
 function dialogButton(label, title, build) {
-  return make("button", { type: "button", onclick: async () => {
-    const place = make("div", null, make("p", { class: "quiet" }, "Loading …"));
-    openSheet(title, place);
-    await attempt(place, build);
-    place.querySelector("input")?.focus();
+  return el("button", { type: "button", onclick: async () => {
+    const content = el("div", null, el("p", { class: "quiet" }, "Loading …"));
+    openDialog(title, content);
+    await attempt(content, build);
+    content.querySelector("input")?.focus();
   } }, label);
 }
 
@@ -59,19 +59,19 @@ function dialogButton(label, title, build) {
  */
 function produceForm(source, isResend) {
   // A partition of one topic means nothing in another.
-  const topic = /** @type {HTMLInputElement} */ (make("input", { value: source, list: "topics", required: true, autocomplete: "off", oninput: () => { partition.value = ""; } }));
-  const partition = /** @type {HTMLInputElement} */ (make("input", { type: "number", min: 0, placeholder: "By key hash, or 0" }));
+  const topic = /** @type {HTMLInputElement} */ (el("input", { value: source, list: "topics", required: true, autocomplete: "off", oninput: () => { partition.value = ""; } }));
+  const partition = /** @type {HTMLInputElement} */ (el("input", { type: "number", min: 0, placeholder: "By key hash, or 0" }));
   const key = payloadField("Key", { rows: 1, hasSchemas: true, isEmptyNull: true });
   const value = payloadField("Value", { rows: 6, hasSchemas: true });
   /** @type {Set<() => Promise<object>>} */
   const headers = new Set();
-  const headerRows = make("div", { class: "whole" });
-  const outcome = make("p", { role: "status" });
-  const submit = /** @type {HTMLButtonElement} */ (make("button", null, "Produce"));
+  const headerRows = el("div", { class: "whole" });
+  const result = el("p", { role: "status" });
+  const submit = /** @type {HTMLButtonElement} */ (el("button", null, "Produce"));
 
   /** @param {string} initialName */
   function addHeader(initialName) {
-    const name = /** @type {HTMLInputElement} */ (make("input", { autocomplete: "off", value: initialName }));
+    const name = /** @type {HTMLInputElement} */ (el("input", { autocomplete: "off", value: initialName }));
     // An input drops line breaks.
     const unedited = name.value;
     const field = payloadField("Header value", { rows: 1 });
@@ -83,7 +83,7 @@ function produceForm(source, isResend) {
       headers.delete(read);
       row.remove();
     };
-    const row = make("div", { class: "actions" }, make("label", null, "Header name", name), field.elements, make("button", { type: "button", onclick: remove }, "Remove"));
+    const row = el("div", { class: "actions" }, el("label", null, "Header name", name), field.elements, el("button", { type: "button", onclick: remove }, "Remove"));
     headers.add(read);
     headerRows.append(row);
     return field;
@@ -97,25 +97,25 @@ function produceForm(source, isResend) {
       Object.assign(body, { [name]: text, [`${name}_encoding`]: encoding, [`${name}_schema`]: schema, [`${name}_message_indexes`]: indexes });
     }
     const target = topic.value;
-    const written = await change("POST", `topics/${encoded(target)}/messages`, body);
-    return make("span", null, `Produced to ${target}, partition ${written.partition}, offset ${count(written.offset)}. `,
-      make("a", { href: `#/topics/${encoded(target)}/records/${written.partition}/${written.offset}` }, "View record"));
+    const written = await mutate("POST", `topics/${encode(target)}/messages`, body);
+    return el("span", null, `Produced to ${target}, partition ${written.partition}, offset ${count(written.offset)}. `,
+      el("a", { href: `#/topics/${encode(target)}/records/${written.partition}/${written.offset}` }, "View record"));
   }
 
   async function onsubmit(/** @type {Event} */ event) {
     event.preventDefault();
     submit.disabled = true;
-    await attempt(outcome, produce);
+    await attempt(result, produce);
     submit.disabled = false;
-    outcome.scrollIntoView({ block: "nearest" });
+    result.scrollIntoView({ block: "nearest" });
   }
 
-  const element = make("div", null,
-    make("form", { onsubmit, class: "produce" },
-      make("div", { class: "actions whole" }, isResend && make("label", { class: "wide" }, "Topic", topic), make("label", null, "Partition", partition)),
-      make("div", { class: "actions whole" }, key.elements), make("div", { class: "actions whole tall" }, value.elements), headerRows,
-      make("button", { type: "button", onclick: () => addHeader("") }, "Add header"), submit),
-    outcome,
+  const element = el("div", null,
+    el("form", { onsubmit, class: "produce" },
+      el("div", { class: "actions whole" }, isResend && el("label", { class: "wide" }, "Topic", topic), el("label", null, "Partition", partition)),
+      el("div", { class: "actions whole" }, key.elements), el("div", { class: "actions whole tall" }, value.elements), headerRows,
+      el("button", { type: "button", onclick: () => addHeader("") }, "Add header"), submit),
+    result,
     suggestions("subjects", () => get("schemas/subjects")),
     isResend && suggestions("topics", async () => (await get("topics")).topics.map((/** @type {any} */ one) => one.name)));
   return { element, key, value, partition, addHeader };
@@ -127,7 +127,7 @@ function produceForm(source, isResend) {
  * @param {() => Promise<string[]>} names
  */
 function suggestions(id, names) {
-  const list = make("datalist", { id });
-  names().then((all) => all.forEach((value) => list.append(make("option", { value }))), () => {});
+  const list = el("datalist", { id });
+  names().then((all) => all.forEach((value) => list.append(el("option", { value }))), () => {});
   return list;
 }

@@ -1,9 +1,9 @@
-// What Kafka Connect runs. A server here answers as it does; tests/clients/connect has the real one.
+// Tests the Kafka Connect page against a mock server. tests/clients/connect uses a real worker.
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 
-export async function connectors({ check, sees, HOSTILE }) {
+export async function connectors({ check, waitForText, HOSTILE }) {
   const [host, port] = process.env.CONNECT.split(":");
   const worker_id = "worker:8083";
   const sink = {
@@ -12,10 +12,10 @@ export async function connectors({ check, sees, HOSTILE }) {
     connector: { state: "RUNNING", worker_id },
     tasks: [{ id: 0, state: "FAILED", worker_id, trace: "ConnectException: no such bucket" }],
   };
-  const asked = [];
+  const requests = [];
   const server = createServer((request, response) => {
     const { method, url } = request;
-    if (method !== "GET" || !url.includes("expand=status")) asked.push(`${method} ${url}`);
+    if (method !== "GET" || !url.includes("expand=status")) requests.push(`${method} ${url}`);
     if (url.startsWith("/moved/")) {
       response.writeHead(302, { Location: `http://${process.env.CONNECT}/elsewhere` }).end();
     } else if (method === "GET") {
@@ -29,18 +29,18 @@ export async function connectors({ check, sees, HOSTILE }) {
   });
   await new Promise((done) => server.listen(port, host, done));
   await check("connectors", "#/connectors", async (page) => {
-    await sees(page, "redirected to");
+    await waitForText(page, "redirected to");
     await page.getByText("Stack trace").click();
-    await sees(page, "no such bucket");
+    await waitForText(page, "no such bucket");
     await page.getByRole("button", { name: "Pause" }).click();
-    await sees(page, "paused");
+    await waitForText(page, "paused");
     await page.getByRole("button", { name: "Resume" }).click();
     await page.getByRole("button", { name: "Pause" }).waitFor();
     await page.getByRole("button", { name: "Restart task 0" }).click();
-    await sees(page, "a rebalance is in process");
+    await waitForText(page, "a rebalance is in process");
   }, { expected: ["Failed to load resource: the server responded with a status of 409 (Conflict)"] });
   server.close();
   server.closeAllConnections();
   const path = `/connectors/${encodeURIComponent(HOSTILE)}`;
-  assert.deepEqual(asked, [`PUT ${path}/pause`, `PUT ${path}/resume`, `POST ${path}/tasks/0/restart`], "nothing else, and nobody elsewhere");
+  assert.deepEqual(requests, [`PUT ${path}/pause`, `PUT ${path}/resume`, `POST ${path}/tasks/0/restart`], "the broker sends no other requests and follows no redirects");
 }

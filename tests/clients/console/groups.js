@@ -1,10 +1,10 @@
-// Groups: how far they are, and where they go on.
+// Tests the consumer group pages: lag, offset reset and deletion.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 
-export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
+export async function groups({ check, waitForText, ottla, HOSTILE, BROKER }) {
   ottla(["topic", "create", "paid"]);
   ottla(["produce", "paid"], "a\nb\nc\nd\n");
   ottla(["group", "reset", "billing", "--topic", "paid", "--to", "1"]);
@@ -23,7 +23,7 @@ export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
     await page.getByRole("row", { name: /billing.*Empty.*3/ }).waitFor();
     assert.equal(await page.locator("tbody tr").count(), 1, "groups of other topics are left out");
   });
-  await check("a group is moved after a look at it", "#/groups/billing", async (page) => {
+  await check("offsets are reset after a preview", "#/groups/billing", async (page) => {
     assert.equal(await fact(page, "Total lag").textContent(), "3");
     assert.match(await fact(page, "Time lag").textContent(), /^\d+ (s|min)$/);
     await page.locator("summary", { hasText: "Reset offsets" }).click();
@@ -32,22 +32,22 @@ export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
     await page.getByRole("button", { name: "Preview" }).click();
     assert.equal(await fact(page, "Records to reprocess").textContent(), "1");
     await page.getByRole("button", { name: "Reset offsets" }).click();
-    await sees(page, "The offsets were reset");
+    await waitForText(page, "The offsets were reset");
     assert.equal(await fact(page, "Total lag").textContent(), "4");
   });
   const member = spawn(process.env.OTTLA, ["consume", "paid", "--group", "billing", "-b", BROKER]);
   await once(member.stdout, "data");
-  await check("a group with members stays where it is", "#/groups/billing", async (page) => {
+  await check("the offsets of an active group cannot be reset", "#/groups/billing", async (page) => {
     await page.getByRole("row", { name: /ottla.*paid: 0/ }).waitFor();
     await page.locator("summary", { hasText: "Reset offsets" }).click();
     await page.getByRole("button", { name: "Preview" }).click();
-    await sees(page, "Stop its consumers");
+    await waitForText(page, "Stop its consumers");
     assert(await page.getByRole("button", { name: "Reset offsets" }).isDisabled());
   }, { scheme: "dark", width: 390 });
   member.kill("SIGINT");
   await once(member, "exit");
   ottla(["group", "reset", "..", "--topic", "paid", "--to", "1"]);
-  await check("a group whose name is a place in a path", "#/groups", async (page) => {
+  await check("a group whose name is a dot segment", "#/groups", async (page) => {
     await page.getByRole("link", { name: "..", exact: true }).click();
     await page.getByRole("heading", { name: "..", exact: true }).waitFor();
     assert.equal(await fact(page, "Total lag").textContent(), "3");
@@ -57,10 +57,10 @@ export async function groups({ check, sees, ottla, HOSTILE, BROKER }) {
     await page.getByRole("heading", { name: "Consumer groups" }).waitFor();
     assert.equal(await page.getByRole("link", { name: "..", exact: true }).count(), 0);
   });
-  await check("a page that gets no news says how old it is", "#/groups", async (page) => {
+  await check("a failed refresh shows a stale data warning", "#/groups", async (page) => {
     await page.getByRole("link", { name: "billing" }).waitFor();
     await page.route("**/api/groups?*", (route) => route.abort());
-    await sees(page, /Stale data: last updated at .* The broker is unreachable/);
+    await waitForText(page, /Stale data: last updated at .* The broker is unreachable/);
     await page.unroute("**/api/groups?*");
     await page.getByText("Stale data").waitFor({ state: "detached" });
   }, { expected: ["Failed to load resource: net::ERR_FAILED"] });

@@ -1,9 +1,9 @@
-// The landing page of a user who has permissions on one topic only.
+// Tests the landing page of a user who has permissions on one topic only.
 
 import assert from "node:assert/strict";
 import { spareAddress, startBroker } from "./extra_broker.js";
 
-export async function landing({ check, sees }) {
+export async function landing({ check, waitForText }) {
   const http = spareAddress();
   const kill = await startBroker("secured", { listeners: `SASL_PLAINTEXT://${spareAddress()}`, "ottla.http.listener": http }, { OTTLA_USERS: "alice:alice-secret" });
   const origin = `http://${http}`;
@@ -19,11 +19,11 @@ export async function landing({ check, sees }) {
 
   await check("a user with only topic permissions lands on their topics", "#/", async (page) => {
     await page.getByRole("heading", { name: "Your topics" }).waitFor();
-    await sees(page, "authenticated as User:bob");
+    await waitForText(page, "authenticated as User:bob");
     assert.deepEqual(await page.locator("tbody a").allTextContents(), ["orders"]);
     assert.equal(await page.getByRole("link", { name: "Brokers" }).count(), 0);
     await page.getByRole("link", { name: "orders" }).click();
-    await sees(page, "for bob");
+    await waitForText(page, "for bob");
   }, { origin, httpCredentials: { username: "bob", password: "bob-secret" } });
   await kill();
 }

@@ -1,51 +1,51 @@
-// Records: read, looked for, followed, written, and taken elsewhere.
+// Tests record search, live tail, produce, CLI commands and export.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 
-const REFUSED = "Failed to load resource: the server responded with a status of 400 (Bad Request)";
+const BAD_REQUEST = "Failed to load resource: the server responded with a status of 400 (Bad Request)";
 
-export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) {
-  const read = (page) => page.getByRole("button", { name: "Search", exact: true }).click();
+export async function messages({ check, waitForText, ottla, HOSTILE, CONSOLE, OTTLA }) {
+  const submitSearch = (page) => page.getByRole("button", { name: "Search", exact: true }).click();
 
   await check("records", "#/topics/orders", async (page) => {
     await page.getByLabel("Start from").selectOption("offset");
     await page.getByLabel("Offset", { exact: true }).fill("-1");
     await page.getByLabel("Start from").selectOption("oldest");
-    await read(page);
-    await sees(page, "truncated, 10,000,000 bytes in total");
-    for (const bytes of ["ff fe 41", "00 00 00 2a", "\\x1b[m"]) await sees(page, bytes);
-    await sees(page, '{"id":7}');
+    await submitSearch(page);
+    await waitForText(page, "truncated, 10,000,000 bytes in total");
+    for (const bytes of ["ff fe 41", "00 00 00 2a", "\\x1b[m"]) await waitForText(page, bytes);
+    await waitForText(page, '{"id":7}');
     await page.getByLabel("Contains text").fill("onerror");
-    await read(page);
-    await sees(page, /^1 found/);
+    await submitSearch(page);
+    await waitForText(page, /^1 found/);
     assert.equal(await page.locator("td code").first().textContent(), HOSTILE);
   });
-  await check("a condition over many records", "#/topics/many", async (page) => {
-    const condition = page.getByLabel("Filter expression");
-    await condition.fill("$.id = 17");
-    await read(page);
-    await sees(page, /Search failed.*expected ==, !=, <, <=, >, >= or contains.* 6/);
-    await condition.fill("$.id == 100017 && key == 'k17'");
-    await read(page);
-    await sees(page, "1 found, 1,000,000 scanned");
+  await check("a filter over many records", "#/topics/many", async (page) => {
+    const filter = page.getByLabel("Filter expression");
+    await filter.fill("$.id = 17");
+    await submitSearch(page);
+    await waitForText(page, /Search failed.*expected ==, !=, <, <=, >, >= or contains.* 6/);
+    await filter.fill("$.id == 100017 && key == 'k17'");
+    await submitSearch(page);
+    await waitForText(page, "1 found, 1,000,000 scanned");
     assert.equal(await page.locator("tbody tr").count(), 1);
-  }, { expected: [REFUSED] });
+  }, { expected: [BAD_REQUEST] });
   await check("live tail, on a phone", "#/topics/orders", async (page) => {
     await page.getByLabel("Start from").selectOption("now");
-    await read(page);
-    await sees(page, "0 found, 0 scanned (live)");
+    await submitSearch(page);
+    await waitForText(page, "0 found, 0 scanned (live)");
     ottla(["produce", "orders"], "just now\n");
-    await sees(page, "just now");
+    await waitForText(page, "just now");
     await page.getByRole("button", { name: "Stop" }).click();
-    await sees(page, "(stopped)");
+    await waitForText(page, "(stopped)");
     const { x, width } = await page.getByText("just now").boundingBox();
     assert(x + width <= 390, "the value is visible without scrolling sideways");
   }, { width: 390, scheme: "dark" });
-  await check("what coordinators write", "#/topics/__consumer_offsets", async (page) => {
+  await check("__consumer_offsets records are decoded", "#/topics/__consumer_offsets", async (page) => {
     await page.getByLabel("Contains text").fill('"topic":"orders"');
-    await read(page);
-    await sees(page, "OffsetCommit");
+    await submitSearch(page);
+    await waitForText(page, "OffsetCommit");
   });
   await check("produce defaults to the topic's schema", "#/topics/orders", async (page) => {
     await page.getByRole("button", { name: "Produce record" }).click();
@@ -62,24 +62,24 @@ export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) 
     await dialog.getByRole("status").getByText(/value .*schema 1/).waitFor();
     await dialog.getByLabel("Value", { exact: true }).fill('{"id": 8}');
     await produce();
-    await sees(page, "Produced to orders, partition 1");
+    await waitForText(page, "Produced to orders, partition 1");
     await dialog.getByRole("button", { name: "Close" }).click();
     await page.getByLabel("Filter expression").fill("$.id == 8 && headers.trace == 4711");
-    await read(page);
-    await sees(page, /^1 found/);
-    await sees(page, "AVRO, schema ID 1");
-  }, { expected: [REFUSED] });
+    await submitSearch(page);
+    await waitForText(page, /^1 found/);
+    await waitForText(page, "AVRO, schema ID 1");
+  }, { expected: [BAD_REQUEST] });
   await check("a search is kept in the URL", "#/topics/orders", async (page) => {
     await page.getByLabel("Start from").selectOption("oldest");
     await page.getByLabel("Contains text").fill(HOSTILE);
-    await read(page);
-    await sees(page, /^1 found/);
+    await submitSearch(page);
+    await waitForText(page, /^1 found/);
     await page.reload();
-    await sees(page, /^1 found/);
+    await waitForText(page, /^1 found/);
     assert.equal(await page.getByLabel("Contains text").inputValue(), HOSTILE);
     assert.equal(await page.getByLabel("Start from").inputValue(), "oldest");
     await page.goBack();
-    await sees(page, /^50 found/);
+    await waitForText(page, /^50 found/);
     assert.equal(await page.getByLabel("Contains text").inputValue(), "");
   });
 
@@ -90,7 +90,7 @@ export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) 
     return String(execFileSync("bash", ["-ec", script + suffix], { timeout: 60_000 }));
   }
   await check("the CLI command quotes the search", `#/topics/orders?from=oldest&contains=${encodeURIComponent("'; touch hacked; '\u0007")}`, async (page) => {
-    await sees(page, /^0 found, [\d,]+ scanned$/);
+    await waitForText(page, /^0 found, [\d,]+ scanned$/);
     assert.match(await runCommand(page, "; ls hacked 2>&1 || true"), /No such file/);
   });
   const views = [
@@ -99,7 +99,7 @@ export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) 
   ];
   for (const [topic, search] of views) {
     await check(`the CLI command prints the records of ${topic}?${search}`, `#/topics/${topic}?${search}`, async (page) => {
-      await sees(page, /^[1-9]\d* found, [\d,]+ scanned( \(limit reached\))?$/);
+      await waitForText(page, /^[1-9]\d* found, [\d,]+ scanned( \(limit reached\))?$/);
       const shown = await page.locator("tr.record > td:nth-child(3) a").evaluateAll((links) => links.map((link) => link.hash.split("/records/")[1]));
       // Neither a newer record nor an edit that was not submitted belongs to the view.
       ottla(["produce", topic, "--key-separator", ":"], "k49:hello\n");
@@ -108,9 +108,9 @@ export async function messages({ check, sees, ottla, HOSTILE, CONSOLE, OTTLA }) 
       assert.deepEqual(printed.sort(), shown.sort());
     });
   }
-  await check("a time in nanoseconds", "#/topics/orders", async (page) => {
-    const told = await page.evaluate(async () => (await import("./console/dom.js")).moment(1.8e18));
-    assert.equal(told, "1,800,000,000,000,000,000 ms");
+  await check("a timestamp in nanoseconds", "#/topics/orders", async (page) => {
+    const formatted = await page.evaluate(async () => (await import("./console/dom.js")).utcTime(1.8e18));
+    assert.equal(formatted, "1,800,000,000,000,000,000 ms");
   });
 
   const load = async (query) => (await fetch(`${CONSOLE}/api/topics/${query}`)).text();

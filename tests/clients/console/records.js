@@ -1,4 +1,4 @@
-// Debugging records: decode errors, the JSON viewer, large values, links, copying and resending.
+// Tests record debugging: decode errors, the JSON viewer, large values, links, copying and resending.
 
 import assert from "node:assert/strict";
 
@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 const DOCUMENT = '{"note":"two  spaces",   "id":12345678901234567890,"file":"a\u202egpj.exe","items":[{"sku":"x"},{"sku":"<b>y</b>"}]}';
 const LARGE = `${"x".repeat(300_000)}the end`;
 
-export async function records({ check, sees, ottla, CONSOLE, REGISTRY }) {
+export async function records({ check, waitForText, ottla, CONSOLE, REGISTRY }) {
   async function post(url, body) {
     const response = await fetch(url, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
     assert(response.ok, await response.clone().text());
@@ -19,7 +19,7 @@ export async function records({ check, sees, ottla, CONSOLE, REGISTRY }) {
     return { key: key?.hex, value: value?.hex, headers: headers.map(({ name, value }) => [name, value?.hex]) };
   }
   const clipboard = async (page) => {
-    await sees(page, "Copied");
+    await waitForText(page, "Copied");
     return page.evaluate(() => navigator.clipboard.readText());
   };
 
@@ -58,8 +58,8 @@ export async function records({ check, sees, ottla, CONSOLE, REGISTRY }) {
     await page.getByRole("button", { name: "Show more" }).click();
     assert.equal(await page.locator(".viewer pre").textContent(), LARGE);
   });
-  await check("the reason why a value cannot be decoded", "#/topics/dead-letters", (page) => sees(page, /Cannot decode: .*9999/));
-  await check("a filter compares Avro decimals", "#/topics/dead-letters?filter=$.amount > 10", (page) => sees(page, '{"amount":19.90}'));
+  await check("the reason why a value cannot be decoded", "#/topics/dead-letters", (page) => waitForText(page, /Cannot decode: .*9999/));
+  await check("a filter compares Avro decimals", "#/topics/dead-letters?filter=$.amount > 10", (page) => waitForText(page, '{"amount":19.90}'));
   await check("a link to a record, on a phone", "#/topics/dead-letters", async (page) => {
     await page.getByRole("link", { name: "3", exact: true }).click();
     await page.getByRole("button", { name: "Copy link" }).click();
@@ -68,7 +68,7 @@ export async function records({ check, sees, ottla, CONSOLE, REGISTRY }) {
     await page.getByRole("region", { name: "Value" }).getByText('"amount": 19.90').waitFor();
     await page.getByRole("region", { name: "Headers" }).getByText("00 ff").waitFor();
   }, { width: 390 });
-  await check("a link to a record that does not exist", "#/topics/dead-letters/records/0/99", (page) => sees(page, "has no record at offset 99"));
+  await check("a link to a record that does not exist", "#/topics/dead-letters/records/0/99", (page) => waitForText(page, "has no record at offset 99"));
 
   async function resend(page, edit) {
     const dialog = page.getByRole("dialog");

@@ -1,4 +1,4 @@
-// Each page's main path, against a broker with hostile names and payloads.
+// The suite's entry point. Tests each page's main path against a broker with hostile names and payloads.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -13,7 +13,7 @@ import { health } from "./health.js";
 import { landing } from "./landing.js";
 import { messages } from "./messages.js";
 import { records } from "./records.js";
-import { fill, scale } from "./scale.js";
+import { populate, scale } from "./scale.js";
 import { schemas } from "./schemas.js";
 import { security } from "./security.js";
 import { topics } from "./topics.js";
@@ -31,7 +31,7 @@ ottla(["produce", "orders"], Buffer.from([0xff, 0xfe, 0x41, 0x0a, 0, 0, 0, 42, 0
 ottla(["consume", "orders", "--from-beginning", "--group", HOSTILE, "-n", "2"]);
 const schema = { schema: JSON.stringify({ type: "record", name: "Order", doc: HOSTILE, fields: [{ name: "id", type: "int" }] }) };
 await fetch(`${REGISTRY}/subjects/orders-value/versions`, { method: "POST", headers: JSON_TYPE, body: JSON.stringify(schema) });
-ottla(["produce", "orders"], Buffer.from([0, 0, 0, 0, 1, 14, 0x0a])); // id 7 by schema 1
+ottla(["produce", "orders"], Buffer.from([0, 0, 0, 0, 1, 14, 0x0a])); // {"id": 7}, encoded with schema ID 1
 
 const browser = await chromium.launch({
   executablePath: CHROMIUM,
@@ -39,56 +39,56 @@ const browser = await chromium.launch({
 });
 let failed = false;
 
-/** Opens a page, and fails with whatever the browser complains about, or those would whom a screen reader tells of it. */
-async function check(name, path, work, { scheme = "light", width = 1280, expected = [], origin = CONSOLE, httpCredentials } = {}) {
+/** Runs one check in a new page. Also fails on unexpected browser errors, accessibility violations and horizontal overflow. */
+async function check(name, path, run, { scheme = "light", width = 1280, expected = [], origin = CONSOLE, httpCredentials } = {}) {
   const page = await browser.newPage({ colorScheme: scheme, viewport: { width, height: 800 }, httpCredentials });
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
-  const complaints = [];
-  page.on("pageerror", (error) => complaints.push(String(error)));
-  page.on("console", (message) => message.type() === "error" && complaints.push(message.text()));
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(String(error)));
+  page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
   page.setDefaultTimeout(20_000);
   try {
     await page.goto(`${origin}/${path}`);
-    await work(page);
-    assert.deepEqual(complaints, expected);
-    assert.match(await page.title(), /Ottla$/, "no text of a user was run");
-    assert.deepEqual(await barriers(page), []);
-    const sideways = await page.evaluate(() => Math.max(document.documentElement.scrollWidth - innerWidth,
+    await run(page);
+    assert.deepEqual(errors, expected);
+    assert.match(await page.title(), /Ottla$/, "no user-supplied text was executed");
+    assert.deepEqual(await accessibilityViolations(page), []);
+    const overflowPx = await page.evaluate(() => Math.max(document.documentElement.scrollWidth - innerWidth,
       ...[...document.querySelectorAll("dialog[open]")].map((dialog) => dialog.scrollWidth - dialog.clientWidth)));
-    assert(sideways <= 0, `the page is ${sideways} pixels wider than the window`);
+    assert(overflowPx <= 0, `the page is ${overflowPx} pixels wider than the window`);
     console.log(`ok   ${name}`);
   } catch (error) {
     failed = true;
-    console.log(`FAIL ${name}\n${error.stack}\n${complaints.join("\n")}`);
+    console.log(`FAIL ${name}\n${error.stack}\n${errors.join("\n")}`);
   } finally {
     await page.close();
   }
 }
 
-/** What axe finds wrong for people who do not see, or use no mouse. */
-async function barriers(page) {
+/** Returns the accessibility violations that axe finds. */
+async function accessibilityViolations(page) {
   await page.evaluate(AXE);
   const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ["violations"] }));
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)}, ${nodes[0].failureSummary}`);
 }
 
-const sees = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+const waitForText = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
-/** What the checks of each page, in a file of its own, are given. */
-const tools = { check, sees, ottla, HOSTILE, BROKER, CONSOLE, REGISTRY, OTTLA };
+/** The helpers and constants passed to each test module. */
+const context = { check, waitForText, ottla, HOSTILE, BROKER, CONSOLE, REGISTRY, OTTLA };
 
-await fill(tools);
-await health(tools);
-await topics(tools);
-await messages(tools);
-await records(tools);
-await groups(tools);
-await schemas(tools);
-await security(tools);
-await connectors(tools);
-await connect(tools);
-await scale(tools);
-await landing(tools);
-await availability(tools);
+await populate(context);
+await health(context);
+await topics(context);
+await messages(context);
+await records(context);
+await groups(context);
+await schemas(context);
+await security(context);
+await connectors(context);
+await connect(context);
+await scale(context);
+await landing(context);
+await availability(context);
 await browser.close();
 process.exit(failed ? 1 : 0);
