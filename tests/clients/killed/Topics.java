@@ -5,17 +5,17 @@ import java.util.stream.Collectors;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 
-/** Topics of one replica. */
+/** Creates topics with replication factor 1. */
 final class Topics {
     static void create(String broker, int partitions, String... names) throws Exception {
         try (Admin admin = Admin.create(Collections.singletonMap("bootstrap.servers", broker))) {
             admin.createTopics(Arrays.stream(names).map(name -> new NewTopic(name, partitions, (short) 1)).collect(Collectors.toList()))
                 .all().get(30, TimeUnit.SECONDS);
-            // Apache Kafka acknowledges a topic before it knows it.
-            Watch.until("the topics are known", () -> {
+            // Apache Kafka acknowledges topic creation before its metadata has the topic.
+            Harness.until("the topics are in the metadata", () -> {
                 try {
                     return admin.describeTopics(Arrays.asList(names)).allTopicNames().get(30, TimeUnit.SECONDS).size() == names.length;
-                } catch (java.util.concurrent.ExecutionException notYet) {
+                } catch (java.util.concurrent.ExecutionException notReady) {
                     return false;
                 }
             });

@@ -1,8 +1,8 @@
-# Sourced after broker.sh: how a suite runs a Java program that kills others, and the broker by way of its caller.
+# Runs a Java crash test and restarts the broker when the test requests it. Source this file after broker.sh.
 
-# drive CLASSPATH SCRATCH CLASS ARGS...: compiles the suite's sources and ours, and lets the class run.
+# drive CLASSPATH SCRATCH CLASS ARGS...: compiles the suite's sources with the shared ones here, and runs CLASS.
 drive() {
-  local jars=$1 scratch=$2 class=$3 line pid answers orders
+  local jars=$1 scratch=$2 class=$3 line pid from_driver to_driver
   shift 3
   rm -rf "$scratch"
   mkdir -p "$scratch/classes"
@@ -10,14 +10,14 @@ drive() {
   coproc driver { java -Xmx256m -XX:TieredStopAtLevel=1 -cp "$scratch/classes:$jars" "$class" "$broker" "$scratch" "$@" \
     2>"$scratch/driver.log"; }
   pid=$driver_PID
-  exec {answers}<&"${driver[0]}" {orders}>&"${driver[1]}"
-  while read -r line <&"$answers"; do
+  exec {from_driver}<&"${driver[0]}" {to_driver}>&"${driver[1]}"
+  while read -r line <&"$from_driver"; do
     echo "$line"
     if [ "$line" = "RESTART BROKER" ]; then
       restart_broker
-      echo >&"$orders"
+      echo >&"$to_driver"
     fi
   done
-  exec {answers}<&- {orders}>&-
+  exec {from_driver}<&- {to_driver}>&-
   wait "$pid"
 }

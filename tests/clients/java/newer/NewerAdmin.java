@@ -23,10 +23,10 @@ import org.apache.kafka.common.errors.GroupSubscribedToTopicException;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.errors.UnknownMemberIdException;
 
-/** What AdminClient learnt between 2.0 and 2.8. */
+/** Tests the AdminClient APIs added between 2.0 and 2.8. */
 public final class NewerAdmin {
-    private static AlterConfigOp change(String key, String value, OpType how) {
-        return new AlterConfigOp(new ConfigEntry(key, value), how);
+    private static AlterConfigOp change(String key, String value, OpType operation) {
+        return new AlterConfigOp(new ConfigEntry(key, value), operation);
     }
 
     private static void alter(AdminClient admin, ConfigResource resource, AlterConfigOp... changes) {
@@ -48,8 +48,8 @@ public final class NewerAdmin {
             Broker.equal(ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG, config.get("max.message.bytes").source(), "source");
             alter(admin, topic, change("cleanup.policy", "delete", OpType.SUBTRACT));
             Broker.equal("compact", Admin.config(admin, topic).get("cleanup.policy").value(), "subtracted");
-            Broker.refused(InvalidConfigurationException.class, () -> alter(admin, topic, change("retention.ms", "soon", OpType.SET)));
-            Broker.refused(InvalidConfigurationException.class, () -> alter(admin, topic, change("no.such.config", "1", OpType.SET)));
+            Broker.assertThrows(InvalidConfigurationException.class, () -> alter(admin, topic, change("retention.ms", "soon", OpType.SET)));
+            Broker.assertThrows(InvalidConfigurationException.class, () -> alter(admin, topic, change("no.such.config", "1", OpType.SET)));
         }
     }
 
@@ -66,11 +66,11 @@ public final class NewerAdmin {
     }
 
     @Suite.Test
-    public void createTellsWhatItDid() {
-        String topic = Broker.fresh("topic");
+    public void createTopicReturnsMetadata() {
+        String topic = Broker.uniqueName("topic");
         try (AdminClient admin = Broker.admin()) {
-            NewTopic asked = new NewTopic(topic, java.util.Optional.empty(), java.util.Optional.empty());
-            CreateTopicsResult created = admin.createTopics(Collections.singleton(asked));
+            NewTopic newTopic = new NewTopic(topic, java.util.Optional.empty(), java.util.Optional.empty());
+            CreateTopicsResult created = admin.createTopics(Collections.singleton(newTopic));
             Broker.equal(1, Broker.wait(created.numPartitions(topic)), "partitions");
             Broker.equal((int) Broker.NODES, Broker.wait(created.replicationFactor(topic)), "replicas");
             Broker.equal("delete", Broker.wait(created.config(topic)).get("cleanup.policy").value(), "config");
@@ -96,7 +96,7 @@ public final class NewerAdmin {
     @Suite.Test
     public void groupOffsets() {
         String topic = Broker.fill(5);
-        String group = Broker.fresh("group");
+        String group = Broker.uniqueName("group");
         TopicPartition partition = new TopicPartition(topic, 0);
         try (AdminClient admin = Broker.admin()) {
             Broker.wait(admin.alterConsumerGroupOffsets(group, Collections.singletonMap(partition, new OffsetAndMetadata(2, "a note"))).all());
@@ -104,10 +104,10 @@ public final class NewerAdmin {
                 Broker.wait(admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata()).get(partition), "altered");
             try (KafkaConsumer<String, String> consumer = Broker.consumer("group.id=" + group)) {
                 consumer.subscribe(Collections.singleton(topic));
-                Broker.equal(Broker.range(2, 5), Broker.offsets(Broker.take(consumer, 3)), "from there");
-                Broker.refused(UnknownMemberIdException.class, () -> Broker.wait(
+                Broker.equal(Broker.range(2, 5), Broker.offsets(Broker.take(consumer, 3)), "resumed at the altered offset");
+                Broker.assertThrows(UnknownMemberIdException.class, () -> Broker.wait(
                     admin.alterConsumerGroupOffsets(group, Collections.singletonMap(partition, new OffsetAndMetadata(1))).all()));
-                Broker.refused(GroupSubscribedToTopicException.class, () -> deleteOffset(admin, group, partition));
+                Broker.assertThrows(GroupSubscribedToTopicException.class, () -> deleteOffset(admin, group, partition));
             }
             deleteOffset(admin, group, partition);
             Broker.equal(null, Broker.wait(admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata()).get(partition), "deleted");
@@ -121,10 +121,10 @@ public final class NewerAdmin {
     @Suite.Test
     public void removeStaticMember() {
         String topic = Broker.createTopic(1);
-        String group = Broker.fresh("group");
+        String group = Broker.uniqueName("group");
         try (AdminClient admin = Broker.admin()) {
             Member member = new Member(group, topic, "group.instance.id=one");
-            Groups.share(Arrays.asList(member), 1);
+            Groups.awaitAssignment(Arrays.asList(member), 1);
             member.leave();
             Broker.equal(1, Admin.describeGroup(admin, group).members().size(), "a static member stays");
             Broker.wait(admin.removeMembersFromConsumerGroup(group,

@@ -10,7 +10,7 @@ import org.apache.kafka.clients.admin.GroupListing;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.GroupType;
 
-/** Groups of the consumer protocol (KIP-848), and groups that change their protocol while members are in. */
+/** Tests the consumer group protocol (KIP-848), including online migration from and to the classic protocol. */
 public final class ConsumerProtocol {
     private static final String CONSUMER = "group.protocol=consumer";
 
@@ -27,65 +27,65 @@ public final class ConsumerProtocol {
     @Suite.Test
     public void staticMemberKeepsItsPartitions() {
         String topic = Broker.createTopic(4);
-        String group = Broker.fresh("group");
-        Member stays = new Member(group, topic, CONSUMER, "group.instance.id=stays");
-        Member returns = new Member(group, topic, CONSUMER, "group.instance.id=returns");
-        Groups.share(Arrays.asList(stays, returns), 2, 2);
-        Set<Integer> before = new HashSet<>(returns.partitions);
-        returns.leave();
-        Member again = new Member(group, topic, CONSUMER, "group.instance.id=returns");
-        Broker.eventually("the same partitions", () -> again.partitions.equals(before));
-        stays.leave();
-        again.leave();
+        String group = Broker.uniqueName("group");
+        Member staying = new Member(group, topic, CONSUMER, "group.instance.id=stays");
+        Member restarting = new Member(group, topic, CONSUMER, "group.instance.id=returns");
+        Groups.awaitAssignment(Arrays.asList(staying, restarting), 2, 2);
+        Set<Integer> before = new HashSet<>(restarting.partitions);
+        restarting.leave();
+        Member restarted = new Member(group, topic, CONSUMER, "group.instance.id=returns");
+        Broker.eventually("the same partitions", () -> restarted.partitions.equals(before));
+        staying.leave();
+        restarted.leave();
     }
 
     @Suite.Test
-    public void migratesThereAndBack() {
+    public void migratesToConsumerProtocolAndBack() {
         migrate();
     }
 
     @Suite.Test
-    public void cooperativeMembersMigrateThereAndBack() {
+    public void cooperativeMembersMigrateBothWays() {
         migrate("partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor");
     }
 
-    /** Two classic members, one of which is replaced by one of the consumer protocol and comes back. */
+    /** Starts with two classic members, replaces one with a consumer-protocol member, then removes that member. */
     private static void migrate(String... classic) {
         String topic = Broker.createTopic(4);
-        String group = Broker.fresh("group");
-        List<Member> everyone = new ArrayList<>();
+        String group = Broker.uniqueName("group");
+        List<Member> allMembers = new ArrayList<>();
         try (KafkaProducer<String, String> producer = Broker.producer(); Admin admin = Broker.admin()) {
             fill(producer, topic);
-            Member stays = new Member(group, topic, classic);
-            Member goes = new Member(group, topic, classic);
-            everyone.addAll(Arrays.asList(stays, goes));
-            Groups.share(everyone, 2, 2);
+            Member staying = new Member(group, topic, classic);
+            Member leaving = new Member(group, topic, classic);
+            allMembers.addAll(Arrays.asList(staying, leaving));
+            Groups.awaitAssignment(allMembers, 2, 2);
             Broker.equal(GroupType.CLASSIC, type(admin, group), "before");
 
             Member newer = new Member(group, topic, CONSUMER);
-            everyone.add(newer);
-            Groups.share(everyone, 1, 1, 2);
+            allMembers.add(newer);
+            Groups.awaitAssignment(allMembers, 1, 1, 2);
             Broker.equal(GroupType.CONSUMER, type(admin, group), "with one member of the consumer protocol");
             ConsumerGroupDescription described = Broker.wait(admin.describeConsumerGroups(Arrays.asList(group)).all()).get(group);
             Broker.equal(3, described.members().size(), "members");
             long upgraded = described.members().stream().filter(member -> member.upgraded().equals(Optional.of(true))).count();
             Broker.equal(1L, upgraded, "members of the consumer protocol");
             fill(producer, topic);
-            goes.leave();
-            Groups.share(Arrays.asList(stays, newer), 2, 2);
+            leaving.leave();
+            Groups.awaitAssignment(Arrays.asList(staying, newer), 2, 2);
             fill(producer, topic);
 
             newer.leave();
-            Groups.share(Arrays.asList(stays), 4);
-            Broker.equal(GroupType.CLASSIC, type(admin, group), "after the last of them has left");
+            Groups.awaitAssignment(Arrays.asList(staying), 4);
+            Broker.equal(GroupType.CLASSIC, type(admin, group), "after the last consumer-protocol member left");
             fill(producer, topic);
             Broker.eventually("every record", () -> {
                 Set<String> all = new HashSet<>();
-                everyone.forEach(member -> all.addAll(member.seen));
+                allMembers.forEach(member -> all.addAll(member.seen));
                 return all.size() == 160;
             });
         } finally {
-            everyone.forEach(Member::leave);
+            allMembers.forEach(Member::leave);
         }
     }
 

@@ -28,10 +28,10 @@ import org.apache.kafka.common.errors.OffsetOutOfRangeException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 
-/** What AdminClient has had since 2.0. */
+/** Tests the AdminClient APIs available since 2.0. */
 public final class Admin {
     static TopicDescription describe(AdminClient admin, String topic) {
-        Future<Map<String, TopicDescription>> all = Broker.either(admin.describeTopics(Collections.singleton(topic)), "allTopicNames", "all");
+        Future<Map<String, TopicDescription>> all = Broker.invokeFirst(admin.describeTopics(Collections.singleton(topic)), "allTopicNames", "all");
         return Broker.wait(all).get(topic);
     }
 
@@ -44,7 +44,7 @@ public final class Admin {
     }
 
     @Suite.Test
-    public void topicFromCradleToGrave() {
+    public void topicLifecycle() {
         try (AdminClient admin = Broker.admin()) {
             String topic = Broker.createTopic(3);
             Broker.equal(3, describe(admin, topic).partitions().size(), "partitions");
@@ -55,39 +55,39 @@ public final class Admin {
             Broker.equal(5, describe(admin, topic).partitions().size(), "more partitions");
             Broker.wait(admin.deleteTopics(Collections.singleton(topic)).all());
             Broker.settle();
-            Broker.isTrue(!Broker.wait(admin.listTopics().names()).contains(topic), "gone");
-            Broker.refused(UnknownTopicOrPartitionException.class, () -> describe(admin, topic));
+            Broker.isTrue(!Broker.wait(admin.listTopics().names()).contains(topic), "deleted");
+            Broker.assertThrows(UnknownTopicOrPartitionException.class, () -> describe(admin, topic));
         }
     }
 
     @Suite.Test
-    public void refusals() {
+    public void rejectsInvalidRequests() {
         String topic = Broker.createTopic(1);
-        String absent = Broker.fresh("absent");
+        String absent = Broker.uniqueName("absent");
         try (AdminClient admin = Broker.admin()) {
-            Broker.refused(TopicExistsException.class, () -> create(admin, new NewTopic(topic, 1, (short) 1)));
-            Broker.refused(InvalidReplicationFactorException.class, () -> create(admin, new NewTopic(absent, 1, (short) 9)));
-            Broker.refused(InvalidPartitionsException.class, () -> create(admin, new NewTopic(absent, 0, (short) 1)));
-            Broker.refused(InvalidTopicException.class, () -> create(admin, new NewTopic("no/slash", 1, (short) 1)));
-            NewTopic burn = new NewTopic(absent, 1, (short) 1).configs(Collections.singletonMap("cleanup.policy", "burn"));
-            Broker.refused(InvalidConfigurationException.class, () -> create(admin, burn));
-            NewTopic odd = new NewTopic(absent, 1, (short) 1).configs(Collections.singletonMap("no.such.config", "1"));
-            Broker.refused(InvalidConfigurationException.class, () -> create(admin, odd));
-            Broker.refused(UnknownTopicOrPartitionException.class, () -> Broker.wait(admin.deleteTopics(Collections.singleton(absent)).all()));
-            Broker.refused(InvalidPartitionsException.class,
+            Broker.assertThrows(TopicExistsException.class, () -> create(admin, new NewTopic(topic, 1, (short) 1)));
+            Broker.assertThrows(InvalidReplicationFactorException.class, () -> create(admin, new NewTopic(absent, 1, (short) 9)));
+            Broker.assertThrows(InvalidPartitionsException.class, () -> create(admin, new NewTopic(absent, 0, (short) 1)));
+            Broker.assertThrows(InvalidTopicException.class, () -> create(admin, new NewTopic("no/slash", 1, (short) 1)));
+            NewTopic invalidValue = new NewTopic(absent, 1, (short) 1).configs(Collections.singletonMap("cleanup.policy", "burn"));
+            Broker.assertThrows(InvalidConfigurationException.class, () -> create(admin, invalidValue));
+            NewTopic unknownKey = new NewTopic(absent, 1, (short) 1).configs(Collections.singletonMap("no.such.config", "1"));
+            Broker.assertThrows(InvalidConfigurationException.class, () -> create(admin, unknownKey));
+            Broker.assertThrows(UnknownTopicOrPartitionException.class, () -> Broker.wait(admin.deleteTopics(Collections.singleton(absent)).all()));
+            Broker.assertThrows(InvalidPartitionsException.class,
                 () -> Broker.wait(admin.createPartitions(Collections.singletonMap(topic, NewPartitions.increaseTo(1))).all()));
         }
     }
 
     @Suite.Test
-    public void validateOnlyAndGivenReplicas() {
-        String topic = Broker.fresh("topic");
+    public void validateOnlyAndManualAssignment() {
+        String topic = Broker.uniqueName("topic");
         try (AdminClient admin = Broker.admin()) {
-            NewTopic given = new NewTopic(topic, Collections.singletonMap(0, Collections.singletonList(node(admin).id())));
-            Broker.wait(admin.createTopics(Collections.singleton(given), new CreateTopicsOptions().validateOnly(true)).all());
+            NewTopic assigned = new NewTopic(topic, Collections.singletonMap(0, Collections.singletonList(node(admin).id())));
+            Broker.wait(admin.createTopics(Collections.singleton(assigned), new CreateTopicsOptions().validateOnly(true)).all());
             Broker.settle();
             Broker.isTrue(!Broker.wait(admin.listTopics().names()).contains(topic), "not created");
-            create(admin, given);
+            create(admin, assigned);
             Broker.settle();
             Broker.equal(node(admin).id(), describe(admin, topic).partitions().get(0).leader().id(), "leader");
         }
@@ -119,7 +119,7 @@ public final class Admin {
             Broker.equal("delete", config.get("cleanup.policy").value(), "default");
             Broker.isTrue(config.get("cleanup.policy").isDefault(), "a default");
             Config broker = config(admin, new ConfigResource(ConfigResource.Type.BROKER, node(admin).idString()));
-            Broker.equal("1", broker.get("num.partitions").value(), "of the broker");
+            Broker.equal("1", broker.get("num.partitions").value(), "broker config");
         }
     }
 
@@ -130,9 +130,9 @@ public final class Admin {
             Broker.equal(4, Broker.wait(admin.deleteRecords(Collections.singletonMap(partition, RecordsToDelete.beforeOffset(4)))
                 .lowWatermarks().get(partition)).lowWatermark(), "low watermark");
             consumer.assign(Collections.singleton(partition));
-            Broker.equal(Broker.range(4, 10), Broker.offsets(Broker.take(consumer, 6)), "what is left");
+            Broker.equal(Broker.range(4, 10), Broker.offsets(Broker.take(consumer, 6)), "remaining offsets");
             ClientLog.expect("due to an unexpected error OFFSET_OUT_OF_RANGE");
-            Broker.refused(OffsetOutOfRangeException.class,
+            Broker.assertThrows(OffsetOutOfRangeException.class,
                 () -> Broker.wait(admin.deleteRecords(Collections.singletonMap(partition, RecordsToDelete.beforeOffset(11))).all()));
         }
     }
@@ -142,21 +142,21 @@ public final class Admin {
         String topic = Broker.fill(10);
         try (AdminClient admin = Broker.admin()) {
             Set<Integer> brokers = Collections.singleton(describe(admin, topic).partitions().get(0).leader().id());
-            Future<?> all = Broker.either(admin.describeLogDirs(brokers), "allDescriptions", "all");
+            Future<?> all = Broker.invokeFirst(admin.describeLogDirs(brokers), "allDescriptions", "all");
             Map<?, ?> found = (Map<?, ?>) ((Map<?, ?>) Broker.wait(all)).values().iterator().next();
             Broker.isTrue(!found.isEmpty(), "a directory");
-            if (!Broker.isOld()) {
-                Map<TopicPartition, ?> replicas = Broker.either(found.values().iterator().next(), "replicaInfos");
+            if (!Broker.isRelease20()) {
+                Map<TopicPartition, ?> replicas = Broker.invokeFirst(found.values().iterator().next(), "replicaInfos");
                 Object replica = replicas.get(new TopicPartition(topic, 0));
-                Broker.isTrue(Broker.<Long>either(replica, "size") > 300, "its size");
+                Broker.isTrue(Broker.<Long>invokeFirst(replica, "size") > 300, "replica size");
             }
         }
     }
 
     @Suite.Test
-    public void groupFromCradleToGrave() {
+    public void groupLifecycle() {
         String topic = Broker.fill(3);
-        String group = Broker.fresh("group");
+        String group = Broker.uniqueName("group");
         TopicPartition partition = new TopicPartition(topic, 0);
         try (AdminClient admin = Broker.admin()) {
             try (KafkaConsumer<String, String> consumer = Broker.consumer("group.id=" + group)) {
@@ -167,14 +167,14 @@ public final class Admin {
                 Broker.equal("Stable", described.state().toString(), "state");
                 Broker.equal(Collections.singleton(partition), described.members().iterator().next().assignment().topicPartitions(), "assignment");
                 Broker.isTrue(described.coordinator().id() >= 0, "coordinator");
-                Broker.refused(GroupNotEmptyException.class, () -> delete(admin, group));
+                Broker.assertThrows(GroupNotEmptyException.class, () -> delete(admin, group));
             }
             Broker.equal("Empty", describeGroup(admin, group).state().toString(), "state after leaving");
             Collection<ConsumerGroupListing> listed = Broker.wait(admin.listConsumerGroups().all());
             Broker.isTrue(listed.stream().anyMatch(found -> found.groupId().equals(group)), "listed");
             Broker.equal(3, Broker.wait(admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata()).get(partition).offset(), "offset");
             delete(admin, group);
-            Broker.refused(GroupIdNotFoundException.class, () -> delete(admin, group));
+            Broker.assertThrows(GroupIdNotFoundException.class, () -> delete(admin, group));
         }
     }
 

@@ -23,31 +23,33 @@ import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The broker under test, and the clients that talk to it. Settings are given as {@code "key=value"}. */
+/** Client factories and assertions for the broker under test. Settings are passed as {@code "key=value"}. */
 public final class Broker {
-    static final Duration SHORT = Duration.ofMillis(100);
-    static final long PATIENCE_MS = 30000;
+    static final Duration POLL_TIMEOUT = Duration.ofMillis(100);
+    static final long TIMEOUT_MS = 30000;
 
-    /** How many brokers there are; each has every partition. */
+    /** The number of brokers, which is also the replication factor. */
     static final short NODES = Short.parseShort(System.getenv().getOrDefault("NODES", "1"));
 
     static String address;
     static String release;
 
-    static boolean isOld() {
+    static boolean isRelease20() {
         return release.startsWith("2.0");
     }
 
-    static String fresh(String prefix) {
+    static String uniqueName(String prefix) {
         return String.format("%s-%08x", prefix, ThreadLocalRandom.current().nextInt());
     }
 
-    /** Time for a broker without read-your-writes to see a change; set for Apache Kafka only. */
+    /**
+     * Waits for a metadata change to propagate. SETTLE_MS is set only for Apache Kafka, which lacks read-your-writes.
+     */
     static void settle() {
         try {
             Thread.sleep(Long.parseLong(System.getenv().getOrDefault("SETTLE_MS", "0")));
-        } catch (InterruptedException stopped) {
-            throw new IllegalStateException(stopped);
+        } catch (InterruptedException interrupted) {
+            throw new IllegalStateException(interrupted);
         }
     }
 
@@ -65,7 +67,9 @@ public final class Broker {
         return AdminClient.create(settings());
     }
 
-    /** As newer ones do by themselves, it waits for all replicas: consumers see no more, and no more can be deleted. */
+    /**
+     * Defaults to acks=all, as newer clients do: records above the high watermark can be neither consumed nor deleted.
+     */
     static KafkaProducer<String, String> producer(String... pairs) {
         Map<String, Object> settings = settings("acks=all");
         settings.putAll(settings(pairs));
@@ -77,21 +81,21 @@ public final class Broker {
             "heartbeat.interval.ms=300", "enable.auto.commit=false");
         settings.putAll(settings(pairs));
         if ("consumer".equals(settings.get("group.protocol"))) {
-            settings.remove("heartbeat.interval.ms"); // there it is the broker's to say
+            settings.remove("heartbeat.interval.ms"); // the broker sets it in this protocol
         }
         return new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
     }
 
-    /** A topic of its own for the caller, with configs as {@code "key=value"}. */
+    /** Creates a uniquely named topic. Configs are passed as {@code "key=value"}. */
     static String createTopic(int partitions, String... configs) {
-        String topic = fresh("topic");
-        Map<String, String> given = new HashMap<>();
+        String topic = uniqueName("topic");
+        Map<String, String> topicConfigs = new HashMap<>();
         for (String config : configs) {
-            given.put(config.split("=")[0], config.split("=")[1]);
+            topicConfigs.put(config.split("=")[0], config.split("=")[1]);
         }
-        given.putIfAbsent("retention.ms", "-1"); // records of long ago are not to be cleaned away under a test
+        topicConfigs.putIfAbsent("retention.ms", "-1"); // keeps records with old timestamps from expiring during a test
         try (AdminClient admin = admin()) {
-            wait(admin.createTopics(Collections.singleton(new NewTopic(topic, partitions, NODES).configs(given))).all());
+            wait(admin.createTopics(Collections.singleton(new NewTopic(topic, partitions, NODES).configs(topicConfigs))).all());
         }
         settle();
         return topic;
@@ -99,7 +103,7 @@ public final class Broker {
 
     static <T> T wait(Future<T> future) {
         try {
-            return future.get(PATIENCE_MS, TimeUnit.MILLISECONDS);
+            return future.get(TIMEOUT_MS, TimeUnit.MILLISECONDS);
         } catch (ExecutionException failed) {
             if (failed.getCause() instanceof RuntimeException) {
                 throw (RuntimeException) failed.getCause();
@@ -131,15 +135,15 @@ public final class Broker {
         return topic;
     }
 
-    /** The next records, exactly so many. */
+    /** Polls for the next records and asserts that exactly {@code count} arrive. */
     static List<ConsumerRecord<String, String>> take(Consumer<String, String> consumer, int count) {
-        List<ConsumerRecord<String, String>> found = new ArrayList<>();
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
-        while (found.size() < count && System.currentTimeMillis() < deadline) {
-            consumer.poll(SHORT).forEach(found::add);
+        List<ConsumerRecord<String, String>> records = new ArrayList<>();
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
+        while (records.size() < count && System.currentTimeMillis() < deadline) {
+            consumer.poll(POLL_TIMEOUT).forEach(records::add);
         }
-        equal(count, found.size(), "records");
-        return found;
+        equal(count, records.size(), "records");
+        return records;
     }
 
     static List<Long> offsets(List<ConsumerRecord<String, String>> records) {
@@ -160,67 +164,67 @@ public final class Broker {
         return text.getBytes(StandardCharsets.UTF_8);
     }
 
-    static void equal(Object expected, Object got, String what) {
-        boolean same = expected instanceof Number && got instanceof Number
-            ? ((Number) expected).longValue() == ((Number) got).longValue()
-            : java.util.Objects.equals(expected, got);
+    static void equal(Object expected, Object actual, String description) {
+        boolean same = expected instanceof Number && actual instanceof Number
+            ? ((Number) expected).longValue() == ((Number) actual).longValue()
+            : java.util.Objects.equals(expected, actual);
         if (!same) {
-            throw new AssertionError(what + ": expected " + expected + ", got " + got);
+            throw new AssertionError(description + ": expected " + expected + ", got " + actual);
         }
     }
 
-    static void isTrue(boolean holds, String what) {
-        if (!holds) {
-            throw new AssertionError("not true: " + what);
+    static void isTrue(boolean condition, String description) {
+        if (!condition) {
+            throw new AssertionError("not true: " + description);
         }
     }
 
-    interface Attempt {
+    interface ThrowingRunnable {
         void run() throws Exception;
     }
 
-    static void refused(Class<? extends Throwable> wanted, Attempt attempt) {
-        Throwable got = null;
+    static void assertThrows(Class<? extends Throwable> expected, ThrowingRunnable action) {
+        Throwable actual = null;
         try {
-            attempt.run();
+            action.run();
         } catch (Throwable thrown) {
-            got = thrown;
+            actual = thrown;
         }
-        if (got instanceof ExecutionException) {
-            got = got.getCause();
+        if (actual instanceof ExecutionException) {
+            actual = actual.getCause();
         }
-        if (got == null || !wanted.isInstance(got)) {
-            throw new AssertionError("expected " + wanted.getSimpleName() + ", got " + got);
+        if (actual == null || !expected.isInstance(actual)) {
+            throw new AssertionError("expected " + expected.getSimpleName() + ", got " + actual);
         }
     }
 
-    static void eventually(String what, BooleanSupplier condition) {
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+    static void eventually(String description, BooleanSupplier condition) {
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         while (!condition.getAsBoolean()) {
-            isTrue(System.currentTimeMillis() < deadline, what);
+            isTrue(System.currentTimeMillis() < deadline, description);
             try {
                 Thread.sleep(20);
-            } catch (InterruptedException stopped) {
-                throw new IllegalStateException(stopped);
+            } catch (InterruptedException interrupted) {
+                throw new IllegalStateException(interrupted);
             }
         }
     }
 
-    /** Calls the first of these methods that this release has: names changed between 2.0 and 4.0. */
+    /** Calls the first of the named methods that exists in this release. Some were renamed between 2.0 and 4.0. */
     @SuppressWarnings("unchecked")
-    static <T> T either(Object on, String... names) {
+    static <T> T invokeFirst(Object target, String... names) {
         for (String name : names) {
             try {
-                Method method = on.getClass().getMethod(name);
+                Method method = target.getClass().getMethod(name);
                 method.setAccessible(true);
-                return (T) method.invoke(on);
-            } catch (NoSuchMethodException next) {
+                return (T) method.invoke(target);
+            } catch (NoSuchMethodException missing) {
                 continue;
-            } catch (ReflectiveOperationException broken) {
-                throw new AssertionError(broken);
+            } catch (ReflectiveOperationException failed) {
+                throw new AssertionError(failed);
             }
         }
-        throw new AssertionError("none of " + String.join(", ", names) + " on " + on.getClass());
+        throw new AssertionError("none of " + String.join(", ", names) + " on " + target.getClass());
     }
 
     private Broker() {

@@ -6,20 +6,20 @@ import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import java.util.logging.SimpleFormatter;
 
-/** Keeps every warning and error that the client logs; a test fails on one that it did not announce. */
+/** Collects the client's warnings and errors. A test fails on any that it did not declare with {@link #expect}. */
 public final class ClientLog extends Handler {
-    /** What the client says of itself, with any broker. */
-    private static final String[] ITS_OWN = {
+    /** Warnings that the client logs regardless of the broker. */
+    private static final String[] IGNORED = {
         "isn't a known config", // also: "supplied but isn't a known config"
         "were supplied but are not used yet",
-        "Error registering AppInfo mbean", // several clients of one name in one JVM
+        "Error registering AppInfo mbean", // several clients with the same id in one JVM
         "is deprecated",
         "Using a SimpleAuthorizer",
-        "could not be completed before the consumer closed", // the test closes it while it gets partitions
+        "could not be completed before the consumer closed", // the test closes the consumer during a rebalance
     };
 
     private static ClientLog installed;
-    private final List<String> found = new ArrayList<>();
+    private final List<String> lines = new ArrayList<>();
     private final List<String> expected = new ArrayList<>();
 
     static ClientLog install() {
@@ -32,22 +32,22 @@ public final class ClientLog extends Handler {
         return installed;
     }
 
-    /** Lines with this in them are provoked by the test. */
+    /** Allows log lines that contain {@code part} for the current test. */
     static void expect(String part) {
         synchronized (installed) {
             installed.expected.add(part);
         }
     }
 
-    synchronized void begin() {
-        found.clear();
+    synchronized void clear() {
+        lines.clear();
         expected.clear();
     }
 
-    synchronized Throwable trouble() {
-        for (String line : found) {
+    synchronized Throwable firstUnexpected() {
+        for (String line : lines) {
             boolean known = expected.stream().anyMatch(line::contains);
-            for (String part : ITS_OWN) {
+            for (String part : IGNORED) {
                 known |= line.contains(part);
             }
             if (!known) {
@@ -60,8 +60,8 @@ public final class ClientLog extends Handler {
     @Override
     public synchronized void publish(LogRecord record) {
         if (record.getLevel().intValue() >= Level.WARNING.intValue()) {
-            String why = record.getThrown() == null ? "" : " | " + record.getThrown();
-            found.add(record.getLevel() + " " + record.getLoggerName() + ": " + new SimpleFormatter().formatMessage(record) + why);
+            String cause = record.getThrown() == null ? "" : " | " + record.getThrown();
+            lines.add(record.getLevel() + " " + record.getLoggerName() + ": " + new SimpleFormatter().formatMessage(record) + cause);
         }
     }
 

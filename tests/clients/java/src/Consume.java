@@ -11,23 +11,24 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 
+/** Tests the consumer: seeking, offset lookup, pausing, subscriptions, commits and fetch limits. */
 public final class Consume {
     @Suite.Test
     public void seekAndPosition() {
         TopicPartition partition = new TopicPartition(Broker.fill(20), 0);
-        List<TopicPartition> alone = Collections.singletonList(partition);
+        List<TopicPartition> partitions = Collections.singletonList(partition);
         try (KafkaConsumer<String, String> consumer = Broker.consumer("max.poll.records=2")) {
-            consumer.assign(alone);
+            consumer.assign(partitions);
             Broker.equal(Broker.range(0, 2), Broker.offsets(Broker.take(consumer, 2)), "from the start");
             Broker.equal(2, consumer.position(partition), "position");
             consumer.seek(partition, 16);
             Broker.equal(Broker.range(16, 20), Broker.offsets(Broker.take(consumer, 4)), "from 16");
-            consumer.seekToBeginning(alone);
+            consumer.seekToBeginning(partitions);
             Broker.equal(0, consumer.position(partition), "the beginning");
-            consumer.seekToEnd(alone);
+            consumer.seekToEnd(partitions);
             Broker.equal(20, consumer.position(partition), "the end");
-            Broker.equal(0, consumer.beginningOffsets(alone).get(partition), "beginning offset");
-            Broker.equal(20, consumer.endOffsets(alone).get(partition), "end offset");
+            Broker.equal(0, consumer.beginningOffsets(partitions).get(partition), "beginning offset");
+            Broker.equal(20, consumer.endOffsets(partitions).get(partition), "end offset");
         }
     }
 
@@ -40,14 +41,14 @@ public final class Consume {
             for (int number = 0; number < 5; number++) {
                 Broker.wait(producer.send(new ProducerRecord<>(topic, 0, 1600000000000L + number * 1000, "k", "v")));
             }
-            ClientLog.expect("Not updating high watermark for partition"); // it asks for partitions it does not read
+            ClientLog.expect("Not updating high watermark for partition"); // the partition is not assigned
             OffsetAndTimestamp found = consumer.offsetsForTimes(Collections.singletonMap(partition, 1600000002000L)).get(partition);
             Broker.equal(2, found.offset(), "offset");
             Broker.equal(1600000002000L, found.timestamp(), "timestamp");
             Map<TopicPartition, OffsetAndTimestamp> next = consumer.offsetsForTimes(Collections.singletonMap(partition, 1600000002001L));
-            Broker.equal(3, next.get(partition).offset(), "the next");
+            Broker.equal(3, next.get(partition).offset(), "the next offset");
             Map<TopicPartition, OffsetAndTimestamp> none = consumer.offsetsForTimes(Collections.singletonMap(partition, 1600000004001L));
-            Broker.equal(null, none.get(partition), "after all");
+            Broker.equal(null, none.get(partition), "after the last record");
         }
     }
 
@@ -61,18 +62,18 @@ public final class Consume {
             Broker.send(producer, topic, 1, 5);
             consumer.assign(Arrays.asList(first, new TopicPartition(topic, 1)));
             consumer.pause(Collections.singleton(first));
-            Broker.isTrue(Broker.take(consumer, 5).stream().allMatch(record -> record.partition() == 1), "only the other");
-            Broker.isTrue(consumer.poll(Broker.SHORT).isEmpty(), "nothing of the paused one");
+            Broker.isTrue(Broker.take(consumer, 5).stream().allMatch(record -> record.partition() == 1), "only the unpaused partition");
+            Broker.isTrue(consumer.poll(Broker.POLL_TIMEOUT).isEmpty(), "no records from the paused partition");
             consumer.resume(Collections.singleton(first));
-            Broker.isTrue(Broker.take(consumer, 5).stream().allMatch(record -> record.partition() == 0), "the resumed one");
+            Broker.isTrue(Broker.take(consumer, 5).stream().allMatch(record -> record.partition() == 0), "the resumed partition");
         }
     }
 
     @Suite.Test
     public void patternSubscription() {
-        String prefix = Broker.fresh("pattern");
+        String prefix = Broker.uniqueName("pattern");
         try (KafkaProducer<String, String> producer = Broker.producer();
-             KafkaConsumer<String, String> consumer = Broker.consumer("group.id=" + Broker.fresh("group"))) {
+             KafkaConsumer<String, String> consumer = Broker.consumer("group.id=" + Broker.uniqueName("group"))) {
             ClientLog.expect("Error while fetching metadata");
             ClientLog.expect("The metadata response from the cluster reported a recoverable issue");
             if (System.getenv("SETTLE_MS") != null) {
@@ -82,7 +83,7 @@ public final class Consume {
             Broker.send(producer, prefix + "-a", 0, 1);
             Broker.send(producer, prefix + "-b", 0, 1);
             Broker.settle();
-            consumer.subscribe(Pattern.compile(prefix + "-.*"), new Member.Quiet());
+            consumer.subscribe(Pattern.compile(prefix + "-.*"), new Member.NoOpListener());
             Broker.take(consumer, 2);
             Broker.equal(2, consumer.subscription().size(), "topics");
         }
@@ -95,7 +96,7 @@ public final class Consume {
              KafkaConsumer<String, String> earliest = Broker.consumer()) {
             none.assign(Collections.singleton(partition));
             none.seek(partition, 1000);
-            Broker.refused(OffsetOutOfRangeException.class, () -> Broker.take(none, 1));
+            Broker.assertThrows(OffsetOutOfRangeException.class, () -> Broker.take(none, 1));
             earliest.assign(Collections.singleton(partition));
             earliest.seek(partition, 1000);
             Broker.equal(Broker.range(0, 5), Broker.offsets(Broker.take(earliest, 5)), "after the reset");
@@ -105,7 +106,7 @@ public final class Consume {
     @Suite.Test
     public void commitWithMetadata() {
         TopicPartition partition = new TopicPartition(Broker.fill(5), 0);
-        String group = "group.id=" + Broker.fresh("group");
+        String group = "group.id=" + Broker.uniqueName("group");
         try (KafkaConsumer<String, String> consumer = Broker.consumer(group)) {
             consumer.assign(Collections.singleton(partition));
             Broker.equal(null, Transactions.committed(consumer, partition), "before");
@@ -123,7 +124,7 @@ public final class Consume {
         String topic = Broker.createTopic(3);
         try (KafkaConsumer<String, String> consumer = Broker.consumer()) {
             Broker.equal(3, consumer.partitionsFor(topic).size(), "partitions");
-            Broker.equal(3, consumer.listTopics().get(topic).size(), "among all");
+            Broker.equal(3, consumer.listTopics().get(topic).size(), "partitions in listTopics");
         }
     }
 
@@ -132,7 +133,7 @@ public final class Consume {
         String topic = Broker.fill(200);
         try (KafkaConsumer<String, String> consumer = Broker.consumer("max.partition.fetch.bytes=500", "fetch.max.bytes=500")) {
             consumer.assign(Collections.singleton(new TopicPartition(topic, 0)));
-            Broker.equal(Broker.range(0, 200), Broker.offsets(Broker.take(consumer, 200)), "all of them");
+            Broker.equal(Broker.range(0, 200), Broker.offsets(Broker.take(consumer, 200)), "offsets");
         }
     }
 }

@@ -6,36 +6,39 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.producer.KafkaProducer;
 
-/** Three members come, one goes, and a later one takes over where they stopped. */
+/**
+ * Tests rebalancing with each assignor: three members join, one leaves, and a later member resumes from the committed
+ * offsets.
+ */
 public final class Groups {
     static void threeMembers(String... settings) {
         String topic = Broker.createTopic(6);
-        String group = Broker.fresh("group");
-        List<Member> everyone = new ArrayList<>();
+        String group = Broker.uniqueName("group");
+        List<Member> allMembers = new ArrayList<>();
         try (KafkaProducer<String, String> producer = Broker.producer()) {
             fill(producer, topic);
-            everyone.add(new Member(group, topic, settings));
-            share(everyone, 6);
-            everyone.add(new Member(group, topic, settings));
-            everyone.add(new Member(group, topic, settings));
-            share(everyone, 2, 2, 2);
+            allMembers.add(new Member(group, topic, settings));
+            awaitAssignment(allMembers, 6);
+            allMembers.add(new Member(group, topic, settings));
+            allMembers.add(new Member(group, topic, settings));
+            awaitAssignment(allMembers, 2, 2, 2);
             fill(producer, topic);
-            read(everyone, 120);
-            everyone.get(2).leave();
-            share(everyone.subList(0, 2), 3, 3);
+            awaitRecords(allMembers, 120);
+            allMembers.get(2).leave();
+            awaitAssignment(allMembers.subList(0, 2), 3, 3);
             fill(producer, topic);
-            read(everyone, 180);
-            everyone.forEach(Member::leave);
+            awaitRecords(allMembers, 180);
+            allMembers.forEach(Member::leave);
             fill(producer, topic);
         } finally {
-            for (Member member : everyone) {
+            for (Member member : allMembers) {
                 member.leave();
             }
         }
         Member later = new Member(group, topic, settings);
-        read(Arrays.asList(later), 60);
+        awaitRecords(Arrays.asList(later), 60);
         later.leave();
-        Broker.isTrue(later.seen.stream().allMatch(place -> Integer.parseInt(place.split("/")[1]) >= 30), "it resumed: " + later.seen);
+        Broker.isTrue(later.seen.stream().allMatch(position -> Integer.parseInt(position.split("/")[1]) >= 30), "resumed from the committed offsets: " + later.seen);
     }
 
     private static void fill(KafkaProducer<String, String> producer, String topic) {
@@ -44,7 +47,7 @@ public final class Groups {
         }
     }
 
-    private static void read(List<Member> members, int count) {
+    private static void awaitRecords(List<Member> members, int count) {
         Broker.eventually(count + " records", () -> {
             Set<String> all = new HashSet<>();
             members.forEach(member -> all.addAll(member.seen));
@@ -52,10 +55,10 @@ public final class Groups {
         });
     }
 
-    static void share(List<Member> members, Integer... sizes) {
-        Broker.eventually("shared as " + Arrays.toString(sizes), () -> {
-            List<Integer> now = members.stream().map(member -> member.partitions.size()).sorted().collect(Collectors.toList());
-            return now.equals(Arrays.asList(sizes));
+    static void awaitAssignment(List<Member> members, Integer... sizes) {
+        Broker.eventually("assignment sizes " + Arrays.toString(sizes), () -> {
+            List<Integer> actual = members.stream().map(member -> member.partitions.size()).sorted().collect(Collectors.toList());
+            return actual.equals(Arrays.asList(sizes));
         });
     }
 

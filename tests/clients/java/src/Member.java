@@ -8,10 +8,10 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.TopicPartition;
 
-/** A member of a group on a thread of its own, committing what it has read. */
+/** A consumer group member that polls on its own thread and auto-commits. */
 final class Member implements ConsumerRebalanceListener {
-    /** A listener for who must name one. */
-    static final class Quiet implements ConsumerRebalanceListener {
+    /** For the subscribe overloads that require a listener. */
+    static final class NoOpListener implements ConsumerRebalanceListener {
         @Override
         public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
         }
@@ -23,7 +23,7 @@ final class Member implements ConsumerRebalanceListener {
 
     final Set<String> seen = ConcurrentHashMap.newKeySet();
     final Set<Integer> partitions = ConcurrentHashMap.newKeySet();
-    volatile Throwable trouble;
+    volatile Throwable failure;
     private volatile boolean running = true;
     private final KafkaConsumer<String, String> consumer;
     private final Thread thread;
@@ -35,21 +35,21 @@ final class Member implements ConsumerRebalanceListener {
         all[1] = "enable.auto.commit=true";
         all[2] = "auto.commit.interval.ms=200";
         consumer = Broker.consumer(all);
-        thread = new Thread(() -> work(topic));
+        thread = new Thread(() -> pollLoop(topic));
         thread.setDaemon(true);
         thread.start();
     }
 
-    private void work(String topic) {
+    private void pollLoop(String topic) {
         try {
             consumer.subscribe(Collections.singleton(topic), this);
             while (running) {
-                for (ConsumerRecord<String, String> record : consumer.poll(Broker.SHORT)) {
+                for (ConsumerRecord<String, String> record : consumer.poll(Broker.POLL_TIMEOUT)) {
                     seen.add(record.partition() + "/" + record.offset());
                 }
             }
         } catch (Throwable thrown) {
-            trouble = thrown;
+            failure = thrown;
         } finally {
             consumer.close();
         }
@@ -58,26 +58,26 @@ final class Member implements ConsumerRebalanceListener {
     void leave() {
         running = false;
         try {
-            thread.join(Broker.PATIENCE_MS);
-        } catch (InterruptedException stopped) {
-            throw new IllegalStateException(stopped);
+            thread.join(Broker.TIMEOUT_MS);
+        } catch (InterruptedException interrupted) {
+            throw new IllegalStateException(interrupted);
         }
-        if (trouble != null) {
-            throw new AssertionError("a member failed", trouble);
+        if (failure != null) {
+            throw new AssertionError("a member failed", failure);
         }
     }
 
     @Override
     public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
-        partitions.removeAll(numbers(revoked));
+        partitions.removeAll(partitionIds(revoked));
     }
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> assigned) {
-        partitions.addAll(numbers(assigned));
+        partitions.addAll(partitionIds(assigned));
     }
 
-    private static Set<Integer> numbers(Collection<TopicPartition> given) {
-        return given.stream().map(TopicPartition::partition).collect(Collectors.toSet());
+    private static Set<Integer> partitionIds(Collection<TopicPartition> topicPartitions) {
+        return topicPartitions.stream().map(TopicPartition::partition).collect(Collectors.toSet());
     }
 }

@@ -15,6 +15,7 @@ import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.record.TimestampType;
 
+/** Tests the producer: acks, compression, idempotence, timestamps, size limits and transactions. */
 public final class Produce {
     private static void roundTrip(int count, String... settings) {
         String topic = Broker.createTopic(1);
@@ -22,10 +23,10 @@ public final class Produce {
              KafkaConsumer<String, String> consumer = Broker.consumer()) {
             Broker.send(producer, topic, 0, count);
             consumer.assign(Collections.singleton(new TopicPartition(topic, 0)));
-            List<ConsumerRecord<String, String>> found = Broker.take(consumer, count);
-            Broker.equal(Broker.range(0, count), Broker.offsets(found), "offsets with " + Arrays.toString(settings));
-            Broker.equal("value 7 of many words that are alike", found.get(7).value(), "value");
-            Broker.equal("key-7", found.get(7).key(), "key");
+            List<ConsumerRecord<String, String>> records = Broker.take(consumer, count);
+            Broker.equal(Broker.range(0, count), Broker.offsets(records), "offsets with " + Arrays.toString(settings));
+            Broker.equal("value 7 of many words that are alike", records.get(7).value(), "value");
+            Broker.equal("key-7", records.get(7).key(), "key");
         }
     }
 
@@ -39,7 +40,7 @@ public final class Produce {
     @Suite.Test
     public void codecs() {
         List<String> codecs = new ArrayList<>(Arrays.asList("none", "gzip", "snappy", "lz4"));
-        if (!Broker.isOld()) {
+        if (!Broker.isRelease20()) {
             codecs.add("zstd");
         }
         for (String codec : codecs) {
@@ -72,14 +73,14 @@ public final class Produce {
             Broker.wait(producer.send(record));
             Broker.wait(producer.send(new ProducerRecord<>(topic, "")));
             consumer.assign(Collections.singleton(new TopicPartition(topic, 0)));
-            List<ConsumerRecord<String, String>> found = Broker.take(consumer, 2);
-            Broker.equal(null, found.get(0).value(), "null value");
-            Broker.equal(1600000000000L, found.get(0).timestamp(), "timestamp");
-            Broker.equal(TimestampType.CREATE_TIME, found.get(0).timestampType(), "its type");
+            List<ConsumerRecord<String, String>> records = Broker.take(consumer, 2);
+            Broker.equal(null, records.get(0).value(), "null value");
+            Broker.equal(1600000000000L, records.get(0).timestamp(), "timestamp");
+            Broker.equal(TimestampType.CREATE_TIME, records.get(0).timestampType(), "timestamp type");
             Broker.equal(Arrays.asList(new RecordHeader("colour", Broker.bytes("blue")), new RecordHeader("null", (byte[]) null),
-                new RecordHeader("colour", Broker.bytes("red"))), Arrays.asList(found.get(0).headers().toArray()), "headers");
-            Broker.equal(null, found.get(1).key(), "null key");
-            Broker.equal("", found.get(1).value(), "empty value");
+                new RecordHeader("colour", Broker.bytes("red"))), Arrays.asList(records.get(0).headers().toArray()), "headers");
+            Broker.equal(null, records.get(1).key(), "null key");
+            Broker.equal("", records.get(1).value(), "empty value");
         }
     }
 
@@ -89,25 +90,25 @@ public final class Produce {
         try (KafkaProducer<String, String> producer = Broker.producer();
              KafkaConsumer<String, String> consumer = Broker.consumer()) {
             long before = System.currentTimeMillis();
-            long stamp = Broker.wait(producer.send(new ProducerRecord<>(topic, 0, 1600000000000L, "key", "x"))).timestamp();
-            Broker.isTrue(stamp >= before && stamp <= System.currentTimeMillis(), "the broker's time: " + stamp);
+            long timestampMs = Broker.wait(producer.send(new ProducerRecord<>(topic, 0, 1600000000000L, "key", "x"))).timestamp();
+            Broker.isTrue(timestampMs >= before && timestampMs <= System.currentTimeMillis(), "the broker's time: " + timestampMs);
             consumer.assign(Collections.singleton(new TopicPartition(topic, 0)));
-            ConsumerRecord<String, String> found = Broker.take(consumer, 1).get(0);
-            Broker.equal(TimestampType.LOG_APPEND_TIME, found.timestampType(), "its type");
-            Broker.equal(stamp, found.timestamp(), "timestamp");
+            ConsumerRecord<String, String> records = Broker.take(consumer, 1).get(0);
+            Broker.equal(TimestampType.LOG_APPEND_TIME, records.timestampType(), "timestamp type");
+            Broker.equal(timestampMs, records.timestamp(), "timestamp");
         }
     }
 
     @Suite.Test
-    public void tooLargeIsRefused() {
+    public void tooLargeIsRejected() {
         String topic = Broker.createTopic(1, "max.message.bytes=20000");
         String large = String.join("", Collections.nCopies(30000, "x"));
         try (KafkaProducer<String, String> producer = Broker.producer()) {
-            Broker.refused(RecordTooLargeException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, large))));
+            Broker.assertThrows(RecordTooLargeException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, large))));
         }
     }
 
-    /** A batch that is too large for the broker is split by the client and sent again; before 4.0 into pieces as large. */
+    /** The client splits a batch that the broker rejects as too large. Before 4.0, the pieces are no smaller. */
     @Suite.Test
     public void largeBatchIsSplit() {
         if (!Broker.release.startsWith("4.")) {
@@ -124,25 +125,25 @@ public final class Produce {
     public void unknownPartition() {
         String topic = Broker.createTopic(1);
         try (KafkaProducer<String, String> producer = Broker.producer("max.block.ms=600")) {
-            Broker.refused(KafkaException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, 7, "k", "v"))));
+            Broker.assertThrows(KafkaException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, 7, "k", "v"))));
         }
     }
 
     @Suite.Test
-    public void compactedTopicWantsKeys() {
+    public void compactedTopicRequiresKeys() {
         String topic = Broker.createTopic(1, "cleanup.policy=compact");
         try (KafkaProducer<String, String> producer = Broker.producer("retries=0", "enable.idempotence=false")) {
             ClientLog.expect("Got error produce response");
             ClientLog.expect("Received invalid metadata error");
-            ClientLog.expect("Unexpected error code: 87"); // INVALID_RECORD came with 2.1
-            Broker.refused(KafkaException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, "no key"))));
+            ClientLog.expect("Unexpected error code: 87"); // INVALID_RECORD was added in 2.1
+            Broker.assertThrows(KafkaException.class, () -> Broker.wait(producer.send(new ProducerRecord<>(topic, "no key"))));
             Broker.wait(producer.send(new ProducerRecord<>(topic, "key", "value")));
         }
     }
 
     @Suite.Test
     public void topicIsCreatedOnFirstUse() {
-        String topic = Broker.fresh("auto");
+        String topic = Broker.uniqueName("auto");
         ClientLog.expect("Error while fetching metadata");
         ClientLog.expect("The metadata response from the cluster reported a recoverable issue");
         if (System.getenv("SETTLE_MS") != null) {
@@ -157,11 +158,12 @@ public final class Produce {
     @Suite.Test
     public void transactions() {
         String topic = Broker.createTopic(1);
-        // The markers of the last one are on their way still when the next one begins: the client says so, and sends again.
+        // A transaction can begin while the previous one's markers are still being written. The client logs this and
+        // retries.
         ClientLog.expect("CONCURRENT_TRANSACTIONS");
-        String group = Broker.fresh("group");
+        String group = Broker.uniqueName("group");
         TopicPartition partition = new TopicPartition(topic, 0);
-        try (KafkaProducer<String, String> producer = Broker.producer("transactional.id=" + Broker.fresh("transaction"));
+        try (KafkaProducer<String, String> producer = Broker.producer("transactional.id=" + Broker.uniqueName("transaction"));
              KafkaConsumer<String, String> committed = Broker.consumer("isolation.level=read_committed", "group.id=" + group);
              KafkaConsumer<String, String> all = Broker.consumer()) {
             producer.initTransactions();
@@ -188,14 +190,14 @@ public final class Produce {
     @Suite.Test
     public void secondProducerFencesTheFirst() {
         String topic = Broker.createTopic(1);
-        String name = "transactional.id=" + Broker.fresh("transaction");
+        String name = "transactional.id=" + Broker.uniqueName("transaction");
         ClientLog.expect("ence");
         try (KafkaProducer<String, String> first = Broker.producer(name); KafkaProducer<String, String> second = Broker.producer(name)) {
             first.initTransactions();
             first.beginTransaction();
             Broker.wait(first.send(new ProducerRecord<>(topic, "early")));
             second.initTransactions();
-            Broker.refused(ProducerFencedException.class, first::commitTransaction);
+            Broker.assertThrows(ProducerFencedException.class, first::commitTransaction);
             second.beginTransaction();
             Broker.wait(second.send(new ProducerRecord<>(topic, "later")));
             second.commitTransaction();

@@ -14,48 +14,48 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Runs every test of every class, one after another: {@code Suite HOST:PORT RELEASE KNOWN-FAILURES [PART OF A NAME]}. */
+/** Runs all tests sequentially. Usage: {@code Suite HOST:PORT RELEASE KNOWN-FAILURES [NAME-FILTER]} */
 public final class Suite {
-    /** A test: a public method without arguments on a class with a public constructor without arguments. */
+    /** Marks a test: a public no-argument method of a class with a public no-argument constructor. */
     @Retention(RetentionPolicy.RUNTIME)
     @Target(ElementType.METHOD)
     public @interface Test {
     }
 
-    /** Classes of tests; the last need more than a 2.0 client has, or the newest. */
+    /** The test classes. The Newer* classes need client 2.8, and ConsumerProtocol needs 4.0. */
     private static final String[] CLASSES = {"Produce", "Consume", "Groups", "Admin", "NewerAdmin", "NewerGroups", "ConsumerProtocol"};
 
     public static void main(String[] args) throws Exception {
         Broker.address = args[0];
         Broker.release = args[1];
-        String wanted = args.length > 3 ? args[3] : "";
+        String filter = args.length > 3 ? args[3] : "";
         Map<String, String> known = knownFailures(args[2]);
         ClientLog log = ClientLog.install();
         int passed = 0;
         int failed = 0;
         int skipped = 0;
-        for (Method test : tests(wanted)) {
+        for (Method test : tests(filter)) {
             String name = test.getDeclaringClass().getSimpleName() + "." + test.getName();
             if (known.containsKey(name)) {
                 System.out.printf("skip %s (%s)%n", name, known.get(name));
                 skipped++;
                 continue;
             }
-            long began = System.nanoTime();
-            Throwable trouble = run(test, log);
-            System.out.printf("%s %s (%d ms)%n", trouble == null ? "ok  " : "FAIL", name, (System.nanoTime() - began) / 1000000);
-            if (trouble == null) {
+            long startNs = System.nanoTime();
+            Throwable failure = run(test, log);
+            System.out.printf("%s %s (%d ms)%n", failure == null ? "ok  " : "FAIL", name, (System.nanoTime() - startNs) / 1000000);
+            if (failure == null) {
                 passed++;
             } else {
                 failed++;
-                print(trouble);
+                print(failure);
             }
         }
         System.out.printf("DONE passed=%d failed=%d skipped=%d%n", passed, failed, skipped);
         System.exit(failed == 0 ? 0 : 1);
     }
 
-    /** Tests that our broker does not pass yet, a line each: the name, a space, the reason. */
+    /** Reads the tests that Ottla does not pass yet. Each line has a test name, a space, and the reason. */
     private static Map<String, String> knownFailures(String file) throws IOException {
         Map<String, String> reasons = new HashMap<>();
         for (String line : Files.readAllLines(Paths.get(file))) {
@@ -64,14 +64,14 @@ public final class Suite {
         return reasons;
     }
 
-    private static List<Method> tests(String wanted) {
+    private static List<Method> tests(String filter) {
         List<Method> found = new ArrayList<>();
         for (String name : CLASSES) {
             try {
                 Method[] methods = Class.forName(name).getMethods();
                 Arrays.sort(methods, Comparator.comparing(Method::getName));
                 for (Method method : methods) {
-                    if (method.isAnnotationPresent(Test.class) && (name + "." + method.getName()).contains(wanted)) {
+                    if (method.isAnnotationPresent(Test.class) && (name + "." + method.getName()).contains(filter)) {
                         found.add(method);
                     }
                 }
@@ -83,11 +83,11 @@ public final class Suite {
     }
 
     private static Throwable run(Method test, ClientLog log) {
-        log.begin();
+        log.clear();
         try {
             Object instance = test.getDeclaringClass().getConstructor().newInstance();
             test.invoke(instance);
-            return log.trouble();
+            return log.firstUnexpected();
         } catch (InvocationTargetException thrown) {
             return thrown.getCause();
         } catch (ReflectiveOperationException thrown) {
@@ -95,16 +95,16 @@ public final class Suite {
         }
     }
 
-    private static void print(Throwable trouble) {
+    private static void print(Throwable failure) {
         int frames = 0;
-        System.out.println("     " + trouble);
-        for (StackTraceElement frame : trouble.getStackTrace()) {
+        System.out.println("     " + failure);
+        for (StackTraceElement frame : failure.getStackTrace()) {
             if (!frame.getClassName().contains(".") && frames++ < 4) {
                 System.out.println("       at " + frame);
             }
         }
-        if (trouble.getCause() != null && trouble.getCause() != trouble) {
-            System.out.println("     caused by " + trouble.getCause());
+        if (failure.getCause() != null && failure.getCause() != failure) {
+            System.out.println("     caused by " + failure.getCause());
         }
     }
 

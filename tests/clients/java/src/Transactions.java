@@ -6,11 +6,11 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.TopicPartition;
 
-/** Calls whose signatures differ between 2.0 and 4.x, reached by name. */
+/** Uses reflection for the client methods whose signatures differ between 2.0 and 4.x. */
 final class Transactions {
     static void sendOffsets(KafkaProducer<?, ?> producer, Map<TopicPartition, OffsetAndMetadata> offsets, String group,
                             KafkaConsumer<?, ?> consumer) {
-        Object metadata = Broker.isOld() ? group : Broker.either(consumer, "groupMetadata");
+        Object metadata = Broker.isRelease20() ? group : Broker.invokeFirst(consumer, "groupMetadata");
         for (Method method : KafkaProducer.class.getMethods()) {
             if (method.getName().equals("sendOffsetsToTransaction") && method.getParameterTypes()[1].isInstance(metadata)) {
                 call(method, producer, offsets, metadata);
@@ -28,22 +28,22 @@ final class Transactions {
         } catch (NoSuchMethodException old) {
             try {
                 return (OffsetAndMetadata) call(KafkaConsumer.class.getMethod("committed", TopicPartition.class), consumer, partition);
-            } catch (NoSuchMethodException never) {
-                throw new AssertionError(never);
+            } catch (NoSuchMethodException unexpected) {
+                throw new AssertionError(unexpected);
             }
         }
     }
 
-    private static Object call(Method method, Object on, Object... arguments) {
+    private static Object call(Method method, Object target, Object... arguments) {
         try {
-            return method.invoke(on, arguments);
+            return method.invoke(target, arguments);
         } catch (java.lang.reflect.InvocationTargetException failed) {
             if (failed.getCause() instanceof RuntimeException) {
                 throw (RuntimeException) failed.getCause();
             }
             throw new AssertionError(failed.getCause());
-        } catch (IllegalAccessException never) {
-            throw new AssertionError(never);
+        } catch (IllegalAccessException unexpected) {
+            throw new AssertionError(unexpected);
         }
     }
 

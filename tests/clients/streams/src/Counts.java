@@ -5,34 +5,34 @@ import java.util.TreeMap;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.serialization.LongDeserializer;
 
-/** The counts that were committed: for each word 1, 2, 3 and so on, or something was wrong. */
+/** Reads the committed counts and checks that each word's count goes 1, 2, 3 and so on. */
 final class Counts implements AutoCloseable {
-    final Committed<Long> topic;
-    /** How often each word was counted. */
+    final CommittedReader<Long> reader;
+    /** The latest count of each word. */
     final Map<String, Long> words = new TreeMap<>();
-    private final List<String> wrong = new ArrayList<>();
+    private final List<String> violations = new ArrayList<>();
 
     Counts(String broker, String name) {
-        topic = new Committed<>(broker, name, new LongDeserializer(), this::take);
+        reader = new CommittedReader<>(broker, name, new LongDeserializer(), this::onRecord);
     }
 
-    private void take(ConsumerRecord<String, Long> update) {
+    private void onRecord(ConsumerRecord<String, Long> update) {
         long before = words.getOrDefault(update.key(), 0L);
         if (update.value() != before + 1) {
             String where = update.partition() + "/" + update.offset();
-            wrong.add(update.key() + " went from " + before + " to " + update.value() + " at " + where);
+            violations.add(update.key() + " went from " + before + " to " + update.value() + " at " + where);
         }
         words.put(update.key(), update.value());
     }
 
     void check() {
-        if (!wrong.isEmpty()) {
-            throw new AssertionError(wrong.size() + " updates out of sequence, the first: " + wrong.subList(0, Math.min(5, wrong.size())));
+        if (!violations.isEmpty()) {
+            throw new AssertionError(violations.size() + " updates out of sequence, starting with: " + violations.subList(0, Math.min(5, violations.size())));
         }
     }
 
     @Override
     public void close() {
-        topic.close();
+        reader.close();
     }
 }

@@ -9,9 +9,10 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 
 /**
- * The program that is killed: {@code WordCount HOST:PORT APPLICATION STATE-DIRECTORY LINES COUNTS}. It counts the words of one
- * topic into another, exactly once, through a topic by word and a store with its changelog. No cache in front of the store:
- * each word read is one update written, so a word that was counted twice, or not at all, shows in the topic.
+ * The Streams application under test. Counts the words of one topic into another, exactly once, through a repartition
+ * topic and a state store with a changelog. The store's cache is disabled, so each input word produces one update and a
+ * duplicated or lost word is visible in the output.
+ * Usage: {@code WordCount HOST:PORT APPLICATION STATE-DIRECTORY LINES COUNTS}
  */
 public final class WordCount {
     public static void main(String[] args) {
@@ -23,7 +24,7 @@ public final class WordCount {
             .toStream()
             .to(args[4], Produced.with(Serdes.String(), Serdes.Long()));
         KafkaStreams streams = new KafkaStreams(builder.build(), settings(args[0], args[1], args[2]));
-        // Nothing that a broker does may end it: whoever started it sees the status.
+        // No broker failure may be fatal to the application. If one is, the exit status reports it to the test.
         streams.setStateListener((now, before) -> {
             if (now == KafkaStreams.State.ERROR) {
                 Runtime.getRuntime().halt(1);
@@ -46,7 +47,7 @@ public final class WordCount {
         settings.put("default.key.serde", Serdes.StringSerde.class.getName());
         settings.put("default.value.serde", Serdes.StringSerde.class.getName());
         settings.put("consumer.auto.offset.reset", "earliest");
-        // One that was killed is missed, and its transaction aborted, within seconds.
+        // Short timeouts let the broker detect a killed instance and abort its transaction within seconds.
         settings.put("consumer.session.timeout.ms", "2000");
         settings.put("consumer.heartbeat.interval.ms", "300");
         settings.put("producer.transaction.timeout.ms", "3000");

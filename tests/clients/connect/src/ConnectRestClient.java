@@ -5,23 +5,23 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.time.Duration;
 
-/** The worker's REST interface, on loopback. */
-final class Rest {
+/** A client for the Connect worker's REST API on loopback. */
+final class ConnectRestClient {
     private final HttpClient client = HttpClient.newHttpClient();
     private final String address;
 
-    Rest(int port) {
+    ConnectRestClient(int port) {
         address = "http://127.0.0.1:" + port;
     }
 
-    /** Whether the worker took the connector; one that is still looking for its group does not. */
+    /** Returns whether the worker accepted the connector. A worker that is still joining its group does not. */
     boolean put(String connector, String config) throws Exception {
         return send(request("/connectors/" + connector + "/config").header("Content-Type", "application/json")
             .PUT(HttpRequest.BodyPublishers.ofString(config))) != null;
     }
 
-    /** Whether the connector and its one task run. */
-    boolean runs(String connector) throws Exception {
+    /** Whether the connector and its single task are both RUNNING. */
+    boolean isRunning(String connector) throws Exception {
         String status = send(request("/connectors/" + connector + "/status").GET());
         if (status != null && status.contains("\"FAILED\"")) {
             throw new AssertionError(status);
@@ -33,21 +33,21 @@ final class Rest {
         return HttpRequest.newBuilder(URI.create(address + path)).timeout(Duration.ofSeconds(20));
     }
 
-    /** The answer's body; null where the worker cannot tell yet. */
+    /** Returns the response body, or null if the worker is not ready yet. */
     private String send(HttpRequest.Builder request) throws Exception {
-        HttpResponse<String> answer;
+        HttpResponse<String> response;
         try {
-            answer = client.send(request.build(), HttpResponse.BodyHandlers.ofString());
-        } catch (IOException notYet) {
+            response = client.send(request.build(), HttpResponse.BodyHandlers.ofString());
+        } catch (IOException notReady) {
             return null;
         }
-        int status = answer.statusCode();
+        int status = response.statusCode();
         if (status == 404 || status == 409 || status >= 500) {
             return null;
         }
         if (status >= 300) {
-            throw new AssertionError(status + " " + answer.body());
+            throw new AssertionError(status + " " + response.body());
         }
-        return answer.body();
+        return response.body();
     }
 }

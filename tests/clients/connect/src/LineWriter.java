@@ -4,18 +4,18 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
-/** Appends numbered lines to a file until it is told to stop. */
-final class Lines implements AutoCloseable {
-    private static final int LINES_A_TURN = 20;
+/** Appends numbered lines to a file on a background thread until stopped. */
+final class LineWriter implements AutoCloseable {
+    private static final int LINES_PER_BATCH = 20;
     private static final long PAUSE_MS = 20;
 
     private final Path file;
     private final Thread thread = new Thread(this::write, "lines");
     private volatile boolean stopping;
-    private volatile Throwable trouble;
+    private volatile Throwable failure;
     private long written;
 
-    Lines(Path file) {
+    LineWriter(Path file) {
         this.file = file;
         thread.setDaemon(true);
         thread.start();
@@ -28,7 +28,7 @@ final class Lines implements AutoCloseable {
     private void write() {
         try (BufferedWriter out = Files.newBufferedWriter(file)) {
             while (!stopping) {
-                for (int line = 0; line < LINES_A_TURN; line++) {
+                for (int line = 0; line < LINES_PER_BATCH; line++) {
                     out.write(line(written) + "\n");
                     written++;
                 }
@@ -36,22 +36,22 @@ final class Lines implements AutoCloseable {
                 Thread.sleep(PAUSE_MS);
             }
         } catch (IOException | InterruptedException thrown) {
-            trouble = thrown;
+            failure = thrown;
         }
     }
 
-    /** Stops writing; answers how many lines there are. */
+    /** Stops writing and returns the number of lines written. */
     long stop() throws InterruptedException {
         stopping = true;
         thread.join();
-        if (trouble != null) {
-            throw new AssertionError("lines were not written", trouble);
+        if (failure != null) {
+            throw new AssertionError("failed to write the input lines", failure);
         }
         return written;
     }
 
-    /** One line more, after the end. */
-    void more() throws IOException {
+    /** Appends one more line. Call only after {@link #stop}. */
+    void appendLine() throws IOException {
         Files.write(file, (line(written) + "\n").getBytes(), StandardOpenOption.APPEND);
         written++;
     }

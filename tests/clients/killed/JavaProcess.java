@@ -5,14 +5,14 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
-/** A Java program in a process of its own, which ends with this one at the latest. */
-final class Program implements AutoCloseable {
+/** Runs a Java program as a child process, which is killed when this JVM exits. */
+final class JavaProcess implements AutoCloseable {
     private final List<String> command = new ArrayList<>();
     private final File log;
     private Process process;
 
-    /** @param arguments the class, and what it is given; options of the JVM may stand before it */
-    Program(File log, String... arguments) {
+    /** @param arguments optional JVM options, then the main class and its arguments */
+    JavaProcess(File log, String... arguments) {
         this.log = log;
         String java = System.getProperty("java.home") + "/bin/java";
         command.addAll(Arrays.asList(java, "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.awt.headless=true"));
@@ -26,25 +26,25 @@ final class Program implements AutoCloseable {
         process = builder.redirectOutput(ProcessBuilder.Redirect.appendTo(log)).start();
     }
 
-    /** SIGKILL. */
+    /** Sends SIGKILL and waits for the process to exit. */
     void kill() throws InterruptedException {
         checkAlive();
         process.destroyForcibly().waitFor();
     }
 
-    /** SIGTERM, and the status. */
+    /** Sends SIGTERM and returns the exit status. */
     int stop() throws InterruptedException {
         checkAlive();
         process.destroy();
         if (!process.waitFor(60, TimeUnit.SECONDS)) {
-            throw new AssertionError("did not end, see " + log);
+            throw new AssertionError("process did not exit, see " + log);
         }
         return process.exitValue();
     }
 
     void checkAlive() {
         if (!process.isAlive()) {
-            throw new AssertionError("ended by itself with status " + process.exitValue() + ", see " + log);
+            throw new AssertionError("process exited unexpectedly with status " + process.exitValue() + ", see " + log);
         }
     }
 

@@ -8,11 +8,14 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Writes lines of words until it is told to stop, each once whatever happens to the broker, and knows how many words there were. */
-final class Lines implements AutoCloseable {
+/**
+ * Produces lines of random words until stopped, and counts the words. The producer is idempotent, so each line is
+ * written once even if the broker restarts.
+ */
+final class LineProducer implements AutoCloseable {
     private static final int WORDS = 60;
-    private static final int WORDS_A_LINE = 3;
-    private static final int LINES_A_TURN = 10;
+    private static final int WORDS_PER_LINE = 3;
+    private static final int LINES_PER_BATCH = 10;
     private static final long PAUSE_MS = 25;
 
     private final Map<String, Long> words = new TreeMap<>();
@@ -21,9 +24,9 @@ final class Lines implements AutoCloseable {
     private final Random random;
     private final Thread thread = new Thread(this::write, "lines");
     private volatile boolean stopping;
-    private volatile Throwable trouble;
+    private volatile Throwable failure;
 
-    Lines(String broker, String topic, long seed) {
+    LineProducer(String broker, String topic, long seed) {
         Map<String, Object> settings = new HashMap<>();
         settings.put("bootstrap.servers", broker);
         settings.put("enable.idempotence", "true");
@@ -39,21 +42,21 @@ final class Lines implements AutoCloseable {
         try {
             while (!stopping) {
                 Future<RecordMetadata> last = null;
-                for (int line = 0; line < LINES_A_TURN; line++) {
+                for (int line = 0; line < LINES_PER_BATCH; line++) {
                     last = producer.send(new ProducerRecord<>(topic, Integer.toString(random.nextInt()), line()));
                 }
-                last.get(); // not more in flight than the broker keeps sequences of
+                last.get(); // keeps in-flight batches within the broker's deduplication window
                 Thread.sleep(PAUSE_MS);
             }
             producer.flush();
         } catch (Throwable thrown) {
-            trouble = thrown;
+            failure = thrown;
         }
     }
 
     private String line() {
         StringBuilder line = new StringBuilder();
-        for (int number = 0; number < WORDS_A_LINE; number++) {
+        for (int number = 0; number < WORDS_PER_LINE; number++) {
             String word = "word-" + random.nextInt(WORDS);
             words.merge(word, 1L, Long::sum);
             line.append(number == 0 ? "" : " ").append(word);
@@ -61,12 +64,12 @@ final class Lines implements AutoCloseable {
         return line.toString();
     }
 
-    /** Stops writing; answers how often each word was written. */
+    /** Stops producing and returns the number of occurrences of each word. */
     Map<String, Long> stop() throws InterruptedException {
         stopping = true;
         thread.join(30000);
-        if (thread.isAlive() || trouble != null) {
-            throw new AssertionError("lines were not written", trouble);
+        if (thread.isAlive() || failure != null) {
+            throw new AssertionError("failed to write the input lines", failure);
         }
         return words;
     }

@@ -11,46 +11,46 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * {@code KilledWorker HOST:PORT SCRATCH}: a distributed worker copies a growing file into a topic, exactly once, and the topic
- * into another file. It is killed in its transactions, and looked whether each line is in the topic once, in its place.
+ * Kills a distributed Connect worker during transactions and checks that each line is in the topic exactly once and in
+ * order. The worker copies a growing file to the topic, and the topic to another file.
+ * Usage: {@code WorkerCrashTest HOST:PORT SCRATCH}
  */
-public final class KilledWorker {
-    /** Lines between two disasters. */
-    private static final long QUIET_LINES = 500;
-    /** A transaction may end between the look and the kill; hardly so often. */
-    private static final int KILLS_MAX = 10;
+public final class WorkerCrashTest {
+    private static final long LINES_BETWEEN_FAILURES = 500;
+    /** A transaction can end between the check and the kill, but is unlikely to do so this many times in a row. */
+    private static final int MAX_KILL_ATTEMPTS = 10;
 
     private final String topic;
     private final Path source;
     private final Path sink;
-    private final Rest rest;
-    private final Program worker;
-    private final Committed<String> committed;
-    private final List<String> wrong = new ArrayList<>();
+    private final ConnectRestClient rest;
+    private final JavaProcess worker;
+    private final CommittedReader<String> committed;
+    private final List<String> violations = new ArrayList<>();
     private long next;
 
-    private KilledWorker(String broker, Path scratch) throws Exception {
+    private WorkerCrashTest(String broker, Path scratch) throws Exception {
         String name = String.format("connect-%08x", ThreadLocalRandom.current().nextInt());
         int port = freePort();
         topic = name + "-lines";
         source = scratch.resolve("source.txt");
         sink = scratch.resolve("sink.txt");
-        rest = new Rest(port);
+        rest = new ConnectRestClient(port);
         Path properties = scratch.resolve("worker.properties");
         Files.write(properties, settings(broker, name, port));
         File log = scratch.resolve("worker.log").toFile();
-        worker = new Program(log, "org.apache.kafka.connect.cli.ConnectDistributed", properties.toString());
+        worker = new JavaProcess(log, "org.apache.kafka.connect.cli.ConnectDistributed", properties.toString());
         worker.start();
         Topics.create(broker, 1, topic);
-        committed = new Committed<>(broker, topic, new StringDeserializer(), this::take);
+        committed = new CommittedReader<>(broker, topic, new StringDeserializer(), this::onRecord);
     }
 
     public static void main(String[] args) throws Exception {
         Path scratch = new File(args[1]).toPath();
-        KilledWorker test = new KilledWorker(args[0], scratch);
-        try (Lines lines = new Lines(test.source)) {
-            test.disasters();
-            test.finish(lines, lines.stop());
+        WorkerCrashTest test = new WorkerCrashTest(args[0], scratch);
+        try (LineWriter lines = new LineWriter(test.source)) {
+            test.injectFailures();
+            test.verifyOutput(lines, lines.stop());
         } catch (Throwable thrown) {
             thrown.printStackTrace(System.out);
             System.exit(1);
@@ -58,109 +58,109 @@ public final class KilledWorker {
         System.exit(0);
     }
 
-    private void disasters() throws Exception {
-        Watch.until("the source is taken", () -> rest.put("source", sourceConfig()));
-        Watch.until("the sink is taken", () -> rest.put("sink", sinkConfig()));
-        flows("started");
-        dies("killed in a transaction");
-        flows("started again");
-        Watch.until("a transaction is open", committed::hasOpenTransaction);
-        Watch.restartBroker();
+    private void injectFailures() throws Exception {
+        Harness.until("the source connector is accepted", () -> rest.put("source", sourceConfig()));
+        Harness.until("the sink connector is accepted", () -> rest.put("sink", sinkConfig()));
+        awaitProgress("started");
+        killInTransaction("killed in a transaction");
+        awaitProgress("restarted");
+        Harness.until("a transaction is open", committed::hasOpenTransaction);
+        Harness.restartBroker();
         committed.mark();
-        flows("the broker was killed and came back");
-        dies("killed in a transaction");
-        flows("started again");
+        awaitProgress("broker killed and restarted");
+        killInTransaction("killed in a transaction");
+        awaitProgress("restarted");
     }
 
-    private void flows(String what) throws Exception {
-        Watch.until("what was open before is decided", () -> {
+    private void awaitProgress(String description) throws Exception {
+        Harness.until("earlier transactions are complete", () -> {
             worker.checkAlive();
             return committed.poll() >= 0 && committed.isPastMark();
         });
-        long wanted = committed.poll() + QUIET_LINES;
-        Watch.until(what, () -> {
+        long target = committed.poll() + LINES_BETWEEN_FAILURES;
+        Harness.until(description, () -> {
             worker.checkAlive();
-            return committed.poll() >= wanted;
+            return committed.poll() >= target;
         });
         check();
-        Watch.say(what + ", " + committed.poll() + " lines");
+        Harness.log(description + ", " + committed.poll() + " lines");
     }
 
-    /** Dies, leaving a transaction that nobody ended, and is started again. */
-    private void dies(String what) throws Exception {
-        for (int kill = 0; kill < KILLS_MAX; kill++) {
-            Watch.until("a transaction is open", committed::hasOpenTransaction);
+    /** Kills the worker so that a transaction is left open, then restarts it. */
+    private void killInTransaction(String description) throws Exception {
+        for (int kill = 0; kill < MAX_KILL_ATTEMPTS; kill++) {
+            Harness.until("a transaction is open", committed::hasOpenTransaction);
             worker.kill();
             committed.mark();
             boolean isLeftOpen = committed.hasOpenTransaction();
             worker.start();
             if (isLeftOpen) {
-                Watch.say(what);
+                Harness.log(description);
                 return;
             }
-            flows("killed between two transactions, and started again");
+            awaitProgress("killed between transactions and restarted");
         }
-        throw new AssertionError("no kill came within a transaction");
+        throw new AssertionError("no kill interrupted a transaction");
     }
 
-    private void finish(Lines source, long lines) throws Exception {
-        // A transaction whose time is over is committed with the next line, and not before.
-        Watch.until("every line is in the topic", () -> {
+    private void verifyOutput(LineWriter source, long lines) throws Exception {
+        // Connect commits a transaction whose interval has elapsed only when the next line arrives.
+        Harness.until("every line is in the topic", () -> {
             if (committed.poll() < lines) {
                 Thread.sleep(500);
-                source.more();
+                source.appendLine();
             }
             return committed.poll() >= lines;
         });
-        Watch.until("source and sink run", () -> rest.runs("source") && rest.runs("sink"));
-        Watch.until("every line is in the sink", () -> hasSunk(Lines.line(lines - 1)));
+        Harness.until("source and sink are running", () -> rest.isRunning("source") && rest.isRunning("sink"));
+        Harness.until("every line is in the sink", () -> sinkContains(LineWriter.line(lines - 1)));
         worker.stop();
-        Watch.until("the end", () -> committed.poll() >= lines && committed.isAtEnd());
+        Harness.until("the reader reaches the log end", () -> committed.poll() >= lines && committed.isAtEnd());
         check();
         long aborted = committed.aborted();
         if (aborted <= 0) {
             throw new AssertionError(lines + " lines, " + committed.poll() + " in the topic, " + aborted + " aborted");
         }
         check();
-        int twice = sunkTwice(lines);
-        Watch.say(lines + " lines in the topic once, " + aborted + " aborted; " + twice + " in the sink again");
+        int duplicates = countSinkDuplicates(lines);
+        Harness.log(lines + " lines in the topic once, " + aborted + " aborted; " + duplicates + " duplicates in the sink");
     }
 
-    private void take(ConsumerRecord<String, String> record) {
-        if (!record.value().equals(Lines.line(next))) {
-            wrong.add("\"" + record.value() + "\" at " + record.offset() + " where line " + next + " should be");
+    private void onRecord(ConsumerRecord<String, String> record) {
+        if (!record.value().equals(LineWriter.line(next))) {
+            violations.add("\"" + record.value() + "\" at " + record.offset() + " where line " + next + " should be");
         }
         next++;
     }
 
     private void check() {
-        if (!wrong.isEmpty()) {
-            throw new AssertionError(wrong.size() + " lines out of place, the first: " + wrong.subList(0, Math.min(5, wrong.size())));
+        if (!violations.isEmpty()) {
+            throw new AssertionError(violations.size() + " lines out of order, starting with: " + violations.subList(0, Math.min(5, violations.size())));
         }
     }
 
-    private boolean hasSunk(String line) throws IOException {
+    private boolean sinkContains(String line) throws IOException {
         if (!Files.exists(sink)) {
             return false;
         }
         return Files.readAllLines(sink).contains(line);
     }
 
-    /** A sink gets what it had not committed again, but leaves nothing out: answers how many lines came again. */
-    private int sunkTwice(long lines) throws IOException {
+    /** Sinks are at-least-once: checks that no line is missing and returns the number of duplicates. */
+    private int countSinkDuplicates(long lines) throws IOException {
         long expected = 0;
-        int again = 0;
+        int duplicates = 0;
         for (String line : Files.readAllLines(sink)) {
-            if (line.equals(Lines.line(expected))) {
+            if (line.equals(LineWriter.line(expected))) {
                 expected++;
             } else {
-                again++;
+                duplicates++;
             }
         }
         if (expected < lines) {
-            throw new AssertionError("line " + expected + " did not come to the sink");
+            throw new AssertionError("line " + expected + " is missing from the sink");
         }
-        return again;
+        return duplicates;
     }
 
     private String sourceConfig() {
@@ -193,7 +193,7 @@ public final class KilledWorker {
             settings.add(kind + ".storage.topic=" + name + "-" + kind);
             settings.add(kind + ".storage.replication.factor=1");
         }
-        // One that was killed is missed within seconds.
+        // Short timeouts let the group detect a killed worker within seconds.
         settings.addAll(List.of("session.timeout.ms=2000", "heartbeat.interval.ms=300", "scheduled.rebalance.max.delay.ms=0"));
         return settings;
     }
