@@ -1,28 +1,28 @@
-# Sourced by every run script, which is then called in one of three ways:
+# Starts and stops the broker for a client suite. Every run script sources this file and supports three modes:
 #   run              starts $OTTLA_BIN (default target/release/ottla) on a free loopback port with a fresh directory
-#   run kafka        starts Apache Kafka in its place, KAFKA_VERSION picks the release
-#   run HOST:PORT    talks to a broker that runs already
-# It leaves the address in $broker, a scratch directory in $work, and ends what it started when the script ends.
-# restart_broker kills it with SIGKILL and starts it on the same port and directory.
-# With NODES=3 it starts three as one cluster, of which $broker is the first, and the suites' topics have three replicas.
+#   run kafka        starts Apache Kafka instead; KAFKA_VERSION selects the release
+#   run HOST:PORT    uses a broker that is already running
+# Sets $broker to the address and $work to a scratch directory. Brokers started here are stopped when the script exits.
+# restart_broker kills the broker with SIGKILL and restarts it with the same port and directory.
+# NODES=3 starts a three-node cluster: $broker is the first node, and the suites' topics have three replicas.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[1]}")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 suite=$(basename "$here")
 work=${CARGO_TARGET_DIR:-$root/target}/clients/$suite
 mkdir -p "$work"
-exec 8>"$work/lock" && flock 8 # two runs of a suite would build in the same place
+exec 8>"$work/lock" && flock 8 # concurrent runs of a suite would share a build directory
 broker= broker_dir= broker_settings=() broker_pids=()
 export NODES=${NODES:-1}
 
-# start_broker [HOST:PORT|kafka] [key=value...]: the pairs are configuration on top of the defaults.
+# start_broker [HOST:PORT|kafka] [key=value...]: the key=value pairs override the default configuration.
 start_broker() {
-  local where=$1
+  local mode=$1
   shift
-  case $where in
+  case $mode in
     "" ) ;;
     kafka)
-      export SETTLE_MS=400 # it acknowledges a topic before it knows it
+      export SETTLE_MS=400 # Kafka acknowledges topic creation before its metadata has the topic
       broker_dir=$work/kafka.$$
       rm -rf "$broker_dir"
       trap 'stop_broker' EXIT
@@ -30,7 +30,7 @@ start_broker() {
       if [ "$NODES" -gt 1 ]; then set -- default.replication.factor=3 min.insync.replicas=2 "$@"; fi
       broker=$(cd "$root" && cargo xtask oracle start "$broker_dir" --nodes "$NODES" --heap 512m "$@" 8>&-)
       return ;;
-    *) broker=$where; return ;;
+    *) broker=$mode; return ;;
   esac
   binary=${OTTLA_BIN:-$root/target/release/ottla}
   [ -x "$binary" ] || { echo "$suite: no broker at $binary; build it: cargo build --release" >&2; exit 1; }
@@ -38,13 +38,13 @@ start_broker() {
   rm -rf "$broker_dir"
   mkdir -p "$broker_dir"
   broker_settings=("$@")
-  # All of 127/8 is this machine: each of several has an address of its own, and Kafka's ports.
+  # All of 127/8 is loopback, so each node of a cluster gets its own address and can use Kafka's default ports.
   subnet=127.$((2 + $$ % 250)).$((RANDOM % 256))
   if [ "$NODES" -gt 1 ]; then broker=$subnet.1:9092; else broker=127.0.0.1:$(free_port); fi
   trap 'stop_broker' EXIT
   trap 'exit 143' TERM INT
   local node
-  for node in $(seq "$NODES"); do launch_broker "$node"; done # several wait for each other
+  for node in $(seq "$NODES"); do launch_broker "$node"; done # launch all first: no node is ready without a quorum
   for node in $(seq "$NODES"); do await_broker "$node"; done
 }
 
@@ -63,8 +63,9 @@ launch_broker() { # NODE
   broker_pids[node]=$!
 }
 
-# A connection says nothing: the kernel takes it before the broker has opened its logs.
-await_broker() { # NODE [HOW OFTEN it has started]
+# Waits for the "ready" log line. Probing the port is not enough: the kernel accepts connections before the broker has
+# opened its logs.
+await_broker() { # NODE [START_COUNT]
   local tries=0 log=$broker_dir/out.$1.log
   until [ "$(grep -c ' INFO ready ' "$log")" -ge "${2:-1}" ]; do
     tries=$((tries + 1))
@@ -78,21 +79,22 @@ await_broker() { # NODE [HOW OFTEN it has started]
 }
 
 restart_broker() {
-  local before
+  local start_count
   if [ ${#broker_pids[@]} -gt 0 ]; then
     { kill -9 "${broker_pids[1]}" && wait "${broker_pids[1]}"; } 2>/dev/null || true
-    before=$(grep -c ' INFO ready ' "$broker_dir/out.1.log")
+    start_count=$(grep -c ' INFO ready ' "$broker_dir/out.1.log")
     launch_broker 1
-    await_broker 1 $((before + 1))
+    await_broker 1 $((start_count + 1))
   elif [ -n "$broker_dir" ]; then
     (cd "$root" && cargo xtask oracle kill "$broker_dir" 1 && cargo xtask oracle restart "$broker_dir" 1 --heap 512m) >/dev/null 8>&-
   else
-    echo "$suite: $broker was not started here and is not restarted" >&2
+    echo "$suite: cannot restart $broker: this script did not start it" >&2
     return 1
   fi
 }
 
-# Keeps the directory of a run that failed: its log tells what the broker saw. A panic is a failure whatever the client says.
+# Keeps the broker's directory after a failed run, for its log. A broker panic fails the run even if the client's tests
+# passed.
 stop_broker() {
   local status=$?
   trap - EXIT
@@ -116,7 +118,7 @@ stop_broker() {
   exit $status
 }
 
-# A port below the range the kernel hands out to outgoing connections, on which nobody listens now.
+# Prints a currently unused port below the kernel's ephemeral range, so that no outgoing connection can take it.
 free_port() {
   local port tries
   for tries in $(seq 100); do
@@ -127,7 +129,7 @@ free_port() {
   exit 1
 }
 
-# go_result LOG: the line that counts, from the output of go test -v.
+# go_result LOG: prints the RESULT line for the output of go test -v.
 go_result() {
   awk '/^ *--- PASS:/ {p++} /^ *--- FAIL:/ {f++} /^ *--- SKIP:/ {s++}
        END {printf "RESULT passed=%d failed=%d skipped=%d\n", p, f, s}' "$@"

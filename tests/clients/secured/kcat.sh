@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# kcat on a broker that asks who it is. It has no way to get a signed token; what it can make itself has to be refused.
+# Tests kcat's authentication and authorization. kcat cannot obtain a signed OAuth token, so the only OAUTHBEARER test
+# is that its unsigned token is rejected.
 set -uo pipefail
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -13,8 +14,8 @@ kc() { # LISTENER [OPTION...] -- ARGS...
 }
 
 tls=(security.protocol=SASL_SSL "ssl.ca.location=$FILES/ca.crt")
-login=(sasl.username=bob "sasl.password=$PASSWORD")
-plain=(sasl.mechanisms=PLAIN "${login[@]}")
+credentials=(sasl.username=bob "sasl.password=$PASSWORD")
+plain=(sasl.mechanisms=PLAIN "${credentials[@]}")
 
 round_trip() { # LISTENER OPTION...
   local topic
@@ -25,48 +26,48 @@ round_trip() { # LISTENER OPTION...
     cmp "$scratch/in" "$scratch/out"
 }
 
-refused() { # WHAT WORDS COMMAND...
-  local what=$1 words=$2 text
+assert_rejected() { # CASE EXPECTED_TEXT COMMAND...
+  local label=$1 expected=$2 text
   shift 2
-  "$@" >"$scratch/told" 2>&1 </dev/null && { echo "$what: not refused"; return 1; }
-  text=$(grep -m 1 -F "$words" "$scratch/told") || { echo "$what: no \"$words\" in"; cat "$scratch/told"; return 1; }
-  echo "told kcat, $what: $text"
+  "$@" >"$scratch/error" 2>&1 </dev/null && { echo "$label: not rejected"; return 1; }
+  text=$(grep -m 1 -F "$expected" "$scratch/error") || { echo "$label: no \"$expected\" in"; cat "$scratch/error"; return 1; }
+  echo "rejected kcat, $label: $text"
 }
 
 check() { # NAME COMMAND...
-  local name=$1 began=${EPOCHREALTIME/./} verdict="ok  "
+  local name=$1 start_us=${EPOCHREALTIME/./} verdict="ok  "
   shift
-  "$@" >"$scratch/said" 2>&1 || verdict=FAIL status=1
-  grep '^told ' "$scratch/said"
-  echo "$verdict kcat: $name ($(((${EPOCHREALTIME/./} - began) / 1000)) ms)"
-  [ "$verdict" != FAIL ] || sed 's/^/     /' "$scratch/said"
+  "$@" >"$scratch/output" 2>&1 || verdict=FAIL status=1
+  grep '^rejected ' "$scratch/output"
+  echo "$verdict kcat: $name ($(((${EPOCHREALTIME/./} - start_us) / 1000)) ms)"
+  [ "$verdict" != FAIL ] || sed 's/^/     /' "$scratch/output"
 }
 
-no_right() {
-  refused "produce" "Topic authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -P -t secret "$0" &&
-    refused "consume" "Topic authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -C -t secret -e &&
-    refused "join a group" "Group authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -G secret bobs
+not_authorized() {
+  assert_rejected "produce" "Topic authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -P -t secret "$0" &&
+    assert_rejected "consume" "Topic authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -C -t secret -e &&
+    assert_rejected "join a group" "Group authorization failed" kc LOGIN "${tls[@]}" "${plain[@]}" -- -G secret bobs
 }
 
 certificate=(security.protocol=SSL "${tls[@]:1}" "ssl.certificate.location=$FILES/bob.crt" "ssl.key.location=$FILES/bob.key")
 check "certificate" round_trip MUTUAL "${certificate[@]}"
 check "PLAIN" round_trip LOGIN "${tls[@]}" "${plain[@]}"
-# Before 2.6.1 librdkafka repeats its nonce where it should not, and Kafka refuses that since 4.0.
+# Before 2.6.1, librdkafka repeats its nonce in the final SCRAM message. Kafka rejects that since 4.0.
 version=$(kcat -V | grep -o 'librdkafka [0-9.]*' | cut -d' ' -f2)
 for mechanism in SCRAM-SHA-256 SCRAM-SHA-512; do
   if [ -z "${ON_KAFKA:-}" ] || [ "$(printf '%s\n' 2.6.1 "$version" | sort -V | head -n 1)" = 2.6.1 ]; then
-    check "$mechanism" round_trip LOGIN "${tls[@]}" "sasl.mechanisms=$mechanism" "${login[@]}"
+    check "$mechanism" round_trip LOGIN "${tls[@]}" "sasl.mechanisms=$mechanism" "${credentials[@]}"
   else
-    check "$mechanism" refused "$mechanism with librdkafka $version" "invalid credentials with SASL mechanism $mechanism" \
-      kc CLEAR security.protocol=SASL_PLAINTEXT "sasl.mechanisms=$mechanism" "${login[@]}" -- -L -m 2
+    check "$mechanism" assert_rejected "$mechanism with librdkafka $version" "invalid credentials with SASL mechanism $mechanism" \
+      kc CLEAR security.protocol=SASL_PLAINTEXT "sasl.mechanisms=$mechanism" "${credentials[@]}" -- -L -m 2
   fi
 done
-check "wrong password" refused "wrong password" "Invalid username or password" \
+check "wrong password" assert_rejected "wrong password" "Invalid username or password" \
   kc LOGIN "${tls[@]}" "${plain[@]}" "sasl.password=$WRONG_PASSWORD" -- -L -m 2
-check "unknown authority" refused "unknown authority" "certificate verify failed" \
+check "unknown CA" assert_rejected "unknown CA" "certificate verify failed" \
   kc LOGIN "${tls[@]}" "${plain[@]}" "ssl.ca.location=$FILES/others.crt" -- -L -m 2
-check "unsigned token" refused "unsigned token" "invalid_token" \
+check "unsigned token" assert_rejected "unsigned token" "invalid_token" \
   kc LOGIN "${tls[@]}" sasl.mechanisms=OAUTHBEARER enable.sasl.oauthbearer.unsecure.jwt=true \
   "sasl.oauthbearer.config=principal=bob" -- -L -m 2
-check "no right" no_right
+check "not authorized" not_authorized
 exit $status

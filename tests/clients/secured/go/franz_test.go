@@ -1,3 +1,5 @@
+// The franz-go implementation of the client interface.
+
 package secured
 
 import (
@@ -14,20 +16,20 @@ import (
 )
 
 func TestFranzGo(t *testing.T) {
-	run(t, "franz-go", func(way way) client { return viaFranzGo{way} }, map[string]string{
-		"wrong password":    "SASL_AUTHENTICATION_FAILED",
-		"unknown authority": "certificate signed by unknown authority",
-		"create a topic":    "TOPIC_AUTHORIZATION_FAILED",
-		"produce":           "TOPIC_AUTHORIZATION_FAILED",
-		"consume":           "TOPIC_AUTHORIZATION_FAILED",
-		"join a group":      "GROUP_AUTHORIZATION_FAILED",
+	run(t, "franz-go", func(auth authConfig) client { return franzGoClient{auth} }, map[string]string{
+		"wrong password": "SASL_AUTHENTICATION_FAILED",
+		"unknown CA":     "certificate signed by unknown authority",
+		"create a topic": "TOPIC_AUTHORIZATION_FAILED",
+		"produce":        "TOPIC_AUTHORIZATION_FAILED",
+		"consume":        "TOPIC_AUTHORIZATION_FAILED",
+		"join a group":   "GROUP_AUTHORIZATION_FAILED",
 	})
 }
 
-type viaFranzGo struct{ way }
+type franzGoClient struct{ authConfig }
 
-// during runs act with a client that is closed after it.
-func (f viaFranzGo) during(act func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
+// withClient runs action with a new client and closes the client afterwards.
+func (f franzGoClient) withClient(action func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
 	options = append(options, kgo.SeedBrokers(f.address()))
 	if config := f.tls(); config != nil {
 		options = append(options, kgo.DialTLSConfig(config))
@@ -47,27 +49,27 @@ func (f viaFranzGo) during(act func(context.Context, *kgo.Client) error, options
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return act(ctx, client)
+	return action(ctx, client)
 }
 
-func (f viaFranzGo) create(topic string) error {
-	return f.during(func(ctx context.Context, client *kgo.Client) error {
+func (f franzGoClient) create(topic string) error {
+	return f.withClient(func(ctx context.Context, client *kgo.Client) error {
 		request := kmsg.NewPtrCreateTopicsRequest()
-		wanted := kmsg.NewCreateTopicsRequestTopic()
-		wanted.Topic, wanted.NumPartitions, wanted.ReplicationFactor = topic, 1, -1
-		request.Topics = append(request.Topics, wanted)
-		answer, err := request.RequestWith(ctx, client)
+		newTopic := kmsg.NewCreateTopicsRequestTopic()
+		newTopic.Topic, newTopic.NumPartitions, newTopic.ReplicationFactor = topic, 1, -1
+		request.Topics = append(request.Topics, newTopic)
+		response, err := request.RequestWith(ctx, client)
 		if err != nil {
 			return err
 		}
-		return kerr.ErrorForCode(answer.Topics[0].ErrorCode)
+		return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 	})
 }
 
-func (f viaFranzGo) produce(topic string, count int) error {
-	return f.during(func(ctx context.Context, client *kgo.Client) error {
+func (f franzGoClient) produce(topic string, count int) error {
+	return f.withClient(func(ctx context.Context, client *kgo.Client) error {
 		records := make([]*kgo.Record, count)
 		for i := range records {
 			records[i] = &kgo.Record{Topic: topic, Value: fmt.Append(nil, i)}
@@ -76,14 +78,14 @@ func (f viaFranzGo) produce(topic string, count int) error {
 	})
 }
 
-func (f viaFranzGo) consume(topic, group string, count int) error {
-	return f.during(func(ctx context.Context, client *kgo.Client) error {
-		for found := 0; found < count; {
+func (f franzGoClient) consume(topic, group string, count int) error {
+	return f.withClient(func(ctx context.Context, client *kgo.Client) error {
+		for received := 0; received < count; {
 			polled := client.PollFetches(ctx)
 			if err := polled.Err(); err != nil {
 				return err
 			}
-			found += polled.NumRecords()
+			received += polled.NumRecords()
 		}
 		return client.CommitUncommittedOffsets(ctx)
 	}, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group))

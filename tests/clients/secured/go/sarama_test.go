@@ -1,3 +1,5 @@
+// The Sarama implementation of the client interface.
+
 package secured
 
 import (
@@ -9,19 +11,19 @@ import (
 )
 
 func TestSarama(t *testing.T) {
-	run(t, "Sarama", func(way way) client { return viaSarama{way} }, map[string]string{
-		"wrong password":    "invalid credentials with SASL mechanism SCRAM-SHA-512",
-		"unknown authority": "certificate signed by unknown authority",
-		"create a topic":    "not authorized to access this topic",
-		"produce":           "not authorized to access this topic",
-		"consume":           "not authorized to access this topic",
-		"join a group":      "not authorized to access this group",
+	run(t, "Sarama", func(auth authConfig) client { return saramaClient{auth} }, map[string]string{
+		"wrong password": "invalid credentials with SASL mechanism SCRAM-SHA-512",
+		"unknown CA":     "certificate signed by unknown authority",
+		"create a topic": "not authorized to access this topic",
+		"produce":        "not authorized to access this topic",
+		"consume":        "not authorized to access this topic",
+		"join a group":   "not authorized to access this group",
 	})
 }
 
-type viaSarama struct{ way }
+type saramaClient struct{ authConfig }
 
-func (s viaSarama) config() *sarama.Config {
+func (s saramaClient) config() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Version = sarama.V2_0_0_0 // Dapr's default
 	config.Producer.Return.Successes = true
@@ -34,32 +36,32 @@ func (s viaSarama) config() *sarama.Config {
 	if s.mechanism == "" {
 		return config
 	}
-	login := &config.Net.SASL
-	login.Enable, login.Mechanism, login.User, login.Password = true, sarama.SASLMechanism(s.mechanism), "bob", s.password
+	sasl := &config.Net.SASL
+	sasl.Enable, sasl.Mechanism, sasl.User, sasl.Password = true, sarama.SASLMechanism(s.mechanism), "bob", s.password
 	switch s.mechanism {
 	case sarama.SASLTypeOAuth:
-		login.TokenProvider = provider{}
+		sasl.TokenProvider = tokenProvider{}
 	case sarama.SASLTypeSCRAMSHA256:
-		login.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &conversation{hash: scram.SHA256} }
+		sasl.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA256} }
 	case sarama.SASLTypeSCRAMSHA512:
-		login.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &conversation{hash: scram.SHA512} }
+		sasl.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{hash: scram.SHA512} }
 	}
 	return config
 }
 
-type provider struct{}
+type tokenProvider struct{}
 
-func (provider) Token() (*sarama.AccessToken, error) {
+func (tokenProvider) Token() (*sarama.AccessToken, error) {
 	return &sarama.AccessToken{Token: read("token")}, nil
 }
 
-// conversation is what Sarama's examples have, and all programs with SCRAM.
-type conversation struct {
+// scramClient is the SCRAM adapter from Sarama's examples, which applications have to supply themselves.
+type scramClient struct {
 	*scram.ClientConversation
 	hash scram.HashGeneratorFcn
 }
 
-func (c *conversation) Begin(user, password, authzID string) error {
+func (c *scramClient) Begin(user, password, authzID string) error {
 	client, err := c.hash.NewClient(user, password, authzID)
 	if err == nil {
 		c.ClientConversation = client.NewConversation()
@@ -67,7 +69,7 @@ func (c *conversation) Begin(user, password, authzID string) error {
 	return err
 }
 
-func (s viaSarama) create(topic string) error {
+func (s saramaClient) create(topic string) error {
 	admin, err := sarama.NewClusterAdmin([]string{s.address()}, s.config())
 	if err != nil {
 		return err
@@ -76,7 +78,7 @@ func (s viaSarama) create(topic string) error {
 	return admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false)
 }
 
-func (s viaSarama) produce(topic string, count int) error {
+func (s saramaClient) produce(topic string, count int) error {
 	producer, err := sarama.NewSyncProducer([]string{s.address()}, s.config())
 	if err != nil {
 		return err
@@ -90,27 +92,27 @@ func (s viaSarama) produce(topic string, count int) error {
 	return nil
 }
 
-func (s viaSarama) consume(topic, group string, count int) error {
+func (s saramaClient) consume(topic, group string, count int) error {
 	member, err := sarama.NewConsumerGroup([]string{s.address()}, group, s.config())
 	if err != nil {
 		return err
 	}
 	defer member.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	reader := &reader{wanted: count, done: cancel}
+	reader := &reader{expected: count, done: cancel}
 	if err := member.Consume(ctx, []string{topic}, reader); err != nil {
 		return err
 	}
-	if reader.found < count {
+	if reader.received < count {
 		return context.DeadlineExceeded
 	}
 	return nil
 }
 
 type reader struct {
-	found, wanted int
-	done          func()
+	received, expected int
+	done               func()
 }
 
 func (*reader) Setup(sarama.ConsumerGroupSession) error   { return nil }
@@ -119,7 +121,7 @@ func (*reader) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 func (r *reader) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for message := range claim.Messages() {
 		session.MarkMessage(message, "")
-		if r.found++; r.found == r.wanted {
+		if r.received++; r.received == r.expected {
 			r.done()
 		}
 	}

@@ -1,4 +1,5 @@
-// Package secured has the two Go clients on a broker that asks who they are; the environment says where things are.
+// Package secured tests authentication and authorization with Sarama and franz-go. The run script passes the listener
+// addresses and the credentials directory in the environment.
 package secured
 
 import (
@@ -14,42 +15,42 @@ import (
 )
 
 const (
-	patience = 30 * time.Second
-	count    = 20
+	timeout = 30 * time.Second
+	count   = 20
 )
 
-// way is how a client comes in: which listener, and as whom.
-type way struct {
-	name, listener, mechanism, authority, password string
+// authConfig is a listener and the credentials that a client uses on it.
+type authConfig struct {
+	name, listener, mechanism, caFile, password string
 }
 
-func ways() []way {
+func authConfigs() []authConfig {
 	password := os.Getenv("PASSWORD")
-	return []way{
+	return []authConfig{
 		{"certificate", "MUTUAL", "", "ca.crt", ""},
 		{"PLAIN", "LOGIN", "PLAIN", "ca.crt", password},
 		{"SCRAM-SHA-256", "LOGIN", "SCRAM-SHA-256", "ca.crt", password},
 		{"SCRAM-SHA-512", "LOGIN", "SCRAM-SHA-512", "ca.crt", password},
 		{"OAUTHBEARER", "LOGIN", "OAUTHBEARER", "ca.crt", ""},
-		{"SCRAM-SHA-512 in clear", "CLEAR", "SCRAM-SHA-512", "", password},
+		{"SCRAM-SHA-512 without TLS", "CLEAR", "SCRAM-SHA-512", "", password},
 	}
 }
 
-func (w way) address() string { return os.Getenv(w.listener) }
+func (w authConfig) address() string { return os.Getenv(w.listener) }
 
-// tls is nil where the listener has none.
-func (w way) tls() *tls.Config {
-	if w.authority == "" {
+// tls returns nil for a listener without TLS.
+func (w authConfig) tls() *tls.Config {
+	if w.caFile == "" {
 		return nil
 	}
 	config := &tls.Config{RootCAs: x509.NewCertPool()}
-	config.RootCAs.AppendCertsFromPEM([]byte(read(w.authority)))
+	config.RootCAs.AppendCertsFromPEM([]byte(read(w.caFile)))
 	if w.mechanism == "" {
-		own, err := tls.X509KeyPair([]byte(read("bob.crt")), []byte(read("bob.key")))
+		certificate, err := tls.X509KeyPair([]byte(read("bob.crt")), []byte(read("bob.key")))
 		if err != nil {
 			panic(err)
 		}
-		config.Certificates = []tls.Certificate{own}
+		config.Certificates = []tls.Certificate{certificate}
 	}
 	return config
 }
@@ -62,63 +63,64 @@ func read(name string) string {
 	return string(text)
 }
 
-func fresh(prefix string) string { return fmt.Sprintf("%s-%08x", prefix, rand.Uint32()) }
+func uniqueName(prefix string) string { return fmt.Sprintf("%s-%08x", prefix, rand.Uint32()) }
 
-// client is what both can do.
+// client is the set of operations that is tested with both libraries.
 type client interface {
 	create(topic string) error
 	produce(topic string, count int) error
 	consume(topic, group string, count int) error
 }
 
-// run has a client come in every way, and be refused. told has what it says then.
-func run(t *testing.T, name string, connect func(way) client, told map[string]string) {
+// run tests a client with every authentication method, then checks that each rejection reports the text in
+// expectedErrors.
+func run(t *testing.T, name string, connect func(authConfig) client, expectedErrors map[string]string) {
 	t.Parallel()
-	scram := ways()[3]
-	for _, way := range ways() {
-		t.Run(way.name, func(t *testing.T) {
+	scram := authConfigs()[3]
+	for _, auth := range authConfigs() {
+		t.Run(auth.name, func(t *testing.T) {
 			t.Parallel()
-			roundTrip(t, connect(way))
+			roundTrip(t, connect(auth))
 		})
 	}
-	refused := func(t *testing.T, what string, err error) {
+	assertRejected := func(t *testing.T, label string, err error) {
 		t.Helper()
-		fmt.Printf("told %s, %s: %v\n", name, what, err)
-		if err == nil || !strings.Contains(err.Error(), told[what]) {
-			t.Errorf("%s: expected %q, got %v", what, told[what], err)
+		fmt.Printf("rejected %s, %s: %v\n", name, label, err)
+		if err == nil || !strings.Contains(err.Error(), expectedErrors[label]) {
+			t.Errorf("%s: expected %q, got %v", label, expectedErrors[label], err)
 		}
 	}
 	t.Run("wrong password", func(t *testing.T) {
 		t.Parallel()
-		way := scram
-		way.password = os.Getenv("WRONG_PASSWORD")
-		refused(t, "wrong password", connect(way).create(fresh("bob-topic")))
+		auth := scram
+		auth.password = os.Getenv("WRONG_PASSWORD")
+		assertRejected(t, "wrong password", connect(auth).create(uniqueName("bob-topic")))
 	})
-	t.Run("unknown authority", func(t *testing.T) {
+	t.Run("unknown CA", func(t *testing.T) {
 		t.Parallel()
-		way := scram
-		way.authority = "others.crt"
-		refused(t, "unknown authority", connect(way).create(fresh("bob-topic")))
+		auth := scram
+		auth.caFile = "others.crt"
+		assertRejected(t, "unknown CA", connect(auth).create(uniqueName("bob-topic")))
 	})
-	t.Run("no right", func(t *testing.T) {
+	t.Run("not authorized", func(t *testing.T) {
 		t.Parallel()
 		bob := connect(scram)
-		refused(t, "create a topic", bob.create(fresh("secret")))
-		refused(t, "produce", bob.produce("secret", 1))
-		refused(t, "consume", bob.consume("secret", fresh("bob-group"), 1))
-		refused(t, "join a group", bob.consume("bobs", "secret", 1))
+		assertRejected(t, "create a topic", bob.create(uniqueName("secret")))
+		assertRejected(t, "produce", bob.produce("secret", 1))
+		assertRejected(t, "consume", bob.consume("secret", uniqueName("bob-group"), 1))
+		assertRejected(t, "join a group", bob.consume("bobs", "secret", 1))
 	})
 }
 
 func roundTrip(t *testing.T, client client) {
-	topic := fresh("bob-topic")
+	topic := uniqueName("bob-topic")
 	if err := client.create(topic); err != nil {
 		t.Fatalf("create: %v", err)
 	}
 	if err := client.produce(topic, count); err != nil {
 		t.Fatalf("produce: %v", err)
 	}
-	if err := client.consume(topic, fresh("bob-group"), count); err != nil {
+	if err := client.consume(topic, uniqueName("bob-group"), count); err != nil {
 		t.Fatalf("consume: %v", err)
 	}
 }

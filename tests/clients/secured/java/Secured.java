@@ -30,9 +30,13 @@ import org.apache.kafka.common.security.token.delegation.DelegationToken;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The Java client on a broker that asks who it is: {@code Secured RELEASE}; the environment says where things are. */
+/**
+ * Tests the Java client's authentication and authorization. The run script passes the listener addresses and the
+ * credentials directory in the environment.
+ * Usage: {@code Secured RELEASE}
+ */
 public final class Secured {
-    private static final long PATIENCE_S = 30;
+    private static final long TIMEOUT_S = 30;
     private static final int COUNT = 20;
     private static final String SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule";
     private static final String PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule";
@@ -47,32 +51,32 @@ public final class Secured {
     public static void main(String[] args) {
         release = args[0];
         check("certificate", () -> roundTrip(certificate()));
-        check("PLAIN", () -> roundTrip(login("LOGIN", "PLAIN", PLAIN, password("PASSWORD"))));
-        check("SCRAM-SHA-256", () -> roundTrip(login("LOGIN", "SCRAM-SHA-256", SCRAM, password("PASSWORD"))));
+        check("PLAIN", () -> roundTrip(sasl("LOGIN", "PLAIN", PLAIN, password("PASSWORD"))));
+        check("SCRAM-SHA-256", () -> roundTrip(sasl("LOGIN", "SCRAM-SHA-256", SCRAM, password("PASSWORD"))));
         check("SCRAM-SHA-512", () -> roundTrip(scram("LOGIN")));
         check("OAUTHBEARER", () -> roundTrip(bearer()));
-        check("SCRAM-SHA-512 in clear", () -> roundTrip(clear()));
+        check("SCRAM-SHA-512 without TLS", () -> roundTrip(saslPlaintext()));
         check("wrong password", Secured::wrongPassword);
-        check("unknown authority", Secured::unknownAuthority);
-        check("no right", Secured::noRight);
+        check("unknown CA", Secured::unknownCa);
+        check("not authorized", Secured::notAuthorized);
         check("delegation token", Secured::delegationToken);
-        check("renewal under load", Secured::renewal);
+        check("re-authentication under load", Secured::reauthentication);
         System.exit(failed ? 1 : 0);
     }
 
     private static void check(String name, Body body) {
-        long began = System.nanoTime();
-        Throwable trouble = null;
+        long startNs = System.nanoTime();
+        Throwable failure = null;
         try {
             body.run();
         } catch (Exception | AssertionError thrown) {
-            trouble = thrown;
+            failure = thrown;
         }
-        String verdict = trouble == null ? "ok  " : "FAIL";
-        System.out.printf("%s Java %s: %s (%d ms)%n", verdict, release, name, (System.nanoTime() - began) / 1000000);
-        for (; trouble != null; trouble = trouble.getCause()) {
+        String verdict = failure == null ? "ok  " : "FAIL";
+        System.out.printf("%s Java %s: %s (%d ms)%n", verdict, release, name, (System.nanoTime() - startNs) / 1000000);
+        for (; failure != null; failure = failure.getCause()) {
             failed = true;
-            System.out.println("     " + trouble);
+            System.out.println("     " + failure);
         }
     }
 
@@ -89,7 +93,7 @@ public final class Secured {
         return settings;
     }
 
-    /** The old client has its key in a PKCS12 store, the other in PEM. */
+    /** Uses a PKCS12 keystore for the 2.x client and PEM for later ones. */
     private static Map<String, Object> certificate() {
         Map<String, Object> settings = tls("MUTUAL", "SSL");
         boolean isOld = release.startsWith("2.");
@@ -105,7 +109,7 @@ public final class Secured {
         return "username=\"bob\" password=\"" + System.getenv(variable) + "\"";
     }
 
-    private static Map<String, Object> login(String listener, String mechanism, String module, String options) {
+    private static Map<String, Object> sasl(String listener, String mechanism, String module, String options) {
         Map<String, Object> settings = tls(listener, "SASL_SSL");
         settings.put("sasl.mechanism", mechanism);
         settings.put("sasl.jaas.config", module + " required " + options + ";");
@@ -113,21 +117,21 @@ public final class Secured {
     }
 
     private static Map<String, Object> scram(String listener) {
-        return login(listener, "SCRAM-SHA-512", SCRAM, password("PASSWORD"));
+        return sasl(listener, "SCRAM-SHA-512", SCRAM, password("PASSWORD"));
     }
 
-    private static Map<String, Object> clear() {
+    private static Map<String, Object> saslPlaintext() {
         Map<String, Object> settings = scram("CLEAR");
         settings.put("security.protocol", "SASL_PLAINTEXT");
         settings.keySet().removeIf(key -> key.startsWith("ssl."));
         return settings;
     }
 
-    /** Later releases read a token's file themselves. */
+    /** Releases after 2.x can read a token file without a custom callback handler. */
     private static Map<String, Object> bearer() {
-        Map<String, Object> settings = login("LOGIN", "OAUTHBEARER", BEARER, "");
+        Map<String, Object> settings = sasl("LOGIN", "OAUTHBEARER", BEARER, "");
         if (release.startsWith("2.")) {
-            settings.put("sasl.login.callback.handler.class", TokenOfFile.class.getName());
+            settings.put("sasl.login.callback.handler.class", FileTokenHandler.class.getName());
         } else {
             String handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
             settings.put("sasl.login.callback.handler.class", handler);
@@ -136,7 +140,7 @@ public final class Secured {
         return settings;
     }
 
-    private static String fresh(String prefix) {
+    private static String uniqueName(String prefix) {
         return prefix + "-" + UUID.randomUUID().toString().substring(0, 8);
     }
 
@@ -144,8 +148,8 @@ public final class Secured {
         return new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
     }
 
-    private static Consumer<String, String> consumer(Map<String, Object> login, String group) {
-        Map<String, Object> settings = new HashMap<>(login);
+    private static Consumer<String, String> consumer(Map<String, Object> sasl, String group) {
+        Map<String, Object> settings = new HashMap<>(sasl);
         settings.put(ConsumerConfig.GROUP_ID_CONFIG, group);
         settings.put(ConsumerConfig.AUTO_OFFSET_RESET_CONFIG, "earliest");
         settings.put(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG, 100);
@@ -154,8 +158,8 @@ public final class Secured {
 
     private static void create(Map<String, Object> settings, String topic) throws Exception {
         try (Admin admin = Admin.create(settings)) {
-            NewTopic wanted = new NewTopic(topic, Optional.of(1), Optional.empty());
-            admin.createTopics(Collections.singleton(wanted)).all().get(PATIENCE_S, TimeUnit.SECONDS);
+            NewTopic newTopic = new NewTopic(topic, Optional.of(1), Optional.empty());
+            admin.createTopics(Collections.singleton(newTopic)).all().get(TIMEOUT_S, TimeUnit.SECONDS);
         }
     }
 
@@ -164,38 +168,43 @@ public final class Secured {
             for (int number = 1; number < count; number++) {
                 producer.send(new ProducerRecord<>(topic, "value " + number));
             }
-            producer.send(new ProducerRecord<>(topic, "the last")).get(PATIENCE_S, TimeUnit.SECONDS);
+            producer.send(new ProducerRecord<>(topic, "the last")).get(TIMEOUT_S, TimeUnit.SECONDS);
         }
     }
 
     private static void roundTrip(Map<String, Object> settings) throws Exception {
-        String topic = fresh("bob-topic");
+        String topic = uniqueName("bob-topic");
         create(settings, topic);
         send(settings, topic, COUNT);
-        try (Consumer<String, String> consumer = consumer(settings, fresh("bob-group"))) {
+        try (Consumer<String, String> consumer = consumer(settings, uniqueName("bob-group"))) {
             consumer.subscribe(Collections.singleton(topic));
-            int found = 0;
-            for (long end = System.nanoTime() + PATIENCE_S * 1_000_000_000; found < COUNT && System.nanoTime() < end;) {
-                found += consumer.poll(Duration.ofMillis(200)).count();
+            int received = 0;
+            for (long end = System.nanoTime() + TIMEOUT_S * 1_000_000_000; received < COUNT && System.nanoTime() < end;) {
+                received += consumer.poll(Duration.ofMillis(200)).count();
             }
             consumer.commitSync();
-            must(found == COUNT, found + " records of " + COUNT);
+            assertTrue(received == COUNT, received + " records of " + COUNT);
         }
     }
 
-    /** Gives a broker without read-your-writes the time to see a change; set for Apache Kafka only. */
+    /**
+     * Waits for a metadata change to propagate. SETTLE_MS is set only for Apache Kafka, which lacks read-your-writes.
+     */
     private static void settle() throws InterruptedException {
         Thread.sleep(Long.parseLong(System.getenv().getOrDefault("SETTLE_MS", "0")));
     }
 
-    private static void must(boolean holds, String otherwise) {
-        if (!holds) {
-            throw new AssertionError(otherwise);
+    private static void assertTrue(boolean condition, String message) {
+        if (!condition) {
+            throw new AssertionError(message);
         }
     }
 
-    /** That it fails as `kind`, whose text or that of a cause has `words`; what the client says is printed. */
-    private static void refused(String what, Class<? extends Exception> kind, String words, Body body) throws Exception {
+    /**
+     * Asserts that {@code body} throws {@code expectedType} with {@code expectedText} in its message or in a cause's,
+     * and prints the error.
+     */
+    private static void assertRejected(String label, Class<? extends Exception> expectedType, String expectedText, Body body) throws Exception {
         Throwable thrown = null;
         try {
             body.run();
@@ -204,101 +213,104 @@ public final class Secured {
         } catch (KafkaException direct) {
             thrown = direct;
         }
-        must(thrown != null, what + " was not refused");
+        assertTrue(thrown != null, label + " was not rejected");
         StringBuilder text = new StringBuilder(thrown.getClass().getSimpleName() + ": " + thrown.getMessage());
         for (Throwable cause = thrown.getCause(); cause != null; cause = cause.getCause()) {
             text.append(" <- ").append(cause.getMessage());
         }
-        System.out.printf("told Java %s, %s: %s%n", release, what, text);
-        must(kind.isInstance(thrown) && text.indexOf(words) >= 0, "expected " + kind + " with \"" + words + "\"");
+        System.out.printf("rejected Java %s, %s: %s%n", release, label, text);
+        assertTrue(expectedType.isInstance(thrown) && text.indexOf(expectedText) >= 0, "expected " + expectedType + " with \"" + expectedText + "\"");
     }
 
     private static void wrongPassword() throws Exception {
-        Map<String, Object> wrong = login("LOGIN", "SCRAM-SHA-512", SCRAM, password("WRONG_PASSWORD"));
-        String words = "invalid credentials with SASL mechanism SCRAM-SHA-512";
-        refused("wrong password", SaslAuthenticationException.class, words, () -> create(wrong, fresh("bob-topic")));
-        Map<String, Object> plain = login("LOGIN", "PLAIN", PLAIN, password("WRONG_PASSWORD"));
-        words = "Invalid username or password";
-        refused("wrong password, PLAIN", SaslAuthenticationException.class, words, () -> create(plain, fresh("bob-topic")));
+        Map<String, Object> wrong = sasl("LOGIN", "SCRAM-SHA-512", SCRAM, password("WRONG_PASSWORD"));
+        String expectedText = "invalid credentials with SASL mechanism SCRAM-SHA-512";
+        assertRejected("wrong password", SaslAuthenticationException.class, expectedText, () -> create(wrong, uniqueName("bob-topic")));
+        Map<String, Object> plain = sasl("LOGIN", "PLAIN", PLAIN, password("WRONG_PASSWORD"));
+        expectedText = "Invalid username or password";
+        assertRejected("wrong password, PLAIN", SaslAuthenticationException.class, expectedText, () -> create(plain, uniqueName("bob-topic")));
     }
 
-    private static void unknownAuthority() throws Exception {
-        Map<String, Object> stranger = scram("LOGIN");
-        stranger.put("ssl.truststore.location", file("others.crt"));
-        String words = "SSL handshake failed";
-        refused("unknown authority", SslAuthenticationException.class, words, () -> create(stranger, fresh("bob-topic")));
+    private static void unknownCa() throws Exception {
+        Map<String, Object> wrongCa = scram("LOGIN");
+        wrongCa.put("ssl.truststore.location", file("others.crt"));
+        String expectedText = "SSL handshake failed";
+        assertRejected("unknown CA", SslAuthenticationException.class, expectedText, () -> create(wrongCa, uniqueName("bob-topic")));
     }
 
-    private static void noRight() throws Exception {
+    private static void notAuthorized() throws Exception {
         Map<String, Object> bob = scram("LOGIN");
         Class<TopicAuthorizationException> topic = TopicAuthorizationException.class;
-        refused("create a topic", topic, "Authorization failed", () -> create(bob, fresh("secret")));
-        refused("produce", topic, "Not authorized to access topics: [secret]", () -> send(bob, "secret", 1));
-        refused("consume", topic, "Not authorized to access topics: [secret]", () -> poll(bob, "secret", fresh("bob-group")));
-        String words = "Not authorized to access group: secret";
-        refused("join a group", GroupAuthorizationException.class, words, () -> poll(bob, "bobs", "secret"));
+        assertRejected("create a topic", topic, "Authorization failed", () -> create(bob, uniqueName("secret")));
+        assertRejected("produce", topic, "Not authorized to access topics: [secret]", () -> send(bob, "secret", 1));
+        assertRejected("consume", topic, "Not authorized to access topics: [secret]", () -> poll(bob, "secret", uniqueName("bob-group")));
+        String expectedText = "Not authorized to access group: secret";
+        assertRejected("join a group", GroupAuthorizationException.class, expectedText, () -> poll(bob, "bobs", "secret"));
     }
 
     private static void poll(Map<String, Object> settings, String topic, String group) {
         try (Consumer<String, String> consumer = consumer(settings, group)) {
             consumer.subscribe(Collections.singleton(topic));
-            for (int tries = 0; tries < PATIENCE_S; tries++) {
+            for (int tries = 0; tries < TIMEOUT_S; tries++) {
                 consumer.poll(Duration.ofSeconds(1));
             }
         }
     }
 
-    /** Whoever has the token is its owner, until the owner ends it. */
+    /** A client with a delegation token acts as the token's owner until the owner expires it. */
     private static void delegationToken() throws Exception {
         try (Admin admin = Admin.create(scram("LOGIN"))) {
-            DelegationToken token = admin.createDelegationToken().delegationToken().get(PATIENCE_S, TimeUnit.SECONDS);
+            DelegationToken token = admin.createDelegationToken().delegationToken().get(TIMEOUT_S, TimeUnit.SECONDS);
             String id = token.tokenInfo().tokenId();
             settle();
             String options = "username=\"" + id + "\" password=\"" + token.hmacAsBase64String() + "\" tokenauth=\"true\"";
-            Map<String, Object> holder = login("LOGIN", "SCRAM-SHA-256", SCRAM, options);
+            Map<String, Object> holder = sasl("LOGIN", "SCRAM-SHA-256", SCRAM, options);
             roundTrip(holder);
-            must(admin.describeDelegationToken().delegationTokens().get().contains(token), "the token is not described");
+            assertTrue(admin.describeDelegationToken().delegationTokens().get().contains(token), "the token is not described");
             try (Admin other = Admin.create(holder)) {
-                String words = "Delegation Token requests are not allowed";
-                refused("a token by a token", KafkaException.class, words,
+                String expectedText = "Delegation Token requests are not allowed";
+                assertRejected("create a token with a token", KafkaException.class, expectedText,
                     () -> other.createDelegationToken().delegationToken().get());
             }
             admin.expireDelegationToken(Base64.getDecoder().decode(token.hmacAsBase64String())).expiryTimestamp().get();
             settle();
-            String words = "invalid credentials with SASL mechanism SCRAM-SHA-256";
-            refused("an expired token", SaslAuthenticationException.class, words, () -> create(holder, fresh("bob-topic")));
+            String expectedText = "invalid credentials with SASL mechanism SCRAM-SHA-256";
+            assertRejected("an expired token", SaslAuthenticationException.class, expectedText, () -> create(holder, uniqueName("bob-topic")));
         }
     }
 
-    /** Sessions there last three seconds. The client logs in again on its connection, and nobody who sends notices. */
-    private static void renewal() throws Exception {
-        String topic = fresh("bob-topic");
+    /**
+     * Sessions on the BRIEF listener last 3 s. The client must re-authenticate on the same connection without failing a
+     * send.
+     */
+    private static void reauthentication() throws Exception {
+        String topic = uniqueName("bob-topic");
         Map<String, Object> settings = scram("BRIEF");
         create(settings, topic);
-        AtomicReference<Exception> trouble = new AtomicReference<>();
+        AtomicReference<Exception> failure = new AtomicReference<>();
         try (Producer<String, String> producer = producer(settings)) {
             long end = System.nanoTime() + 30_000_000_000L;
             int sent = 0;
             while (total(producer, "successful-reauthentication") < 2 && System.nanoTime() < end) {
                 producer.send(new ProducerRecord<>(topic, "value " + sent++), (metadata, thrown) -> {
                     if (thrown != null) {
-                        trouble.compareAndSet(null, thrown);
+                        failure.compareAndSet(null, thrown);
                     }
                 });
                 Thread.sleep(1);
             }
             producer.flush();
-            must(trouble.get() == null, "a record was lost: " + trouble.get());
-            must(total(producer, "successful-reauthentication") >= 2, "the client did not log in again");
-            must(total(producer, "failed-reauthentication") == 0, "a login failed");
-            // The first is to find the others; one may have been late on a busy machine.
-            must(total(producer, "connection-creation") <= 3, "connections did not last");
+            assertTrue(failure.get() == null, "a record was lost: " + failure.get());
+            assertTrue(total(producer, "successful-reauthentication") >= 2, "the client did not re-authenticate");
+            assertTrue(total(producer, "failed-reauthentication") == 0, "a re-authentication failed");
+            // Allows for the bootstrap connection and for one late re-authentication on a busy machine.
+            assertTrue(total(producer, "connection-creation") <= 3, "too many reconnections");
         }
     }
 
-    private static double total(Producer<String, String> producer, String what) {
+    private static double total(Producer<String, String> producer, String label) {
         for (Map.Entry<MetricName, ? extends Metric> metric : producer.metrics().entrySet()) {
-            if (metric.getKey().name().equals(what + "-total") && metric.getKey().group().equals("producer-metrics")) {
+            if (metric.getKey().name().equals(label + "-total") && metric.getKey().group().equals("producer-metrics")) {
                 return (Double) metric.getValue().metricValue();
             }
         }

@@ -1,5 +1,5 @@
 'use strict'
-// `tokens.js DIR`: what an identity provider would have: keys in DIR/jwks.json, and bob's token in DIR/token.
+// Stands in for an identity provider: `tokens.js DIR` writes a JWKS to DIR/jwks.json and bob's token to DIR/token.
 
 const { createSign, generateKeyPairSync } = require('node:crypto')
 const { writeFileSync } = require('node:fs')

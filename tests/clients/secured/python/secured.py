@@ -1,4 +1,4 @@
-"""A Python client on a broker that asks who it is: `secured.py confluent|aiokafka|kafka_python`; the last line counts."""
+"""Tests a Python client's authentication and authorization. Usage: `secured.py confluent|aiokafka|kafka_python`."""
 
 import dataclasses
 import importlib
@@ -16,18 +16,18 @@ def file(name):
 
 
 def token():
-    """What OAUTHBEARER shows; programs ask their provider for it."""
-    with open(file("token")) as found:
-        return found.read().strip()
+    """Returns the OAUTHBEARER token. A real application would request it from its identity provider."""
+    with open(file("token")) as token_file:
+        return token_file.read().strip()
 
 
 @dataclasses.dataclass(frozen=True)
-class Way:
-    """How to come in: which listener, and as whom."""
+class AuthConfig:
+    """A listener and the credentials that a client uses on it."""
 
     listener: str
     mechanism: str | None = "SCRAM-SHA-512"
-    authority: str = "ca.crt"
+    ca_file: str = "ca.crt"
     password: str = os.environ["PASSWORD"]
 
     @property
@@ -39,101 +39,101 @@ class Way:
         return {"MUTUAL": "SSL", "CLEAR": "SASL_PLAINTEXT"}.get(self.listener, "SASL_SSL")
 
 
-WAYS = {
-    "certificate": Way("MUTUAL", None),
-    "PLAIN": Way("LOGIN", "PLAIN"),
-    "SCRAM-SHA-256": Way("LOGIN", "SCRAM-SHA-256"),
-    "SCRAM-SHA-512": Way("LOGIN"),
-    "OAUTHBEARER": Way("LOGIN", "OAUTHBEARER"),
-    "SCRAM-SHA-512 in clear": Way("CLEAR"),
+AUTH_CONFIGS = {
+    "certificate": AuthConfig("MUTUAL", None),
+    "PLAIN": AuthConfig("LOGIN", "PLAIN"),
+    "SCRAM-SHA-256": AuthConfig("LOGIN", "SCRAM-SHA-256"),
+    "SCRAM-SHA-512": AuthConfig("LOGIN"),
+    "OAUTHBEARER": AuthConfig("LOGIN", "OAUTHBEARER"),
+    "SCRAM-SHA-512 without TLS": AuthConfig("CLEAR"),
 }
 
 
-def fresh(prefix):
-    """A name that no other test and no other run has."""
+def unique_name(prefix):
+    """Returns a name that is unique across tests and runs."""
     return f"{prefix}-{random.getrandbits(32):08x}"
 
 
 def round_trip(client):
-    topic = fresh("bob-topic")
+    topic = unique_name("bob-topic")
     client.create(topic)
     client.produce(topic, COUNT)
-    found = client.consume(topic, fresh("bob-group"), COUNT)
+    found = client.consume(topic, unique_name("bob-group"), COUNT)
     assert found == COUNT, f"{found} records of {COUNT}"
 
 
 class ClientLog(logging.Handler):
-    """What a client writes at WARNING and above: some tell their users the reason nowhere else."""
+    """Collects log messages at WARNING and above. Some clients report the reason for a failure only there."""
 
     def __init__(self):
         super().__init__(logging.WARNING)
-        self.found = []
+        self.messages = []
 
     def emit(self, record):
-        self.found.append(record.getMessage())
+        self.messages.append(record.getMessage())
 
 
 log = ClientLog()
 
 
-class Run:
+class Runner:
     def __init__(self, module):
         self.module, self.client, self.failed = module, module.Client, False
 
-    def refused(self, what, act):
-        """That it fails, and that the client says why as its module expects, if only in its log."""
-        log.found.clear()
+    def assert_rejected(self, label, action):
+        """Asserts that `action` fails and that the exception or the client's log has the module's expected text."""
+        log.messages.clear()
         try:
-            act()
+            action()
         except Exception as error:
             text = f"{type(error).__name__}: {error}"
-            words = self.module.TOLD[what]
-            if words not in text:
-                text += "; its log: " + "; ".join([line for line in log.found if words in line][:1] or log.found)
-            print(f"told {self.module.NAME}, {what}: {text}")
-            assert words in text, f'expected "{words}"'
+            expected = self.module.EXPECTED_ERRORS[label]
+            if expected not in text:
+                text += "; client log: " + "; ".join([line for line in log.messages if expected in line][:1] or log.messages)
+            print(f"rejected {self.module.NAME}, {label}: {text}")
+            assert expected in text, f'expected "{expected}"'
             return
-        raise AssertionError(f"{what}: not refused")
+        raise AssertionError(f"{label}: not rejected")
 
     def wrong_password(self):
-        client = self.client(Way("LOGIN", password=os.environ["WRONG_PASSWORD"]))
-        self.refused("wrong password", lambda: client.create(fresh("bob-topic")))
+        client = self.client(AuthConfig("LOGIN", password=os.environ["WRONG_PASSWORD"]))
+        self.assert_rejected("wrong password", lambda: client.create(unique_name("bob-topic")))
 
-    def unknown_authority(self):
-        client = self.client(Way("LOGIN", authority="others.crt"))
-        self.refused("unknown authority", lambda: client.create(fresh("bob-topic")))
+    def unknown_ca(self):
+        client = self.client(AuthConfig("LOGIN", ca_file="others.crt"))
+        self.assert_rejected("unknown CA", lambda: client.create(unique_name("bob-topic")))
 
-    def no_right(self):
-        client = self.client(Way("LOGIN"))
-        self.refused("create a topic", lambda: client.create(fresh("secret")))
-        self.refused("produce", lambda: client.produce("secret", 1))
-        self.refused("consume", lambda: client.consume("secret", fresh("bob-group"), 1))
-        self.refused("join a group", lambda: client.consume("bobs", "secret", 1))
+    def not_authorized(self):
+        client = self.client(AuthConfig("LOGIN"))
+        self.assert_rejected("create a topic", lambda: client.create(unique_name("secret")))
+        self.assert_rejected("produce", lambda: client.produce("secret", 1))
+        self.assert_rejected("consume", lambda: client.consume("secret", unique_name("bob-group"), 1))
+        self.assert_rejected("join a group", lambda: client.consume("bobs", "secret", 1))
 
-    def check(self, name, act):
-        began = time.monotonic()
-        verdict, trouble = "ok  ", None
+    def check(self, name, action):
+        start = time.monotonic()
+        verdict, failure = "ok  ", None
         try:
-            act()
+            action()
         except Exception as error:
-            verdict, trouble, self.failed = "FAIL", error, True
-        print(f"{verdict} {self.module.NAME}: {name} ({(time.monotonic() - began) * 1000:.0f} ms)", flush=True)
-        if trouble:
-            print(f"     {type(trouble).__name__}: {trouble}")
+            verdict, failure, self.failed = "FAIL", error, True
+        print(f"{verdict} {self.module.NAME}: {name} ({(time.monotonic() - start) * 1000:.0f} ms)", flush=True)
+        if failure:
+            print(f"     {type(failure).__name__}: {failure}")
 
     def all(self):
-        for name, way in WAYS.items():
-            self.check(name, lambda way=way: round_trip(self.client(way)))
+        for name, auth in AUTH_CONFIGS.items():
+            self.check(name, lambda auth=auth: round_trip(self.client(auth)))
         self.check("wrong password", self.wrong_password)
-        self.check("unknown authority", self.unknown_authority)
-        self.check("no right", self.no_right)
-        for name, act in getattr(self.module, "MORE", {}).items():
-            self.check(name, act)
+        self.check("unknown CA", self.unknown_ca)
+        self.check("not authorized", self.not_authorized)
+        for name, action in getattr(self.module, "EXTRA_TESTS", {}).items():
+            self.check(name, action)
 
 
 if __name__ == "__main__":
     sys.modules["secured"] = sys.modules["__main__"]
     logging.getLogger().addHandler(log)
-    run = Run(importlib.import_module(f"with_{sys.argv[1]}"))
+    run = Runner(importlib.import_module(f"with_{sys.argv[1]}"))
     run.all()
     sys.exit(run.failed)

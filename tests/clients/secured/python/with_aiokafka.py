@@ -1,4 +1,4 @@
-"""aiokafka: asyncio; TLS comes as a context of Python's own."""
+"""The aiokafka adapter for secured.py. aiokafka uses asyncio and takes its TLS settings as an ssl.SSLContext."""
 
 import asyncio
 import ssl
@@ -10,10 +10,10 @@ from aiokafka.errors import for_code
 from secured import file, token
 
 NAME = "aiokafka"
-PATIENCE_S = 30
-TOLD = {
+TIMEOUT_S = 30
+EXPECTED_ERRORS = {
     "wrong password": "invalid credentials with SASL mechanism SCRAM-SHA-512",
-    "unknown authority": "KafkaConnectionError",
+    "unknown CA": "KafkaConnectionError",
     "create a topic": "TopicAuthorizationFailedError",
     "produce": "TopicAuthorizationFailedError",
     "consume": "TopicAuthorizationFailedError",
@@ -21,42 +21,42 @@ TOLD = {
 }
 
 
-class Provider(AbstractTokenProvider):
+class TokenProvider(AbstractTokenProvider):
     async def token(self):
         return token()
 
 
 class Client:
-    def __init__(self, way):
-        self.way = way
+    def __init__(self, auth):
+        self.auth = auth
 
     def settings(self):
-        """Made within the event loop, as the provider needs it."""
-        way = self.way
-        found = {"bootstrap_servers": way.address, "security_protocol": way.protocol}
-        if way.protocol != "SASL_PLAINTEXT":
-            found["ssl_context"] = context = ssl.create_default_context(cafile=file(way.authority))
-            if way.mechanism is None:
+        """Must be called inside the event loop, which the token provider needs."""
+        auth = self.auth
+        settings = {"bootstrap_servers": auth.address, "security_protocol": auth.protocol}
+        if auth.protocol != "SASL_PLAINTEXT":
+            settings["ssl_context"] = context = ssl.create_default_context(cafile=file(auth.ca_file))
+            if auth.mechanism is None:
                 context.load_cert_chain(file("bob.crt"), file("bob.key"))
-        if way.mechanism == "OAUTHBEARER":
-            found |= {"sasl_mechanism": "OAUTHBEARER", "sasl_oauth_token_provider": Provider()}
-        elif way.mechanism:
-            found |= {"sasl_mechanism": way.mechanism, "sasl_plain_username": "bob", "sasl_plain_password": way.password}
-        return found
+        if auth.mechanism == "OAUTHBEARER":
+            settings |= {"sasl_mechanism": "OAUTHBEARER", "sasl_oauth_token_provider": TokenProvider()}
+        elif auth.mechanism:
+            settings |= {"sasl_mechanism": auth.mechanism, "sasl_plain_username": "bob", "sasl_plain_password": auth.password}
+        return settings
 
     def create(self, topic):
         async def run():
             admin = AIOKafkaAdminClient(**self.settings())
             try:
                 await admin.start()
-                answer = await admin.create_topics([NewTopic(topic, 1, 1)])
+                response = await admin.create_topics([NewTopic(topic, 1, 1)])
             finally:
                 await admin.close()
-            _, code, text = answer.topic_errors[0]
+            _, code, text = response.topic_errors[0]
             if code:
                 raise for_code(code)(text)
 
-        asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
+        asyncio.run(asyncio.wait_for(run(), TIMEOUT_S))
 
     def produce(self, topic, count):
         async def run():
@@ -64,14 +64,14 @@ class Client:
                 for sent in [await producer.send(topic, str(number).encode()) for number in range(count)]:
                     await sent
 
-        asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
+        asyncio.run(asyncio.wait_for(run(), TIMEOUT_S))
 
     def consume(self, topic, group, count):
         async def run():
-            more = {"group_id": group, "auto_offset_reset": "earliest", "fetch_max_wait_ms": 100}
-            async with AIOKafkaConsumer(topic, **self.settings(), **more) as consumer:
-                found = [await consumer.getone() for _ in range(count)]
+            consumer_settings = {"group_id": group, "auto_offset_reset": "earliest", "fetch_max_wait_ms": 100}
+            async with AIOKafkaConsumer(topic, **self.settings(), **consumer_settings) as consumer:
+                records = [await consumer.getone() for _ in range(count)]
                 await consumer.commit()
-                return len(found)
+                return len(records)
 
-        return asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
+        return asyncio.run(asyncio.wait_for(run(), TIMEOUT_S))

@@ -1,4 +1,4 @@
-"""kafka-python: threads, its own protocol code."""
+"""The kafka-python adapter for secured.py. kafka-python uses threads and its own protocol implementation."""
 
 import time
 
@@ -7,10 +7,10 @@ from kafka.net.sasl.oauth import AbstractTokenProvider
 from secured import file, log, token
 
 NAME = "kafka-python"
-PATIENCE_S = 30
-TOLD = {
+TIMEOUT_S = 30
+EXPECTED_ERRORS = {
     "wrong password": "invalid credentials with SASL mechanism SCRAM-SHA-512",
-    "unknown authority": "certificate verify failed",
+    "unknown CA": "certificate verify failed",
     "create a topic": "TopicAuthorizationFailedError",
     "produce": "TopicAuthorizationFailedError",
     "consume": "Topic secret is not authorized for this client",
@@ -18,23 +18,23 @@ TOLD = {
 }
 
 
-class Provider(AbstractTokenProvider):
+class TokenProvider(AbstractTokenProvider):
     def token(self):
         return token()
 
 
 class Client:
-    def __init__(self, way):
-        self.settings = {"bootstrap_servers": way.address, "security_protocol": way.protocol}
-        if way.protocol != "SASL_PLAINTEXT":
-            self.settings["ssl_cafile"] = file(way.authority)
-        if way.mechanism is None:
+    def __init__(self, auth):
+        self.settings = {"bootstrap_servers": auth.address, "security_protocol": auth.protocol}
+        if auth.protocol != "SASL_PLAINTEXT":
+            self.settings["ssl_cafile"] = file(auth.ca_file)
+        if auth.mechanism is None:
             self.settings |= {"ssl_certfile": file("bob.crt"), "ssl_keyfile": file("bob.key")}
-        elif way.mechanism == "OAUTHBEARER":
-            self.settings |= {"sasl_mechanism": "OAUTHBEARER", "sasl_oauth_token_provider": Provider()}
+        elif auth.mechanism == "OAUTHBEARER":
+            self.settings |= {"sasl_mechanism": "OAUTHBEARER", "sasl_oauth_token_provider": TokenProvider()}
         else:
-            user = {"sasl_plain_username": "bob", "sasl_plain_password": way.password}
-            self.settings |= {"sasl_mechanism": way.mechanism, **user}
+            user = {"sasl_plain_username": "bob", "sasl_plain_password": auth.password}
+            self.settings |= {"sasl_mechanism": auth.mechanism, **user}
 
     def create(self, topic):
         admin = KafkaAdminClient(**self.settings, bootstrap_timeout_ms=3000)
@@ -47,19 +47,19 @@ class Client:
         producer = KafkaProducer(**self.settings)
         try:
             for sent in [producer.send(topic, str(number).encode()) for number in range(count)]:
-                sent.get(PATIENCE_S)
+                sent.get(TIMEOUT_S)
         finally:
             producer.close(0)
 
     def consume(self, topic, group, count):
-        more = {"group_id": group, "auto_offset_reset": "earliest", "fetch_max_wait_ms": 100}
-        consumer = KafkaConsumer(topic, **self.settings, **more)
-        found, deadline = 0, time.monotonic() + PATIENCE_S
+        consumer_settings = {"group_id": group, "auto_offset_reset": "earliest", "fetch_max_wait_ms": 100}
+        consumer = KafkaConsumer(topic, **self.settings, **consumer_settings)
+        found, deadline = 0, time.monotonic() + TIMEOUT_S
         try:
             while found < count:
                 found += sum(map(len, consumer.poll(1000).values()))
-                # Of a topic it only writes so in its log, and goes on.
-                if time.monotonic() > deadline or any("is not authorized" in line for line in log.found):
+                # The consumer only logs a topic authorization failure and keeps polling.
+                if time.monotonic() > deadline or any("is not authorized" in line for line in log.messages):
                     raise TimeoutError(f"{found} records of {count}")
             consumer.commit()
         finally:

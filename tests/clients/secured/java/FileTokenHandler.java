@@ -9,8 +9,8 @@ import org.apache.kafka.common.security.auth.AuthenticateCallbackHandler;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerToken;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerTokenCallback;
 
-/** What programs with clients before 3.1 write themselves: where a token comes from. */
-public final class TokenOfFile implements AuthenticateCallbackHandler {
+/** Reads the OAuth token from a file. Before client 3.1, applications must supply such a handler themselves. */
+public final class FileTokenHandler implements AuthenticateCallbackHandler {
     @Override
     public void configure(Map<String, ?> configs, String mechanism, List<AppConfigurationEntry> entries) {
     }
@@ -30,7 +30,7 @@ public final class TokenOfFile implements AuthenticateCallbackHandler {
 
     private static final class Token implements OAuthBearerToken {
         private final String text;
-        private final long made = System.currentTimeMillis();
+        private final long createdMs = System.currentTimeMillis();
 
         Token(String text) {
             this.text = text;
@@ -48,7 +48,7 @@ public final class TokenOfFile implements AuthenticateCallbackHandler {
 
         @Override
         public long lifetimeMs() {
-            return made + 3_600_000;
+            return createdMs + 3_600_000;
         }
 
         @Override
@@ -58,7 +58,7 @@ public final class TokenOfFile implements AuthenticateCallbackHandler {
 
         @Override
         public Long startTimeMs() {
-            return made;
+            return createdMs;
         }
     }
 }
