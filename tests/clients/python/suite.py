@@ -1,4 +1,4 @@
-"""Runs the modules, classes or tests named on the command line; the last line counts."""
+"""Runs the modules, classes or tests named on the command line and prints the RESULT line."""
 
 import logging
 import os
@@ -8,35 +8,35 @@ import time
 import unittest
 
 import confluent_kafka
-import house
+import common
 
 
 class Result(unittest.TextTestResult):
     def startTest(self, test):
-        self.began = time.monotonic()
+        self.start_time = time.monotonic()
         super().startTest(test)
 
     def addSuccess(self, test):
         super().addSuccess(test)
-        self.stream.writeln(f"     {time.monotonic() - self.began:.1f} s")
+        self.stream.writeln(f"     {time.monotonic() - self.start_time:.1f} s")
 
 
 def known_failures():
-    """Tests that our broker does not pass yet, with the reason; empty against Apache Kafka and with KNOWN=1."""
+    """Maps each test that Ottla is known to fail to the reason. Empty against Apache Kafka and with KNOWN=1."""
     if os.environ.get("TARGET") == "kafka" or os.environ.get("KNOWN"):
         return {}
     lines = (pathlib.Path(__file__).parent / "known-failures").read_text().splitlines()
     return dict(line.split(" ", 1) for line in lines)
 
 
-def each(suite):
+def flatten(suite):
     for test in suite:
-        yield from each(test) if isinstance(test, unittest.TestSuite) else [test]
+        yield from flatten(test) if isinstance(test, unittest.TestSuite) else [test]
 
 
 def skip_known(suite):
     reasons = known_failures()
-    for test in each(suite):
+    for test in flatten(suite):
         name = test.id()
         if name in reasons:
             method = name.rsplit(".", 1)[1]
@@ -44,15 +44,15 @@ def skip_known(suite):
 
 
 def warm_up():
-    """Apache Kafka serves before it has loaded its producer ids, and a client's log tells of the retry."""
-    made = confluent_kafka.Producer({"bootstrap.servers": house.BROKER, "transactional.id": house.fresh("warm")})
-    made.init_transactions(house.PATIENCE_S)
+    """Waits until Apache Kafka has loaded its producer IDs. It accepts requests earlier, and clients log the retries."""
+    producer = confluent_kafka.Producer({"bootstrap.servers": common.BROKER, "transactional.id": common.unique_name("warm")})
+    producer.init_transactions(common.TIMEOUT_S)
 
 
 def main():
     if os.environ.get("TARGET") == "kafka":
         warm_up()
-    logging.getLogger().addHandler(house.client_log)
+    logging.getLogger().addHandler(common.client_log)
     logging.getLogger().setLevel(logging.INFO)
     suite = unittest.defaultTestLoader.loadTestsFromNames(sys.argv[1:])
     skip_known(suite)

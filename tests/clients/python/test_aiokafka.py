@@ -1,4 +1,4 @@
-"""aiokafka: asyncio, its own protocol code, no flexible versions."""
+"""Tests aiokafka, an asyncio client with its own protocol implementation and no flexible versions."""
 
 import asyncio
 import unittest
@@ -11,67 +11,67 @@ from aiokafka.coordinator.assignors.range import RangePartitionAssignor
 from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from aiokafka.coordinator.assignors.sticky.sticky_assignor import StickyPartitionAssignor
 from aiokafka.errors import MessageSizeTooLargeError, OffsetOutOfRangeError, ProducerFenced
-from house import BROKER, CODECS, NODES, PATIENCE_S, Watched, fresh, settle
+from common import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, unique_name, settle
 
 
-async def eventually(condition, what):
-    async def comes_true():
+async def eventually(condition, description):
+    async def poll():
         while not condition():
             await asyncio.sleep(0.05)
 
     try:
-        await asyncio.wait_for(comes_true(), PATIENCE_S)
+        await asyncio.wait_for(poll(), TIMEOUT_S)
     except asyncio.TimeoutError:
-        raise AssertionError(f"never happened: {what}") from None
+        raise AssertionError(f"timed out waiting for {description}") from None
 
 
-class Suite(Watched, unittest.IsolatedAsyncioTestCase):
+class ClientTestCase(LogCheckMixin, unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
-        self.admin = await self.started(AIOKafkaAdminClient(bootstrap_servers=BROKER))
+        self.admin = await self.start_client(AIOKafkaAdminClient(bootstrap_servers=BROKER))
 
     def tearDown(self):
         self.check_log()
 
-    async def started(self, made):
-        await made.start()
-        self.addAsyncCleanup(made.close if isinstance(made, AIOKafkaAdminClient) else made.stop)
-        return made
+    async def start_client(self, client):
+        await client.start()
+        self.addAsyncCleanup(client.close if isinstance(client, AIOKafkaAdminClient) else client.stop)
+        return client
 
     async def producer(self, **settings):
-        # Consumers see, and admins delete, only what all replicas have.
-        return await self.started(AIOKafkaProducer(bootstrap_servers=BROKER, **{"acks": "all", **settings}))
+        # Only fully replicated records can be consumed or deleted.
+        return await self.start_client(AIOKafkaProducer(bootstrap_servers=BROKER, **{"acks": "all", **settings}))
 
     def consumer(self, *topics, **settings):
         defaults = {"auto_offset_reset": "earliest", "fetch_max_wait_ms": 100, "heartbeat_interval_ms": 300}
         return AIOKafkaConsumer(*topics, bootstrap_servers=BROKER, **{**defaults, **settings})
 
     async def reader(self, *topics, **settings):
-        return await self.started(self.consumer(*topics, **settings))
+        return await self.start_client(self.consumer(*topics, **settings))
 
     async def create_topic(self, partitions=1, **configs):
-        topic = fresh("topic")
+        topic = unique_name("topic")
         configs = {key.replace("_", "."): value for key, value in configs.items()}
-        configs.setdefault("retention.ms", "-1")  # records of long ago are not to be cleaned away under a test
-        answer = await self.admin.create_topics([NewTopic(topic, partitions, NODES, topic_configs=configs)])
-        self.assertEqual([0], [error[1] for error in answer.topic_errors], answer)
+        configs.setdefault("retention.ms", "-1")  # keeps retention from deleting records with old timestamps
+        response = await self.admin.create_topics([NewTopic(topic, partitions, NODES, topic_configs=configs)])
+        self.assertEqual([0], [error[1] for error in response.topic_errors], response)
         await asyncio.to_thread(settle)
         return topic
 
-    async def take(self, reader, count):
-        async def all_of_them():
+    async def consume(self, reader, count):
+        async def get_records():
             return [await reader.getone() for _ in range(count)]
 
-        return await asyncio.wait_for(all_of_them(), PATIENCE_S)
+        return await asyncio.wait_for(get_records(), TIMEOUT_S)
 
 
-class Admin(Suite):
-    async def test_topic_from_cradle_to_grave(self):
+class Admin(ClientTestCase):
+    async def test_topic_lifecycle(self):
         topic = await self.create_topic(3)
         described = (await self.admin.describe_topics([topic]))[0]
         self.assertEqual((0, 3), (described["error_code"], len(described["partitions"])))
         self.assertIn(topic, await self.admin.list_topics())
-        again = await self.admin.create_topics([NewTopic(topic, 1, 1)])
-        self.assertEqual(36, again.topic_errors[0][1], "TOPIC_ALREADY_EXISTS")
+        duplicate = await self.admin.create_topics([NewTopic(topic, 1, 1)])
+        self.assertEqual(36, duplicate.topic_errors[0][1], "TOPIC_ALREADY_EXISTS")
         await self.admin.create_partitions({topic: NewPartitions(5)})
         await asyncio.to_thread(settle)
         self.assertEqual(5, len((await self.admin.describe_topics([topic]))[0]["partitions"]))
@@ -84,12 +84,12 @@ class Admin(Suite):
         topic = await self.create_topic(retention_ms="3600000")
         await self.admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, topic, {"max.message.bytes": "5000"})])
         await asyncio.to_thread(settle)
-        answer = (await self.admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)]))[0]
-        code, _, _, name, entries = answer.resources[0]
+        response = (await self.admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)]))[0]
+        code, _, _, name, entries = response.resources[0]
         self.assertEqual((0, topic), (code, name))
         values = {entry[0]: entry[1] for entry in entries}
         self.assertEqual("5000", values["max.message.bytes"])
-        self.assertEqual("604800000", values["retention.ms"], "the old request replaces all that was set")
+        self.assertEqual("604800000", values["retention.ms"], "AlterConfigs replaces all earlier overrides")
 
     async def test_cluster(self):
         cluster = await self.admin.describe_cluster()
@@ -105,22 +105,22 @@ class Admin(Suite):
         low = await self.admin.delete_records({partition: RecordsToDelete(before_offset=3)})
         self.assertEqual({partition: 3}, low)
         reader = await self.reader(topic)
-        self.assertEqual([3, 4], [message.offset for message in await self.take(reader, 2)])
+        self.assertEqual([3, 4], [message.offset for message in await self.consume(reader, 2)])
 
     async def test_groups(self):
-        topic, group = await self.create_topic(), fresh("group")
+        topic, group = await self.create_topic(), unique_name("group")
         reader = await self.reader(topic, group_id=group)
-        self.assertIn((group, "consumer"), [tuple(found) for found in await self.admin.list_consumer_groups()])
-        answer = (await self.admin.describe_consumer_groups([group]))[0]
-        code, found, state, protocol_type, _, members = answer.groups[0][:6]
-        self.assertEqual((0, group, "Stable", "consumer", 1), (code, found, state, protocol_type, len(members)))
+        self.assertIn((group, "consumer"), [tuple(group_id) for group_id in await self.admin.list_consumer_groups()])
+        response = (await self.admin.describe_consumer_groups([group]))[0]
+        code, group_id, state, protocol_type, _, members = response.groups[0][:6]
+        self.assertEqual((0, group, "Stable", "consumer", 1), (code, group_id, state, protocol_type, len(members)))
         await reader.commit({TopicPartition(topic, 0): (4, "a note")})
         offsets = await self.admin.list_consumer_group_offsets(group)
         self.assertEqual((4, "a note"), tuple(offsets[TopicPartition(topic, 0)]))
         self.assertGreaterEqual(await self.admin.find_coordinator(group), 0)
 
 
-class Produce(Suite):
+class Produce(ClientTestCase):
     async def round_trip(self, count=200, **settings):
         topic = await self.create_topic()
         producer = await self.producer(linger_ms=20, **settings)
@@ -128,9 +128,9 @@ class Produce(Suite):
         for sent in [await producer.send(topic, value) for value in values]:
             await sent
         reader = await self.reader(topic)
-        found = await self.take(reader, count)
-        self.assertEqual(values, [message.value for message in found])
-        self.assertEqual(list(range(count)), [message.offset for message in found])
+        messages = await self.consume(reader, count)
+        self.assertEqual(values, [message.value for message in messages])
+        self.assertEqual(list(range(count)), [message.offset for message in messages])
 
     async def test_codecs(self):
         for codec in CODECS:
@@ -152,7 +152,7 @@ class Produce(Suite):
         sent = await producer.send_and_wait(topic, None, key=b"key", headers=headers, timestamp_ms=1600000000000)
         self.assertEqual(0, sent.offset)
         await producer.send_and_wait(topic, b"")
-        first, second = await self.take(await self.reader(topic), 2)
+        first, second = await self.consume(await self.reader(topic), 2)
         self.assertEqual((None, b"key", 1600000000000), (first.value, first.key, first.timestamp))
         self.assertEqual(tuple(headers), tuple(first.headers))
         self.assertEqual((b"", None), (second.value, second.key))
@@ -161,19 +161,19 @@ class Produce(Suite):
         topic = await self.create_topic(message_timestamp_type="LogAppendTime")
         producer = await self.producer()
         sent = await producer.send_and_wait(topic, b"x", timestamp_ms=1600000000000)
-        message = (await self.take(await self.reader(topic), 1))[0]
+        message = (await self.consume(await self.reader(topic), 1))[0]
         self.assertEqual((1, sent.timestamp), (message.timestamp_type, message.timestamp))
         self.assertGreater(message.timestamp, 1700000000000)
 
-    async def test_too_large_is_refused(self):
+    async def test_too_large_record_is_rejected(self):
         topic = await self.create_topic(max_message_bytes="20000")
         producer = await self.producer(max_request_size=2000000)
         with self.assertRaises(MessageSizeTooLargeError):
             await producer.send_and_wait(topic, b"x" * 30000)
 
     async def test_transactions(self):
-        topic, group = await self.create_topic(), fresh("group")
-        producer = await self.producer(transactional_id=fresh("transaction"))
+        topic, group = await self.create_topic(), unique_name("group")
+        producer = await self.producer(transactional_id=unique_name("transaction"))
         async with producer.transaction():
             await producer.send_and_wait(topic, b"kept")
         await producer.begin_transaction()
@@ -183,12 +183,12 @@ class Produce(Suite):
             await producer.send_and_wait(topic, b"kept too")
             await producer.send_offsets_to_transaction({TopicPartition(topic, 0): 1}, group)
         reader = await self.reader(topic, isolation_level="read_committed")
-        self.assertEqual([b"kept", b"kept too"], [message.value for message in await self.take(reader, 2)])
+        self.assertEqual([b"kept", b"kept too"], [message.value for message in await self.consume(reader, 2)])
         offsets = await self.admin.list_consumer_group_offsets(group)
         self.assertEqual(1, offsets[TopicPartition(topic, 0)].offset)
 
     async def test_second_producer_fences_the_first(self):
-        topic, name = await self.create_topic(), fresh("transaction")
+        topic, name = await self.create_topic(), unique_name("transaction")
         first = await self.producer(transactional_id=name)
         await first.begin_transaction()
         await first.send_and_wait(topic, b"early")
@@ -199,8 +199,8 @@ class Produce(Suite):
             await first.commit_transaction()
 
 
-class Consume(Suite):
-    async def filled(self, count):
+class Consume(ClientTestCase):
+    async def create_filled_topic(self, count):
         topic = await self.create_topic()
         producer = await self.producer()
         for number in range(count):
@@ -209,21 +209,21 @@ class Consume(Suite):
         return topic, TopicPartition(topic, 0)
 
     async def test_seek_and_position(self):
-        topic, partition = await self.filled(20)
+        topic, partition = await self.create_filled_topic(20)
         reader = await self.reader(topic)
-        await self.take(reader, 2)
+        await self.consume(reader, 2)
         self.assertEqual(2, await reader.position(partition))
         reader.seek(partition, 15)
-        self.assertEqual([15, 16], [message.offset for message in await self.take(reader, 2)])
+        self.assertEqual([15, 16], [message.offset for message in await self.consume(reader, 2)])
         await reader.seek_to_beginning(partition)
-        self.assertEqual([0], [message.offset for message in await self.take(reader, 1)])
+        self.assertEqual([0], [message.offset for message in await self.consume(reader, 1)])
         await reader.seek_to_end(partition)
         self.assertEqual(20, await reader.position(partition))
         self.assertEqual({partition: 0}, await reader.beginning_offsets([partition]))
         self.assertEqual({partition: 20}, await reader.end_offsets([partition]))
 
     async def test_offsets_for_times(self):
-        topic, partition = await self.filled(5)
+        topic, partition = await self.create_filled_topic(5)
         reader = await self.reader(topic)
         found = (await reader.offsets_for_times({partition: 1600000002000}))[partition]
         self.assertEqual((2, 1600000002000), (found.offset, found.timestamp))
@@ -231,19 +231,19 @@ class Consume(Suite):
         self.assertIsNone((await reader.offsets_for_times({partition: 1600000004001}))[partition])
 
     async def test_pause_and_resume(self):
-        topic, partition = await self.filled(5)
+        topic, partition = await self.create_filled_topic(5)
         reader = await self.reader(topic)
         reader.pause(partition)
         self.assertEqual({}, await reader.getmany(timeout_ms=300))
         reader.resume(partition)
-        await self.take(reader, 5)
+        await self.consume(reader, 5)
 
     async def test_out_of_range_is_an_error(self):
-        topic, partition = await self.filled(5)
+        topic, partition = await self.create_filled_topic(5)
         reader = await self.reader(topic, auto_offset_reset="none")
         reader.seek(partition, 1000)
         with self.assertRaises(OffsetOutOfRangeError):
-            await self.take(reader, 1)
+            await self.consume(reader, 1)
 
     async def test_getmany_of_several_partitions(self):
         topic = await self.create_topic(3)
@@ -253,13 +253,13 @@ class Consume(Suite):
         await producer.flush()
         reader, seen = await self.reader(topic), []
         while len(seen) < 30:
-            batches = await asyncio.wait_for(reader.getmany(timeout_ms=1000), PATIENCE_S)
-            seen += [(message.partition, message.offset) for found in batches.values() for message in found]
+            batches = await asyncio.wait_for(reader.getmany(timeout_ms=1000), TIMEOUT_S)
+            seen += [(message.partition, message.offset) for batch in batches.values() for message in batch]
         self.assertEqual({(partition, offset) for partition in range(3) for offset in range(10)}, set(seen))
 
 
 class Member(ConsumerRebalanceListener):
-    """A member of a group as a task."""
+    """A consumer group member that runs as an asyncio task."""
 
     def __init__(self, consumer, topic):
         self.consumer, self.seen, self.partitions = consumer, [], set()
@@ -267,7 +267,7 @@ class Member(ConsumerRebalanceListener):
 
     async def start(self):
         await self.consumer.start()
-        self.task = asyncio.create_task(self.work())
+        self.task = asyncio.create_task(self.poll_loop())
         return self
 
     async def on_partitions_revoked(self, revoked):
@@ -276,7 +276,7 @@ class Member(ConsumerRebalanceListener):
     async def on_partitions_assigned(self, assigned):
         self.partitions = {partition.partition for partition in assigned}
 
-    async def work(self):
+    async def poll_loop(self):
         async for message in self.consumer:
             self.seen.append((message.partition, message.offset))
 
@@ -285,12 +285,12 @@ class Member(ConsumerRebalanceListener):
         await self.consumer.stop()
 
 
-class Groups(Suite):
-    async def three_members(self, assignor):
+class Groups(ClientTestCase):
+    async def check_rebalance_and_resume(self, assignor):
         self.expect_log("because it is rebalancing")
-        topic, group, producer = await self.create_topic(6), fresh("group"), await self.producer()
+        topic, group, producer = await self.create_topic(6), unique_name("group"), await self.producer()
 
-        async def fill():
+        async def produce_round():
             sent = [await producer.send(topic, b"x", partition=number % 6) for number in range(60)]
             await asyncio.gather(*sent)
 
@@ -298,40 +298,40 @@ class Groups(Suite):
             settings = {"group_id": group, "auto_commit_interval_ms": 200, "partition_assignment_strategy": [assignor]}
             return await Member(self.consumer(**settings), topic).start()
 
-        async def shared(sizes, what):
-            spread = lambda: sorted(len(member.partitions) for member in members) == sizes
-            await eventually(lambda: spread() and set.union(*(m.partitions for m in members)) == set(range(6)), what)
+        async def wait_for_assignment(sizes, description):
+            sizes_match = lambda: sorted(len(member.partitions) for member in members) == sizes
+            await eventually(lambda: sizes_match() and set.union(*(m.partitions for m in members)) == set(range(6)), description)
 
-        members, everyone = [], []
+        members, all_members = [], []
         try:
-            await fill()
+            await produce_round()
             members.append(await member())
-            await shared([6], "the first has everything")
+            await wait_for_assignment([6], "one member to own all partitions")
             members += [await member(), await member()]
-            await shared([2, 2, 2], "three share")
-            await fill()
-            everyone = list(members)
-            await eventually(lambda: len({seen for m in everyone for seen in m.seen}) >= 120, "120 records")
+            await wait_for_assignment([2, 2, 2], "three members to share the partitions")
+            await produce_round()
+            all_members = list(members)
+            await eventually(lambda: len({seen for m in all_members for seen in m.seen}) >= 120, "120 records")
             await members.pop().leave()
-            await shared([3, 3], "two share")
-            await fill()
-            await eventually(lambda: len({seen for m in everyone for seen in m.seen}) >= 180, "180 records")
+            await wait_for_assignment([3, 3], "two members to share the partitions")
+            await produce_round()
+            await eventually(lambda: len({seen for m in all_members for seen in m.seen}) >= 180, "180 records")
         finally:
-            for left in members:
-                await left.leave()
-        await fill()
-        later = await member()
-        await eventually(lambda: len(later.seen) >= 60, "the rest after a restart")
-        await later.leave()
-        self.assertEqual({(partition, offset) for partition in range(6) for offset in range(30, 40)}, set(later.seen))
+            for remaining in members:
+                await remaining.leave()
+        await produce_round()
+        resumed = await member()
+        await eventually(lambda: len(resumed.seen) >= 60, "the remaining records after a restart")
+        await resumed.leave()
+        self.assertEqual({(partition, offset) for partition in range(6) for offset in range(30, 40)}, set(resumed.seen))
 
     async def test_range(self):
-        await self.three_members(RangePartitionAssignor)
+        await self.check_rebalance_and_resume(RangePartitionAssignor)
 
     async def test_round_robin(self):
-        await self.three_members(RoundRobinPartitionAssignor)
+        await self.check_rebalance_and_resume(RoundRobinPartitionAssignor)
 
     async def test_sticky(self):
-        # The assignor keeps its last assignment in its class, which the three members of this process share.
+        # The assignor stores its last assignment in a class variable, which all members in this process share.
         self.expect_log("following sticky assignment generation -1")
-        await self.three_members(StickyPartitionAssignor)
+        await self.check_rebalance_and_resume(StickyPartitionAssignor)
