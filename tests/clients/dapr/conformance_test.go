@@ -1,31 +1,33 @@
+// Runs Dapr's own conformance suites for the pub/sub component and the binding.
+
 package dapr
 
 import "testing"
 
-// The suites that Dapr holds its own components against. Most of their time is spent asleep, so all levels run at once.
+// Dapr's suites spend most of their time sleeping, so all Kafka versions run in parallel.
 func TestPubsubConformance(t *testing.T) {
-	for _, level := range levels {
-		t.Run(level, func(t *testing.T) {
+	for _, version := range kafkaVersions {
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			topics := map[string]any{
-				"testTopicName":       unique("testTopic"),
-				"testTopicForBulkSub": unique("testTopicBulk"),
-				"testMultiTopic1Name": unique("multiTopic1"),
-				"testMultiTopic2Name": unique("multiTopic2"),
+				"testTopicName":       uniqueName("testTopic"),
+				"testTopicForBulkSub": uniqueName("testTopicBulk"),
+				"testMultiTopic1Name": uniqueName("multiTopic1"),
+				"testMultiTopic2Name": uniqueName("multiTopic2"),
 			}
-			pubsubConformance(t, component(unique("pubsubgroup"), map[string]string{"version": level}), topics)
+			pubsubConformance(t, componentMetadata(uniqueName("pubsubgroup"), map[string]string{"version": version}), topics)
 		})
 	}
 }
 
-// Of the binding Dapr's own pipeline reads nothing back; its suite can, so here it does.
+// Dapr's CI only writes to the binding. Its suite can also read, and this test enables that.
 func TestBindingConformance(t *testing.T) {
-	for _, level := range levels {
-		t.Run(level, func(t *testing.T) {
+	for _, version := range kafkaVersions {
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			topic := unique("binding-topic")
-			bindingConformance(t, component(unique("bindinggroup"), map[string]string{
-				"version": level, "topics": topic, "publishTopic": topic,
+			topic := uniqueName("binding-topic")
+			bindingConformance(t, componentMetadata(uniqueName("bindinggroup"), map[string]string{
+				"version": version, "topics": topic, "publishTopic": topic,
 			}))
 		})
 	}

@@ -1,3 +1,5 @@
+// Tests event delivery across restarts, rebalances and producer options.
+
 package dapr
 
 import (
@@ -10,24 +12,24 @@ import (
 	"github.com/dapr/components-contrib/pubsub"
 )
 
-// received counts deliveries by the number in the event.
-type received struct {
+// receiver counts the deliveries of each event number.
+type receiver struct {
 	sync.Mutex
-	times  map[int]int
-	change chan struct{}
+	deliveries map[int]int
+	change     chan struct{}
 }
 
-func newReceived() *received {
-	return &received{times: map[int]int{}, change: make(chan struct{}, 1)}
+func newReceiver() *receiver {
+	return &receiver{deliveries: map[int]int{}, change: make(chan struct{}, 1)}
 }
 
-func (r *received) handle(_ context.Context, message *pubsub.NewMessage) error {
+func (r *receiver) handle(_ context.Context, message *pubsub.NewMessage) error {
 	n, err := strconv.Atoi(string(message.Data))
 	if err != nil {
 		n = -1
 	}
 	r.Lock()
-	r.times[n]++
+	r.deliveries[n]++
 	r.Unlock()
 	select {
 	case r.change <- struct{}{}:
@@ -36,17 +38,17 @@ func (r *received) handle(_ context.Context, message *pubsub.NewMessage) error {
 	return nil
 }
 
-func (r *received) distinct() int {
+func (r *receiver) distinct() int {
 	r.Lock()
 	defer r.Unlock()
-	return len(r.times)
+	return len(r.deliveries)
 }
 
-// outside returns how many of the events received were not in [from, to).
-func (r *received) outside(from, to int) (count int) {
+// countOutside returns how many of the received events are not in [from, to).
+func (r *receiver) countOutside(from, to int) (count int) {
 	r.Lock()
 	defer r.Unlock()
-	for n := range r.times {
+	for n := range r.deliveries {
 		if n < from || n >= to {
 			count++
 		}
@@ -54,21 +56,21 @@ func (r *received) outside(from, to int) (count int) {
 	return count
 }
 
-func (r *received) repeated() (count int) {
+func (r *receiver) countDuplicates() (count int) {
 	r.Lock()
 	defer r.Unlock()
-	for _, times := range r.times {
-		if times > 1 {
+	for _, deliveries := range r.deliveries {
+		if deliveries > 1 {
 			count++
 		}
 	}
 	return count
 }
 
-// waitFor returns once count different events have arrived at the receivers together.
-func waitFor(t *testing.T, count int, receivers ...*received) {
+// waitFor blocks until the receivers' counts of distinct events add up to count.
+func waitFor(t *testing.T, count int, receivers ...*receiver) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		sum := 0
 		for _, r := range receivers {
@@ -78,7 +80,7 @@ func waitFor(t *testing.T, count int, receivers ...*received) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d of %d events after %v", sum, count, patience)
+			t.Fatalf("%d of %d events after %v", sum, count, waitTimeout)
 		}
 		select {
 		case <-receivers[0].change:
@@ -87,87 +89,87 @@ func waitFor(t *testing.T, count int, receivers ...*received) {
 	}
 }
 
-func subscribe(t *testing.T, ps pubsub.PubSub, topic string, r *received) {
+func subscribe(t *testing.T, ps pubsub.PubSub, topic string, r *receiver) {
 	t.Helper()
 	if err := ps.Subscribe(context.Background(), pubsub.SubscribeRequest{Topic: topic}, r.handle); err != nil {
 		t.Fatalf("subscribe: %v", err)
 	}
 }
 
-// A sidecar that restarts goes on where it stopped. This is the one that goes wrong in silence when a broker does not
-// take the version of OffsetCommit that the component speaks: everything looks healthy until the restart.
+// A restarted sidecar resumes from its committed offsets. If a broker does not support the component's OffsetCommit
+// version, the failure is silent: everything looks healthy until the restart.
 func TestRestart(t *testing.T) {
 	const events, partitions = 1000, 3
-	for _, level := range levels {
-		t.Run(level, func(t *testing.T) {
+	for _, version := range kafkaVersions {
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			topic, group := unique("restart"), unique("restart")
-			properties := component(group, map[string]string{"version": level})
+			topic, group := uniqueName("restart"), uniqueName("restart")
+			properties := componentMetadata(group, map[string]string{"version": version})
 			createTopic(t, topic, partitions)
 
-			first, before := startPubsub(t, properties), newReceived()
+			first, before := startPubsub(t, properties), newReceiver()
 			subscribe(t, first, topic, before)
 			publishNumbered(t, first, topic, 0, events)
 			waitFor(t, events, before)
 			if err := first.Close(); err != nil {
 				t.Errorf("close: %v", err)
 			}
-			if n := before.repeated(); n != 0 {
-				t.Errorf("%d events came more than once in an undisturbed session", n)
+			if n := before.countDuplicates(); n != 0 {
+				t.Errorf("%d events were delivered more than once without a restart or rebalance", n)
 			}
-			if sum := committed(t, group, topic, partitions); sum != events {
+			if sum := committedOffsetSum(t, group, topic, partitions); sum != events {
 				t.Errorf("committed %d of %d", sum, events)
 			}
 
-			second, after := startPubsub(t, properties), newReceived()
+			second, after := startPubsub(t, properties), newReceiver()
 			defer func() { _ = second.Close() }()
 			subscribe(t, second, topic, after)
 			publishNumbered(t, second, topic, events, 2*events)
 			waitFor(t, events, after)
-			if n := after.outside(events, 2*events); n != 0 {
-				t.Errorf("%d events of before the restart came again", n)
+			if n := after.countOutside(events, 2*events); n != 0 {
+				t.Errorf("%d events from before the restart were redelivered", n)
 			}
 		})
 	}
 }
 
-// What an application sees of a small broker: a thousand events, each published when the one before is acknowledged.
+// Measures a small broker as an application sees it: 1,000 events, each published after the previous acknowledgement.
 func TestThousandEvents(t *testing.T) {
 	const events, partitions = 1000, 3
-	topic := unique("thousand")
+	topic := uniqueName("thousand")
 	createTopic(t, topic, partitions)
-	ps, r := startPubsub(t, component(unique("thousand"), nil)), newReceived()
+	ps, r := startPubsub(t, componentMetadata(uniqueName("thousand"), nil)), newReceiver()
 	defer func() { _ = ps.Close() }()
 	subscribe(t, ps, topic, r)
-	began := time.Now()
+	startTime := time.Now()
 	publishNumbered(t, ps, topic, 0, events)
-	published := time.Since(began)
+	published := time.Since(startTime)
 	waitFor(t, events, r)
-	t.Logf("%d events: published after %v, received after %v", events, published, time.Since(began))
-	if n := r.outside(0, events) + r.repeated(); n != 0 {
-		t.Errorf("%d events came more than once or were never published", n)
+	t.Logf("%d events: published after %v, received after %v", events, published, time.Since(startTime))
+	if n := r.countOutside(0, events) + r.countDuplicates(); n != 0 {
+		t.Errorf("%d events were duplicates or were never published", n)
 	}
 }
 
-// Two sidecars of one app share the partitions, and what one leaves the other takes up.
+// Two sidecars of one app share the partitions. When one leaves, the other takes over its partitions.
 func TestTwoSidecars(t *testing.T) {
 	const events, partitions = 300, 4
 	for _, strategy := range strategies {
 		t.Run(strategy, func(t *testing.T) {
 			t.Parallel()
-			topic := unique("sidecars")
-			properties := component(unique("sidecars"), map[string]string{"consumerGroupRebalanceStrategy": strategy})
+			topic := uniqueName("sidecars")
+			properties := componentMetadata(uniqueName("sidecars"), map[string]string{"consumerGroupRebalanceStrategy": strategy})
 			createTopic(t, topic, partitions)
 			one, two := startPubsub(t, properties), startPubsub(t, properties)
 			defer func() { _ = one.Close() }()
-			atOne, atTwo := newReceived(), newReceived()
-			subscribe(t, one, topic, atOne)
-			subscribe(t, two, topic, atTwo)
+			receiverOne, receiverTwo := newReceiver(), newReceiver()
+			subscribe(t, one, topic, receiverOne)
+			subscribe(t, two, topic, receiverTwo)
 
 			sent := 0
-			for deadline := time.Now().Add(patience); atOne.distinct() == 0 || atTwo.distinct() == 0; sent++ {
+			for deadline := time.Now().Add(waitTimeout); receiverOne.distinct() == 0 || receiverTwo.distinct() == 0; sent++ {
 				if time.Now().After(deadline) {
-					t.Fatalf("of %d events one sidecar saw %d, the other %d", sent, atOne.distinct(), atTwo.distinct())
+					t.Fatalf("of %d events one sidecar saw %d, the other %d", sent, receiverOne.distinct(), receiverTwo.distinct())
 				}
 				publishNumbered(t, one, topic, sent, sent+1)
 			}
@@ -175,28 +177,28 @@ func TestTwoSidecars(t *testing.T) {
 				t.Errorf("close: %v", err)
 			}
 			publishNumbered(t, one, topic, sent, sent+events)
-			last := func() int { return events - missing(sent, sent+events, atOne) }
-			deadline := time.Now().Add(patience)
-			for last() < events && time.Now().Before(deadline) {
+			deliveredAfterClose := func() int { return events - countMissing(sent, sent+events, receiverOne) }
+			deadline := time.Now().Add(waitTimeout)
+			for deliveredAfterClose() < events && time.Now().Before(deadline) {
 				time.Sleep(20 * time.Millisecond)
 			}
-			if n := last(); n < events {
-				t.Errorf("the sidecar that stayed saw %d of %d", n, events)
+			if n := deliveredAfterClose(); n < events {
+				t.Errorf("the remaining sidecar received %d of %d events", n, events)
 			}
-			if n := missing(0, sent, atOne, atTwo); n != 0 {
-				t.Errorf("%d of the first %d events reached neither", n, sent)
+			if n := countMissing(0, sent, receiverOne, receiverTwo); n != 0 {
+				t.Errorf("%d of the first %d events reached neither sidecar", n, sent)
 			}
 		})
 	}
 }
 
-// missing returns how many numbers of [from, to) reached none of the receivers.
-func missing(from, to int, receivers ...*received) (count int) {
+// countMissing returns how many events in [from, to) reached none of the receivers.
+func countMissing(from, to int, receivers ...*receiver) (count int) {
 	for n := from; n < to; n++ {
 		seen := false
 		for _, r := range receivers {
 			r.Lock()
-			seen = seen || r.times[n] > 0
+			seen = seen || r.deliveries[n] > 0
 			r.Unlock()
 		}
 		if !seen {
@@ -206,20 +208,20 @@ func missing(from, to int, receivers ...*received) (count int) {
 	return count
 }
 
-// What a user may set on the producing side: how many must acknowledge and how batches are packed.
+// Covers the producer options that a user can set: required acks and compression.
 func TestPublishOptions(t *testing.T) {
 	for name, options := range publishOptions {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			topic := unique("options")
+			topic := uniqueName("options")
 			createTopic(t, topic, 1)
-			ps, r := startPubsub(t, component(unique("options"), options)), newReceived()
+			ps, r := startPubsub(t, componentMetadata(uniqueName("options"), options)), newReceiver()
 			defer func() { _ = ps.Close() }()
 			subscribe(t, ps, topic, r)
 			publishNumbered(t, ps, topic, 0, 100)
 			waitFor(t, 100, r)
-			if n := r.outside(0, 100); n != 0 {
-				t.Errorf("%d events are not what was published", n)
+			if n := r.countOutside(0, 100); n != 0 {
+				t.Errorf("%d received events were never published", n)
 			}
 		})
 	}

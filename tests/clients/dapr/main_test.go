@@ -1,4 +1,4 @@
-// Package dapr holds what a broker owes to Dapr: the components' own conformance suites, and what they leave out.
+// Package dapr tests a broker with Dapr's Kafka components: their conformance suites, and cases that those omit.
 package dapr
 
 import (
@@ -17,48 +17,48 @@ import (
 	"github.com/dapr/kit/logger"
 )
 
-// patience bounds every wait for something that must happen. Dapr's own suite gives 60 s.
-const patience = 60 * time.Second
+// waitTimeout bounds every wait for an expected event. It matches the 60 s of Dapr's own suite.
+const waitTimeout = 60 * time.Second
 
 var broker = os.Getenv("BROKER")
 
 func TestMain(m *testing.M) {
 	if broker == "" {
-		panic("BROKER names the address of the broker")
+		panic("BROKER must be set to the broker address")
 	}
 	os.Exit(m.Run())
 }
 
-func quiet() logger.Logger {
+func quietLogger() logger.Logger {
 	log := logger.NewLogger("dapr.kafka")
 	log.SetOutputLevel(logger.WarnLevel)
 	return log
 }
 
-// unique keeps two runs against one broker apart.
-func unique(name string) string {
-	var salt [4]byte
-	if _, err := rand.Read(salt[:]); err != nil {
+// uniqueName adds a random suffix so that two runs against one broker do not collide.
+func uniqueName(name string) string {
+	var suffix [4]byte
+	if _, err := rand.Read(suffix[:]); err != nil {
 		panic(err)
 	}
-	return name + "-" + hex.EncodeToString(salt[:])
+	return name + "-" + hex.EncodeToString(suffix[:])
 }
 
-// component returns the metadata of a component as a Dapr user writes it, with more on top.
-func component(group string, more map[string]string) map[string]string {
+// componentMetadata returns the metadata that a Dapr user would write, with the overrides applied.
+func componentMetadata(group string, overrides map[string]string) map[string]string {
 	properties := map[string]string{
 		"brokers":       broker,
 		"consumerGroup": group,
 		"authRequired":  "false",
 		"initialOffset": "oldest",
 	}
-	maps.Copy(properties, more)
+	maps.Copy(properties, overrides)
 	return properties
 }
 
 func startPubsub(t *testing.T, properties map[string]string) pubsub.PubSub {
 	t.Helper()
-	ps := kafkapubsub.NewKafka(quiet())
+	ps := kafkapubsub.NewKafka(quietLogger())
 	if err := initPubsub(context.Background(), ps, properties); err != nil {
 		t.Fatalf("init: %v", err)
 	}
@@ -80,7 +80,7 @@ func publishNumbered(t *testing.T, ps pubsub.PubSub, topic string, from, to int)
 	}
 }
 
-func admin(t *testing.T) sarama.ClusterAdmin {
+func newAdmin(t *testing.T) sarama.ClusterAdmin {
 	t.Helper()
 	config := sarama.NewConfig()
 	config.Version = sarama.V2_0_0_0
@@ -95,7 +95,7 @@ func admin(t *testing.T) sarama.ClusterAdmin {
 func createTopic(t *testing.T, topic string, partitions int32) {
 	t.Helper()
 	detail := &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: 1}
-	if err := admin(t).CreateTopic(topic, detail, false); err != nil {
+	if err := newAdmin(t).CreateTopic(topic, detail, false); err != nil {
 		t.Fatalf("create %s: %v", topic, err)
 	}
 	if ms, err := strconv.Atoi(os.Getenv("SETTLE_MS")); err == nil {
@@ -103,20 +103,20 @@ func createTopic(t *testing.T, topic string, partitions int32) {
 	}
 }
 
-// committed sums what the group has committed over the partitions of the topic.
-func committed(t *testing.T, group, topic string, partitions int32) int64 {
+// committedOffsetSum adds up the group's committed offsets over the partitions of the topic.
+func committedOffsetSum(t *testing.T, group, topic string, partitions int32) int64 {
 	t.Helper()
-	wanted := map[string][]int32{topic: {}}
+	requested := map[string][]int32{topic: {}}
 	for p := range partitions {
-		wanted[topic] = append(wanted[topic], p)
+		requested[topic] = append(requested[topic], p)
 	}
-	answer, err := admin(t).ListConsumerGroupOffsets(group, wanted)
+	response, err := newAdmin(t).ListConsumerGroupOffsets(group, requested)
 	if err != nil {
 		t.Fatalf("offsets of %s: %v", group, err)
 	}
 	var sum int64
 	for p := range partitions {
-		block := answer.GetBlock(topic, p)
+		block := response.GetBlock(topic, p)
 		if block == nil || block.Err != sarama.ErrNoError {
 			t.Fatalf("offset of %s/%d: %+v", topic, p, block)
 		}

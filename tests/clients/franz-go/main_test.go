@@ -1,5 +1,5 @@
-// Package franzgo pins the release of franz-go whose own tests the run script runs, out of the module as it was
-// published, and holds what those tests let pass.
+// Package franzgo pins the franz-go release whose own tests the run script executes from the published module.
+// It also tests a case that those tests miss.
 package franzgo
 
 import (
@@ -19,22 +19,22 @@ import (
 
 const fetchKey = 1
 
-// fetches counts the answers to Fetch.
-type fetches struct{ atomic.Int64 }
+// fetchCounter counts Fetch responses.
+type fetchCounter struct{ atomic.Int64 }
 
-func (f *fetches) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+func (f *fetchCounter) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
 	if key == fetchKey && err == nil {
 		f.Add(1)
 	}
 }
 
-var _ kgo.HookBrokerRead = (*fetches)(nil)
+var _ kgo.HookBrokerRead = (*fetchCounter)(nil)
 
-func dial(t *testing.T, options ...kgo.Opt) *kgo.Client {
+func newClient(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	seed := os.Getenv("KGO_SEEDS")
 	if _, _, err := net.SplitHostPort(seed); err != nil {
-		t.Fatalf("KGO_SEEDS names the address of the broker: %v", err)
+		t.Fatalf("KGO_SEEDS must be set to the broker address: %v", err)
 	}
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(seed))...)
 	if err != nil {
@@ -47,12 +47,12 @@ func dial(t *testing.T, options ...kgo.Opt) *kgo.Client {
 func createTopic(t *testing.T, admin *kgo.Client, topic string) {
 	t.Helper()
 	request := kmsg.NewPtrCreateTopicsRequest()
-	wanted := kmsg.NewCreateTopicsRequestTopic()
-	wanted.Topic, wanted.NumPartitions, wanted.ReplicationFactor = topic, 1, -1
-	request.Topics = append(request.Topics, wanted)
-	answer, err := request.RequestWith(context.Background(), admin)
+	requestTopic := kmsg.NewCreateTopicsRequestTopic()
+	requestTopic.Topic, requestTopic.NumPartitions, requestTopic.ReplicationFactor = topic, 1, -1
+	request.Topics = append(request.Topics, requestTopic)
+	response, err := request.RequestWith(context.Background(), admin)
 	if err == nil {
-		err = kerr.ErrorForCode(answer.Topics[0].ErrorCode)
+		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 	}
 	if err != nil {
 		t.Fatalf("create %s: %v", topic, err)
@@ -65,33 +65,33 @@ func createTopic(t *testing.T, admin *kgo.Client, topic string) {
 func deleteTopic(t *testing.T, admin *kgo.Client, topic string) {
 	t.Helper()
 	request := kmsg.NewPtrDeleteTopicsRequest()
-	wanted := kmsg.NewDeleteTopicsRequestTopic()
-	wanted.Topic = kmsg.StringPtr(topic)
-	request.TopicNames, request.Topics = []string{topic}, append(request.Topics, wanted)
-	answer, err := request.RequestWith(context.Background(), admin)
+	requestTopic := kmsg.NewDeleteTopicsRequestTopic()
+	requestTopic.Topic = kmsg.StringPtr(topic)
+	request.TopicNames, request.Topics = []string{topic}, append(request.Topics, requestTopic)
+	response, err := request.RequestWith(context.Background(), admin)
 	if err == nil {
-		err = kerr.ErrorForCode(answer.Topics[0].ErrorCode)
+		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 	}
 	if err != nil {
 		t.Fatalf("delete %s: %v", topic, err)
 	}
 }
 
-// A consumer believes only after some 15 s that a topic is gone, and names it in every fetch until then. A broker that
-// answers each at once makes it ask some ten thousand times a second; the topics that are left still have to wait.
-func TestDeletedTopicLeavesTheOthersWaiting(t *testing.T) {
-	const wait, watch, most = 500 * time.Millisecond, 3 * time.Second, 30
-	salt := time.Now().UnixNano()
-	kept, gone := fmt.Sprintf("kept-%d", salt), fmt.Sprintf("gone-%d", salt)
-	admin := dial(t)
+// A consumer keeps a deleted topic in its fetches for about 15 s. If the broker responded to each immediately, the
+// consumer would send about 10,000 fetches a second. The fetch must still wait for data on the remaining topics.
+func TestDeletedTopicDoesNotCauseFetchLoop(t *testing.T) {
+	const maxWait, window, maxFetches = 500 * time.Millisecond, 3 * time.Second, 30
+	suffix := time.Now().UnixNano()
+	kept, deleted := fmt.Sprintf("kept-%d", suffix), fmt.Sprintf("gone-%d", suffix)
+	admin := newClient(t)
 	createTopic(t, admin, kept)
-	createTopic(t, admin, gone)
+	createTopic(t, admin, deleted)
 
-	var count fetches
-	consumer := dial(t, kgo.ConsumeTopics(kept, gone), kgo.FetchMaxWait(wait), kgo.WithHooks(&count))
+	var count fetchCounter
+	consumer := newClient(t, kgo.ConsumeTopics(kept, deleted), kgo.FetchMaxWait(maxWait), kgo.WithHooks(&count))
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
-	records := []*kgo.Record{{Topic: kept, Value: []byte("1")}, {Topic: gone, Value: []byte("1")}}
+	records := []*kgo.Record{{Topic: kept, Value: []byte("1")}, {Topic: deleted, Value: []byte("1")}}
 	if err := admin.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
@@ -102,19 +102,19 @@ func TestDeletedTopicLeavesTheOthersWaiting(t *testing.T) {
 		}
 		read += polled.NumRecords()
 	}
-	deleteTopic(t, admin, gone)
+	deleteTopic(t, admin, deleted)
 
 	before := count.Load()
-	quiet, stop := context.WithTimeout(context.Background(), watch)
+	windowCtx, stop := context.WithTimeout(context.Background(), window)
 	defer stop()
-	for quiet.Err() == nil {
-		consumer.PollFetches(quiet)
+	for windowCtx.Err() == nil {
+		consumer.PollFetches(windowCtx)
 	}
-	if n := count.Load() - before; n > most {
-		t.Errorf("%d fetches in %v, each of which may wait %v", n, watch, wait)
+	if n := count.Load() - before; n > maxFetches {
+		t.Errorf("%d fetches in %v, each of which may wait %v", n, window, maxWait)
 	}
 
-	// The wait is for news, not instead of it.
+	// A waiting fetch must still return new records.
 	sent := time.Now()
 	if err := admin.ProduceSync(ctx, &kgo.Record{Topic: kept, Value: []byte("2")}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -122,11 +122,11 @@ func TestDeletedTopicLeavesTheOthersWaiting(t *testing.T) {
 	for {
 		polled := consumer.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatal("the topic that is left gives nothing any more")
+			t.Fatal("the remaining topic no longer returns records")
 		}
 		if polled.NumRecords() > 0 {
 			break
 		}
 	}
-	t.Logf("news after %v", time.Since(sent))
+	t.Logf("new record received after %v", time.Since(sent))
 }

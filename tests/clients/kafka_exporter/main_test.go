@@ -1,7 +1,7 @@
-// What kafka_exporter computes over the wire and what /metrics says, under the same names: the same numbers.
+// Checks that /metrics reports the same values, under the same names, as kafka_exporter computes over the Kafka protocol.
 //
-// The broker's address comes from BROKER, the address of its page from METRICS (without one, against Apache Kafka, only
-// the exporter and our way of asking as it asks are compared), and the programs to run from EXPORTERS.
+// BROKER is the broker address, METRICS its metrics URL, and EXPORTERS lists the exporter binaries. Without METRICS
+// (against Apache Kafka), the exporters are compared only with the reimplementation in wire_test.go.
 package main
 
 import (
@@ -19,8 +19,8 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// How long anything that should happen may take.
-const patience = 30 * time.Second
+// waitTimeout bounds every wait for an expected event.
+const waitTimeout = 30 * time.Second
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -37,62 +37,62 @@ func broker(t *testing.T) string {
 	return address
 }
 
-func TestSameNumbers(t *testing.T) {
+func TestMetricsMatchExporter(t *testing.T) {
 	fillBroker(t)
-	settled := overTheWire(t, 4)
-	// v1 is what the exporter's 1.7.0 asks for, v4 what later ones do.
-	for _, fetchOffsets := range []int16{1, 4} {
-		t.Run(fmt.Sprintf("OffsetFetch%d", fetchOffsets), func(t *testing.T) {
-			same(t, "over the wire", overTheWire(t, fetchOffsets), settled)
-			ours(t, overTheWire(t, fetchOffsets))
+	baseline := collectViaProtocol(t, 4)
+	// Exporter 1.7.0 sends OffsetFetch v1, and later releases send v4.
+	for _, offsetFetchVersion := range []int16{1, 4} {
+		t.Run(fmt.Sprintf("OffsetFetch%d", offsetFetchVersion), func(t *testing.T) {
+			assertSameSeries(t, "over the wire", collectViaProtocol(t, offsetFetchVersion), baseline)
+			assertBrokerMetrics(t, collectViaProtocol(t, offsetFetchVersion))
 		})
 	}
 	for _, program := range strings.Fields(os.Getenv("EXPORTERS")) {
 		for _, flags := range [][]string{nil, {"--kafka.version=1.0.0"}, {"--kafka.version=3.6.0"}} {
 			t.Run(filepath.Base(program)+strings.Join(flags, ""), func(t *testing.T) {
-				wire, told := overTheWire(t, 4), whole(t, start(t, program, flags...))
-				same(t, "the exporter", wire, told)
-				ours(t, told)
+				wire, exported := collectViaProtocol(t, 4), scrapeComplete(t, startExporter(t, program, flags...))
+				assertSameSeries(t, "the exporter", wire, exported)
+				assertBrokerMetrics(t, exported)
 			})
 		}
 	}
 }
 
-// whole scrapes an exporter until it tells of as much as the wire: every release of it sometimes loses the last sample,
-// which it still writes when it takes its list as finished.
-func whole(t *testing.T, url string) series {
+// scrapeComplete retries until the exporter returns as many series as the protocol does. Every release sometimes drops
+// the last sample, because it treats its list as complete while that sample is still being written.
+func scrapeComplete(t *testing.T, url string) series {
 	t.Helper()
-	for tries := 0; ; tries++ {
-		told := scrape(t, url, nil)
-		if tries == 20 || len(told) >= len(overTheWire(t, 4)) {
-			return told
+	for attempts := 0; ; attempts++ {
+		exported := scrape(t, url, nil)
+		if attempts == 20 || len(exported) >= len(collectViaProtocol(t, 4)) {
+			return exported
 		}
 	}
 }
 
-// ours compares a reading of the wire with the broker's page.
-func ours(t *testing.T, wanted series) {
+// assertBrokerMetrics compares the expected series with the broker's /metrics.
+func assertBrokerMetrics(t *testing.T, expected series) {
 	t.Helper()
 	url := os.Getenv("METRICS")
 	if url == "" {
 		return
 	}
-	if same(t, "/metrics", wanted, scrape(t, url, wanted.families())) {
-		t.Logf("%d series of %d families are the same", len(wanted), len(wanted.families()))
+	if assertSameSeries(t, "/metrics", expected, scrape(t, url, expected.families())) {
+		t.Logf("%d series of %d families are the same", len(expected), len(expected.families()))
 	}
 }
 
-func same(t *testing.T, what string, wanted, found series) bool {
+func assertSameSeries(t *testing.T, source string, expected, actual series) bool {
 	t.Helper()
-	lines := differences(wanted, found)
+	lines := differences(expected, actual)
 	for _, line := range lines {
-		t.Errorf("%s: %s", what, line)
+		t.Errorf("%s: %s", source, line)
 	}
 	return len(lines) == 0
 }
 
-// start runs an exporter until the test ends: the address of its page.
-func start(t *testing.T, program string, flags ...string) string {
+// startExporter runs an exporter until the test ends and returns its metrics URL.
+func startExporter(t *testing.T, program string, flags ...string) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -106,21 +106,21 @@ func start(t *testing.T, program string, flags ...string) string {
 		_ = exporter.Process.Kill()
 		_ = exporter.Wait()
 	})
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for {
-		answer, err := http.Get("http://" + address + "/healthz")
+		response, err := http.Get("http://" + address + "/healthz")
 		if err == nil {
-			answer.Body.Close()
+			response.Body.Close()
 			return "http://" + address + "/metrics"
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s does not listen: %v", program, err)
+			t.Fatalf("%s is not listening: %v", program, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// fillBroker makes topics and groups of every kind that the numbers tell apart, and leaves them quiet.
+// fillBroker creates topics and groups in every state that the metrics distinguish, and waits until they are stable.
 func fillBroker(t *testing.T) {
 	t.Helper()
 	config := sarama.NewConfig()
@@ -136,8 +136,8 @@ func fillBroker(t *testing.T) {
 	must(t, err)
 	producer, err := sarama.NewSyncProducerFromClient(client)
 	must(t, err)
-	for topic, width := range map[string]int32{"orders.placed": 3, "cut": 1, "never-written": 2, "gone": 1} {
-		must(t, admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: width, ReplicationFactor: 1}, false))
+	for topic, partitionCount := range map[string]int32{"orders.placed": 3, "cut": 1, "never-written": 2, "gone": 1} {
+		must(t, admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: partitionCount, ReplicationFactor: 1}, false))
 		settle()
 		must(t, client.RefreshMetadata(topic))
 	}
@@ -152,21 +152,21 @@ func fillBroker(t *testing.T) {
 	}
 	must(t, admin.DeleteRecords("cut", map[int32]int64{0: 4}))
 	commit(t, client, "behind", "orders.placed", map[int32]int64{0: 2, 1: 7, 2: 0})
-	// Of one partition only: the others are -1, and no part of the sum.
+	// A commit for one partition only. The others report -1 and are excluded from the lag sum.
 	commit(t, client, "partial", "orders.placed", map[int32]int64{1: 1})
-	// Before the start of what is left, and of two topics of which one goes.
+	// A commit below the log start offset, then commits for two topics, one of which is deleted later.
 	commit(t, client, "before \"the\" start\\", "cut", map[int32]int64{0: 1})
 	commit(t, client, "two", "orders.placed", map[int32]int64{0: 5})
 	commit(t, client, "two", "gone", map[int32]int64{0: 1})
 	commit(t, client, "orphan", "gone", map[int32]int64{0: 2})
-	member(t, config, "reads", "orders.placed")
-	member(t, config, "waits", "never-written")
+	startMember(t, config, "reads", "orders.placed")
+	startMember(t, config, "waits", "never-written")
 	must(t, admin.DeleteTopic("gone"))
 	settle()
-	quiet(t)
+	waitUntilStable(t)
 }
 
-// settle waits for what Apache Kafka acknowledges before it shows it.
+// settle waits for a change to propagate, because Apache Kafka acknowledges changes before they are visible.
 func settle() {
 	if ms, err := time.ParseDuration(os.Getenv("SETTLE_MS") + "ms"); err == nil {
 		time.Sleep(ms)
@@ -178,17 +178,17 @@ func commit(t *testing.T, client sarama.Client, group, topic string, offsets map
 	manager, err := sarama.NewOffsetManagerFromClient(group, client)
 	must(t, err)
 	for partition, offset := range offsets {
-		one, err := manager.ManagePartition(topic, partition)
+		partitionManager, err := manager.ManagePartition(topic, partition)
 		must(t, err)
-		one.ResetOffset(offset, "")
-		one.MarkOffset(offset, "")
+		partitionManager.ResetOffset(offset, "")
+		partitionManager.MarkOffset(offset, "")
 	}
 	manager.Commit()
 	must(t, manager.Close())
 }
 
-// member joins a group, reads what there is, and stays until the test ends.
-func member(t *testing.T, config *sarama.Config, group, topic string) {
+// startMember joins a group, consumes the available records and stays in the group until the test ends.
+func startMember(t *testing.T, config *sarama.Config, group, topic string) {
 	t.Helper()
 	consumer, err := sarama.NewConsumerGroup([]string{broker(t)}, group, config)
 	must(t, err)
@@ -200,8 +200,8 @@ func member(t *testing.T, config *sarama.Config, group, topic string) {
 	case <-joined:
 	case err := <-ended:
 		t.Fatalf("%s: %v", group, err)
-	case <-time.After(patience):
-		t.Fatalf("%s: nobody joined", group)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s: timed out joining the group", group)
 	}
 	t.Cleanup(func() {
 		cancel()
@@ -232,20 +232,20 @@ func (r *reader) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 	}
 }
 
-// quiet returns when the member has committed everything and nothing moves any more.
-func quiet(t *testing.T) {
+// waitUntilStable returns when the member has committed all records and the metrics have stopped changing.
+func waitUntilStable(t *testing.T) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	before := overTheWire(t, 4)
+	deadline := time.Now().Add(waitTimeout)
+	before := collectViaProtocol(t, 4)
 	for {
 		time.Sleep(300 * time.Millisecond)
-		now := overTheWire(t, 4)
-		lag, there := now[`kafka_consumergroup_lag_sum{consumergroup="reads",topic="orders.placed"}`]
-		if there && lag == 0 && len(differences(before, now)) == 0 {
+		now := collectViaProtocol(t, 4)
+		lag, ok := now[`kafka_consumergroup_lag_sum{consumergroup="reads",topic="orders.placed"}`]
+		if ok && lag == 0 && len(differences(before, now)) == 0 {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("it does not come to rest: %v", differences(before, now))
+			t.Fatalf("the metrics did not stabilize: %v", differences(before, now))
 		}
 		before = now
 	}

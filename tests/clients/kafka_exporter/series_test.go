@@ -1,3 +1,5 @@
+// Parses and compares Prometheus series.
+
 package main
 
 import (
@@ -11,11 +13,11 @@ import (
 	"testing"
 )
 
-// Series are samples by name and sorted labels, as kafka_exporter names them.
+// series maps a metric name and its sorted labels, as kafka_exporter names them, to the sample value.
 type series map[string]float64
 
-// What of the exporter's own page is about the exporter.
-const itself = "kafka_exporter_build_info"
+// The only kafka_ metric that describes the exporter instead of the cluster.
+const exporterBuildInfo = "kafka_exporter_build_info"
 
 var label = regexp.MustCompile(`([a-z_]+)="((?:[^"\\]|\\.)*)"`)
 
@@ -28,26 +30,26 @@ func (s series) add(family string, value float64, labels ...string) {
 	s[family+"{"+strings.Join(pairs, ",")+"}"] = value
 }
 
-// scrape reads the kafka_ samples of a page. With families, only those.
+// scrape returns the kafka_ samples at url. A non-nil families restricts the result to those families.
 func scrape(t *testing.T, url string, families map[string]bool) series {
 	t.Helper()
-	answer, err := http.Get(url)
+	response, err := http.Get(url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s %v\n%s", url, answer.Status, err, text)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s %v\n%s", url, response.Status, err, text)
 	}
-	found := series{}
+	samples := series{}
 	for _, line := range strings.Split(string(text), "\n") {
 		end := strings.LastIndexByte(line, ' ')
 		if !strings.HasPrefix(line, "kafka_") || end < 0 {
 			continue
 		}
 		family, _, _ := strings.Cut(line[:end], "{")
-		if family == itself || (families != nil && !families[family]) {
+		if family == exporterBuildInfo || (families != nil && !families[family]) {
 			continue
 		}
 		value, err := strconv.ParseFloat(line[end+1:], 64)
@@ -62,9 +64,9 @@ func scrape(t *testing.T, url string, families map[string]bool) series {
 			}
 			labels = append(labels, pair[1], text)
 		}
-		found.add(family, value, labels...)
+		samples.add(family, value, labels...)
 	}
-	return found
+	return samples
 }
 
 func (s series) families() map[string]bool {
@@ -76,19 +78,19 @@ func (s series) families() map[string]bool {
 	return families
 }
 
-// differences tells what is not the same in both.
-func differences(wanted, found series) []string {
+// differences describes each series that is missing, unexpected or has a different value.
+func differences(expected, actual series) []string {
 	var lines []string
-	for name, value := range wanted {
-		if other, there := found[name]; !there {
-			lines = append(lines, fmt.Sprintf("%s is %v, and not there", name, value))
+	for name, value := range expected {
+		if other, ok := actual[name]; !ok {
+			lines = append(lines, fmt.Sprintf("%s is missing, expected %v", name, value))
 		} else if other != value {
-			lines = append(lines, fmt.Sprintf("%s is %v, told as %v", name, value, other))
+			lines = append(lines, fmt.Sprintf("%s: expected %v, got %v", name, value, other))
 		}
 	}
-	for name, value := range found {
-		if _, there := wanted[name]; !there {
-			lines = append(lines, fmt.Sprintf("%s is not there, told as %v", name, value))
+	for name, value := range actual {
+		if _, ok := expected[name]; !ok {
+			lines = append(lines, fmt.Sprintf("%s is unexpected, with value %v", name, value))
 		}
 	}
 	sort.Strings(lines)

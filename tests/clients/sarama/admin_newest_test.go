@@ -1,3 +1,5 @@
+// Tests the admin operations that only the newest Sarama release has.
+
 package main
 
 import (
@@ -6,17 +8,16 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// What only the newest release can do.
 func TestAdminNewest(t *testing.T) {
 	version := sarama.MaxVersion
 	admin := clusterAdmin(t, version)
 	topic := createTopic(t, version, 2)
-	group := fresh("group")
+	group := uniqueName("group")
 
 	listed, err := admin.ListOffsets(map[string]map[int32]int64{topic: {0: sarama.OffsetNewest}}, nil)
 	must(t, err)
-	if at := listed[topic][0]; at == nil || at.Err != sarama.ErrNoError || at.Offset != 0 {
-		t.Errorf("listed %+v", at)
+	if entry := listed[topic][0]; entry == nil || entry.Err != sarama.ErrNoError || entry.Offset != 0 {
+		t.Errorf("listed %+v", entry)
 	}
 	offsets := map[string]map[int32]sarama.OffsetAndMetadata{topic: {0: {Offset: 0, Metadata: "set by the admin"}}}
 	altered, err := admin.AlterConsumerGroupOffsets(group, offsets, nil)
@@ -35,7 +36,7 @@ func TestAdminNewest(t *testing.T) {
 	}
 	coordinator, err := admin.Coordinator(group)
 	must(t, err)
-	if nodes() == 1 && coordinator.Addr() != brokers()[0] {
+	if nodeCount() == 1 && coordinator.Addr() != brokers()[0] {
 		t.Errorf("coordinator at %s", coordinator.Addr())
 	}
 }

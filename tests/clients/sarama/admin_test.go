@@ -1,3 +1,5 @@
+// Tests the cluster admin operations that every Sarama release has.
+
 package main
 
 import (
@@ -7,17 +9,17 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// What every release of Sarama's cluster admin can do, once over, on a topic and a group of its own.
+// Calls each operation once, with a separate topic and group for each version.
 func TestAdmin(t *testing.T) {
-	for _, version := range lines() {
+	for _, version := range featureVersions() {
 		version := version
 		t.Run(version.String(), func(t *testing.T) {
 			t.Parallel()
 			admin := clusterAdmin(t, version)
 			described, _, err := admin.DescribeCluster()
 			must(t, err)
-			if len(described) != nodes() {
-				t.Errorf("%d nodes", len(described))
+			if len(described) != nodeCount() {
+				t.Errorf("unexpected broker count %d", len(described))
 			}
 			topic := adminTopics(t, admin, version)
 			adminConfigs(t, admin, version, topic)
@@ -27,7 +29,7 @@ func TestAdmin(t *testing.T) {
 			settle()
 			topics, err := admin.ListTopics()
 			must(t, err)
-			if _, there := topics[topic]; there {
+			if _, ok := topics[topic]; ok {
 				t.Error("a deleted topic is listed")
 			}
 		})
@@ -36,16 +38,16 @@ func TestAdmin(t *testing.T) {
 
 func adminTopics(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaVersion) string {
 	t.Helper()
-	topic, retention := fresh("admin"), "3600000"
+	topic, retention := uniqueName("admin"), "3600000"
 	detail := &sarama.TopicDetail{
-		NumPartitions: 2, ReplicationFactor: int16(nodes()), ConfigEntries: map[string]*string{"retention.ms": &retention},
+		NumPartitions: 2, ReplicationFactor: int16(nodeCount()), ConfigEntries: map[string]*string{"retention.ms": &retention},
 	}
 	must(t, admin.CreateTopic(topic, detail, false))
 	settle()
 	if err := admin.CreateTopic(topic, detail, false); err == nil {
 		t.Error("the same topic was created twice")
 	}
-	must(t, admin.CreateTopic(fresh("never"), detail, true))
+	must(t, admin.CreateTopic(uniqueName("never"), detail, true))
 	partitions := 2
 	if version.IsAtLeast(sarama.V1_0_0_0) {
 		partitions = 3
@@ -59,7 +61,7 @@ func adminTopics(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaVe
 	}
 	listed, err := admin.ListTopics()
 	must(t, err)
-	if got, there := listed[topic]; !there || int(got.NumPartitions) != partitions {
+	if got, ok := listed[topic]; !ok || int(got.NumPartitions) != partitions {
 		t.Errorf("listed as %+v", got)
 	}
 	return topic
@@ -95,7 +97,7 @@ func adminConfigs(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaV
 	entries, err := admin.DescribeConfig(sarama.ConfigResource{Type: sarama.BrokerResource, Name: fmt.Sprint(id)})
 	must(t, err)
 	if len(entries) == 0 {
-		t.Error("a broker without configuration")
+		t.Error("the broker returned no configs")
 	}
 	if !version.IsAtLeast(sarama.V1_0_0_0) {
 		return
@@ -109,19 +111,19 @@ func adminConfigs(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaV
 
 func adminGroups(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaVersion, topic string) {
 	t.Helper()
-	group := fresh("group")
+	group := uniqueName("group")
 	commit(t, version, group, topic, 2)
 	fetched, err := admin.ListConsumerGroupOffsets(group, map[string][]int32{topic: {0, 1}})
 	must(t, err)
-	if at := fetched.GetBlock(topic, 0); at == nil || at.Offset != 2 {
-		t.Errorf("committed offset %+v", at)
+	if entry := fetched.GetBlock(topic, 0); entry == nil || entry.Offset != 2 {
+		t.Errorf("committed offset %+v", entry)
 	}
-	if at := fetched.GetBlock(topic, 1); at == nil || at.Offset != -1 {
-		t.Errorf("an offset that nobody committed: %+v", at)
+	if entry := fetched.GetBlock(topic, 1); entry == nil || entry.Offset != -1 {
+		t.Errorf("unexpected offset for a partition without commits: %+v", entry)
 	}
 	listed, err := admin.ListConsumerGroups()
 	must(t, err)
-	if _, there := listed[group]; !there {
+	if _, ok := listed[group]; !ok {
 		t.Error("a group with offsets is not listed")
 	}
 	described, err := admin.DescribeConsumerGroups([]string{group})
@@ -157,7 +159,7 @@ func adminRecords(t *testing.T, admin sarama.ClusterAdmin, version sarama.KafkaV
 	t.Helper()
 	settings := config(version)
 	settings.Producer.Partitioner = sarama.NewManualPartitioner
-	settings.Producer.RequiredAcks = sarama.WaitForAll // only what all replicas have can be deleted
+	settings.Producer.RequiredAcks = sarama.WaitForAll // only fully replicated records can be deleted
 	send(t, settings, topic, "to be deleted")
 	must(t, admin.DeleteRecords(topic, map[int32]int64{0: 4}))
 	client, err := sarama.NewClient(brokers(), config(version))

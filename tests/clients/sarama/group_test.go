@@ -1,3 +1,5 @@
+// Tests consumer group rebalancing and resuming from committed offsets.
+
 package main
 
 import (
@@ -13,9 +15,9 @@ import (
 
 const groupPartitions = 6
 
-// Two members share six partitions, a third joins, all leave; the next member gets only what came after.
+// Two members share six partitions, a third joins, and all leave. The next member receives only newer messages.
 func TestGroups(t *testing.T) {
-	for _, version := range lines() {
+	for _, version := range featureVersions() {
 		for _, strategy := range strategies(version) {
 			version, strategy := version, strategy
 			t.Run(fmt.Sprintf("%s/%s", version, strategy), func(t *testing.T) {
@@ -28,18 +30,18 @@ func TestGroups(t *testing.T) {
 
 func growAndResume(t *testing.T, version sarama.KafkaVersion, strategy string) {
 	topic := createTopic(t, version, groupPartitions)
-	group := fresh("group")
+	group := uniqueName("group")
 	seen := newTally()
 
 	first := join(t, version, strategy, group, topic, seen)
 	second := join(t, version, strategy, group, topic, seen)
-	balanced(t, first, second)
-	spread(t, version, topic, "two", 60)
+	waitUntilBalanced(t, first, second)
+	produceRoundRobin(t, version, topic, "two", 60)
 	eventually(t, "60 messages at two members", func() bool { return seen.count("two") == 60 })
 
 	third := join(t, version, strategy, group, topic, seen)
-	balanced(t, first, second, third)
-	spread(t, version, topic, "three", 60)
+	waitUntilBalanced(t, first, second, third)
+	produceRoundRobin(t, version, topic, "three", 60)
 	eventually(t, "60 messages at three members", func() bool { return seen.count("three") == 60 })
 
 	for _, m := range []*member{first, second, third} {
@@ -47,12 +49,12 @@ func growAndResume(t *testing.T, version sarama.KafkaVersion, strategy string) {
 	}
 	after := newTally()
 	last := join(t, version, strategy, group, topic, after)
-	balanced(t, last)
-	spread(t, version, topic, "after", 12)
-	eventually(t, "12 messages after the group came back", func() bool { return after.count("after") == 12 })
+	waitUntilBalanced(t, last)
+	produceRoundRobin(t, version, topic, "after", 12)
+	eventually(t, "12 messages after the group restarted", func() bool { return after.count("after") == 12 })
 	last.leave(t)
-	if again := after.count("two") + after.count("three"); again > 0 {
-		t.Errorf("%d messages came again although they were committed", again)
+	if redelivered := after.count("two") + after.count("three"); redelivered > 0 {
+		t.Errorf("%d committed messages were redelivered", redelivered)
 	}
 }
 
@@ -79,7 +81,7 @@ func (t *tally) count(label string) int {
 	return len(t.seen[label])
 }
 
-// member is one consumer of a group, and what it owns now.
+// member is a consumer group member and its current assignment.
 type member struct {
 	group  sarama.ConsumerGroup
 	cancel context.CancelFunc
@@ -126,15 +128,15 @@ func (m *member) leave(t *testing.T) {
 	m.cancel()
 	select {
 	case <-m.done:
-	case <-time.After(patience):
-		t.Fatalf("a member did not stop within %v", patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("a member did not stop within %v", waitTimeout)
 	}
 	must(t, m.group.Close())
 }
 
-// owns tells the generation and the partitions that are being consumed. A cooperative rebalance changes both while the
-// session goes on.
-func (m *member) owns() (int32, []int32) {
+// assignment returns the generation and the partitions being consumed. A cooperative rebalance changes both without
+// ending the session.
+func (m *member) assignment() (int32, []int32) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	if m.session == nil {
@@ -162,8 +164,8 @@ func (m *member) Cleanup(sarama.ConsumerGroupSession) error {
 }
 
 func (m *member) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	m.own(claim.Partition(), true)
-	defer m.own(claim.Partition(), false)
+	m.setOwned(claim.Partition(), true)
+	defer m.setOwned(claim.Partition(), false)
 	for message := range claim.Messages() {
 		m.tally.add(string(message.Key), string(message.Value))
 		session.MarkMessage(message, "")
@@ -171,25 +173,25 @@ func (m *member) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 	return nil
 }
 
-func (m *member) own(partition int32, mine bool) {
+func (m *member) setOwned(partition int32, isOwned bool) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
-	if mine {
+	if isOwned {
 		m.owned[partition] = true
 	} else {
 		delete(m.owned, partition)
 	}
 }
 
-// balanced waits until the members share all partitions evenly, each with one owner, in one generation.
-func balanced(t *testing.T, members ...*member) {
+// waitUntilBalanced waits until the members are in one generation and share the partitions evenly, with one owner each.
+func waitUntilBalanced(t *testing.T, members ...*member) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%d members share %d partitions", len(members), groupPartitions), func() bool {
 		owners := map[int32]int{}
-		agreed, _ := members[0].owns()
+		firstGeneration, _ := members[0].assignment()
 		for _, m := range members {
-			generation, owned := m.owns()
-			if generation != agreed || len(owned) != groupPartitions/len(members) {
+			generation, owned := m.assignment()
+			if generation != firstGeneration || len(owned) != groupPartitions/len(members) {
 				return false
 			}
 			for _, partition := range owned {
@@ -200,8 +202,8 @@ func balanced(t *testing.T, members ...*member) {
 	})
 }
 
-// spread sends count messages with a key of label, round robin over the partitions.
-func spread(t *testing.T, version sarama.KafkaVersion, topic, label string, count int) {
+// produceRoundRobin sends count messages keyed by label, round robin over the partitions.
+func produceRoundRobin(t *testing.T, version sarama.KafkaVersion, topic, label string, count int) {
 	t.Helper()
 	settings := config(version)
 	settings.Producer.Partitioner = sarama.NewManualPartitioner

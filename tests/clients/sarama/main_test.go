@@ -1,7 +1,7 @@
-// Sarama against a broker: what its users do, at every protocol version that it can speak.
+// Tests a broker with Sarama at every protocol version that Sarama supports. This file holds the shared helpers.
 //
-// The broker's address comes from BROKER. Sarama has one logger for the process, so every line that tells of trouble
-// fails the run at its end, whichever test caused it.
+// The broker address comes from BROKER. Sarama has one logger per process, so a logged error fails the run at its end,
+// whichever test caused it.
 package main
 
 import (
@@ -17,11 +17,11 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// How long anything that should happen may take.
-const patience = 30 * time.Second
+// waitTimeout bounds every wait for an expected event.
+const waitTimeout = 30 * time.Second
 
 func TestMain(m *testing.M) {
-	log := &troubleLog{}
+	log := &errorLog{}
 	sarama.Logger = log
 	status := m.Run()
 	if lines := log.lines(); len(lines) > 0 {
@@ -36,82 +36,82 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// troubleLog keeps the lines that Sarama writes only when something went wrong.
-type troubleLog struct {
-	mutex sync.Mutex
-	found []string
+// errorLog collects the Sarama log lines that indicate a failure.
+type errorLog struct {
+	mutex   sync.Mutex
+	matches []string
 }
 
-var trouble = []string{
+var errorKeywords = []string{
 	"error", "fail", "retry", "abandon", "unexpected", "eof", "reset by peer", "timed out", "timeout", "invalid",
 	"out of range", "unknown", "not the leader", "shutting down because", "disconnect", "unable",
 }
 
-// A producer of every release of Sarama may find that it closed its own connection while it started, and takes another;
-// it does so with any broker. When the broker is at fault the line says "because kafka server". A producer of transactions
-// tries again until the markers of the one before are written, which the broker does behind its answer.
-var itsOwn = []string{
+// benignMessages are not broker faults. In every Sarama release and with any broker, a starting producer may find that
+// it closed its own connection, and reconnect. When the broker is at fault, the line says "because kafka server".
+// A transactional producer retries until the previous transaction's markers are written, which happens after the response.
+var benignMessages = []string{
 	"kafka: broker not connected", "use of closed network connection", "state change to [retrying-", "abandoning broker",
 	"another concurrent operation on the same transaction", "txnmgr/transition", "successful to add partitions txn",
 }
 
-func (l *troubleLog) add(line string) {
-	for _, part := range itsOwn {
+func (l *errorLog) add(line string) {
+	for _, part := range benignMessages {
 		if strings.Contains(line, part) {
 			return
 		}
 	}
 	lower := strings.ToLower(strings.ReplaceAll(line, sarama.ErrNoError.Error(), ""))
-	for _, word := range trouble {
+	for _, word := range errorKeywords {
 		if strings.Contains(lower, word) {
 			l.mutex.Lock()
-			l.found = append(l.found, strings.TrimSpace(line))
+			l.matches = append(l.matches, strings.TrimSpace(line))
 			l.mutex.Unlock()
 			return
 		}
 	}
 }
 
-func (l *troubleLog) lines() []string {
+func (l *errorLog) lines() []string {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	return append([]string(nil), l.found...)
+	return append([]string(nil), l.matches...)
 }
 
-func (l *troubleLog) Print(v ...interface{})                 { l.add(fmt.Sprint(v...)) }
-func (l *troubleLog) Printf(format string, v ...interface{}) { l.add(fmt.Sprintf(format, v...)) }
-func (l *troubleLog) Println(v ...interface{})               { l.add(fmt.Sprintln(v...)) }
+func (l *errorLog) Print(v ...interface{})                 { l.add(fmt.Sprint(v...)) }
+func (l *errorLog) Printf(format string, v ...interface{}) { l.add(fmt.Sprintf(format, v...)) }
+func (l *errorLog) Println(v ...interface{})               { l.add(fmt.Sprintln(v...)) }
 
 func brokers() []string { return []string{os.Getenv("BROKER")} }
 
-// nodes is how many brokers there are; each has every partition.
-func nodes() int {
+// nodeCount returns the number of brokers, which is also the replication factor of test topics.
+func nodeCount() int {
 	if count, err := strconv.Atoi(os.Getenv("NODES")); err == nil {
 		return count
 	}
 	return 1
 }
 
-// versions are those that Sarama knows from 0.11 on: old_test.go has those before.
+// versions returns the Kafka versions from 0.11 on that Sarama supports. old_test.go covers the earlier ones.
 func versions() []sarama.KafkaVersion {
-	var found []sarama.KafkaVersion
+	var selected []sarama.KafkaVersion
 	for _, version := range sarama.SupportedVersions {
 		if version.IsAtLeast(sarama.V0_11_0_0) {
-			found = append(found, version)
+			selected = append(selected, version)
 		}
 	}
-	return found
+	return selected
 }
 
-// lines are the versions at which Sarama changes what it sends, and the newest.
-func lines() []sarama.KafkaVersion {
-	var found []sarama.KafkaVersion
+// featureVersions returns the versions that end in ".0", at which Sarama changes its requests.
+func featureVersions() []sarama.KafkaVersion {
+	var selected []sarama.KafkaVersion
 	for _, version := range versions() {
 		if strings.HasSuffix(version.String(), ".0") {
-			found = append(found, version)
+			selected = append(selected, version)
 		}
 	}
-	return found
+	return selected
 }
 
 func config(version sarama.KafkaVersion) *sarama.Config {
@@ -125,16 +125,16 @@ func config(version sarama.KafkaVersion) *sarama.Config {
 	return config
 }
 
-// fresh is a name that no other test and no other run has.
-func fresh(prefix string) string {
+// uniqueName returns a name that is unique across tests and runs.
+func uniqueName(prefix string) string {
 	return fmt.Sprintf("%s-%08x", prefix, rand.Uint32())
 }
 
 func createTopic(t *testing.T, version sarama.KafkaVersion, partitions int32) string {
 	t.Helper()
 	admin := clusterAdmin(t, version)
-	topic := fresh("topic")
-	must(t, admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: int16(nodes())}, false))
+	topic := uniqueName("topic")
+	must(t, admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: int16(nodeCount())}, false))
 	settle()
 	return topic
 }
@@ -158,20 +158,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// settle gives a broker without read-your-writes the time to see a change; SETTLE_MS is set for Apache Kafka only.
+// settle waits for a metadata change to propagate. Only Apache Kafka, which lacks read-your-writes, needs SETTLE_MS.
 func settle() {
 	if ms, err := strconv.Atoi(os.Getenv("SETTLE_MS")); err == nil {
 		time.Sleep(time.Duration(ms) * time.Millisecond)
 	}
 }
 
-// eventually waits for something that happens by itself, and says what when it does not.
-func eventually(t *testing.T, what string, happened func() bool) {
+// eventually polls the condition, and fails the test with the description on timeout.
+func eventually(t *testing.T, description string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !happened() {
+	deadline := time.Now().Add(waitTimeout)
+	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting for: %s", waitTimeout, description)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}

@@ -1,3 +1,5 @@
+// Tests the protocol versions before Kafka 0.11.
+
 package main
 
 import (
@@ -8,12 +10,12 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// oldVersions are those that produce and consume message sets, the formats before record batches.
+// oldVersions produce and consume message sets, the formats that predate record batches.
 var oldVersions = []sarama.KafkaVersion{
 	sarama.V0_8_2_0, sarama.V0_8_2_2, sarama.V0_9_0_0, sarama.V0_9_0_1, sarama.V0_10_0_0, sarama.V0_10_1_0, sarama.V0_10_2_0,
 }
 
-// Every acks with every codec from an old producer and from a new one, read by an old consumer and by a new one.
+// An old and a new producer write with every acks setting and codec. An old and a new consumer read the result.
 func TestOldFormats(t *testing.T) {
 	for _, version := range oldVersions {
 		version := version
@@ -24,7 +26,7 @@ func TestOldFormats(t *testing.T) {
 			for _, writer := range []sarama.KafkaVersion{version, sarama.V2_0_0_0} {
 				for name, required := range acks {
 					for _, codec := range codecs {
-						// Frames in messages of magic 0 have the checksum that Kafka 0.8 and 0.9 want, which Sarama refuses.
+						// LZ4 frames in magic 0 messages carry the checksum that Kafka 0.8 and 0.9 expect, which Sarama rejects.
 						if codec == sarama.CompressionZSTD || (codec == sarama.CompressionLZ4 && !version.IsAtLeast(sarama.V0_10_0_0)) {
 							continue
 						}
@@ -68,8 +70,8 @@ func sendOld(t *testing.T, settings *sarama.Config, topic, label string) {
 	must(t, producer.Close())
 }
 
-// expectLabels reads the whole topic, fetching so many bytes at a time: less than one message is enough to go on. What
-// each producer sent comes in its order; producers with acks=0 may overlap.
+// expectLabels reads the whole topic with the given fetch size, which must make progress even if it is smaller than a
+// message. Each producer's messages must be in order, but producers with acks=0 may interleave.
 func expectLabels(t *testing.T, version sarama.KafkaVersion, topic string, labels []string, fetchBytes int32) {
 	t.Helper()
 	settings := config(version)
@@ -86,29 +88,29 @@ func expectLabels(t *testing.T, version sarama.KafkaVersion, topic string, label
 		expected[value(label, 0)] = label
 	}
 	count := len(labels) * perProducer
-	timeout := time.After(patience)
+	timeout := time.After(waitTimeout)
 	for offset := 0; offset < count; offset++ {
 		select {
 		case message := <-partition.Messages():
 			label, known := expected[string(message.Value)]
 			if message.Offset != int64(offset) || !known {
-				t.Fatalf("%s read offset %d: %.80q, which nobody sent there; offset %d was expected", version, message.Offset, message.Value, offset)
+				t.Fatalf("%s read offset %d: %.80q; expected the next message of a producer at offset %d", version, message.Offset, message.Value, offset)
 			}
 			var i int
 			if _, err := fmt.Sscan(string(message.Key), &i); err != nil || value(label, i) != string(message.Value) {
-				t.Fatalf("offset %d: key %q does not fit %.80q", offset, message.Key, message.Value)
+				t.Fatalf("offset %d: key %q does not match %.80q", offset, message.Key, message.Value)
 			}
 			delete(expected, string(message.Value))
 			expected[value(label, i+1)] = label
 		case err := <-partition.Errors():
 			t.Fatalf("%s: consume: %v", version, err)
 		case <-timeout:
-			t.Fatalf("%s: %d of %d messages within %v", version, offset, count, patience)
+			t.Fatalf("%s: %d of %d messages within %v", version, offset, count, waitTimeout)
 		}
 	}
 }
 
-// Groups of old consumers: JoinGroup v0, no ApiVersions. Sarama knows groups from 0.10.2 on.
+// Old consumers use JoinGroup v0 and no ApiVersions. Sarama supports groups from 0.10.2 on.
 func TestOldGroups(t *testing.T) {
 	for _, version := range oldVersions {
 		if !version.IsAtLeast(sarama.V0_10_2_0) {

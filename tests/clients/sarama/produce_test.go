@@ -1,3 +1,5 @@
+// Tests producing and consuming record batches.
+
 package main
 
 import (
@@ -16,7 +18,7 @@ var codecs = []sarama.CompressionCodec{
 
 const perProducer = 10
 
-// Every acks with every codec that the version allows, into one partition; what comes out is what went in, in order.
+// Produces to one partition with every acks setting and supported codec, and expects the same messages in order.
 func TestProduce(t *testing.T) {
 	for _, version := range versions() {
 		version := version
@@ -38,7 +40,7 @@ func TestProduce(t *testing.T) {
 	}
 }
 
-// An idempotent producer: one connection in flight, sequence numbers, acks=all.
+// An idempotent producer uses sequence numbers, acks=all and one request in flight.
 func TestIdempotentProducer(t *testing.T) {
 	for _, version := range versions() {
 		version := version
@@ -84,7 +86,7 @@ func send(t *testing.T, settings *sarama.Config, topic, label string) {
 	must(t, producer.Close())
 }
 
-// value compresses well, so that a codec has something to do.
+// value returns a compressible payload, so that the codecs have an effect.
 func value(label string, i int) string {
 	return fmt.Sprintf("%s %d %0512d", label, i, 0)
 }
@@ -99,20 +101,20 @@ func consumeAll(t *testing.T, version sarama.KafkaVersion, topic string, expecte
 	defer func() { must(t, partition.Close()) }()
 
 	next := map[string]int{}
-	timeout := time.After(patience)
+	timeout := time.After(waitTimeout)
 	for offset := int64(0); offset < int64(expected); offset++ {
 		select {
 		case message := <-partition.Messages():
-			check(t, message, offset, next)
+			checkMessage(t, message, offset, next)
 		case err := <-partition.Errors():
 			t.Fatalf("consume: %v", err)
 		case <-timeout:
-			t.Fatalf("%d of %d messages within %v", offset, expected, patience)
+			t.Fatalf("%d of %d messages within %v", offset, expected, waitTimeout)
 		}
 	}
 }
 
-func check(t *testing.T, message *sarama.ConsumerMessage, offset int64, next map[string]int) {
+func checkMessage(t *testing.T, message *sarama.ConsumerMessage, offset int64, next map[string]int) {
 	t.Helper()
 	if message.Offset != offset {
 		t.Fatalf("offset %d where %d was expected", message.Offset, offset)

@@ -1,3 +1,5 @@
+// Tests transactions and producer fencing.
+
 package main
 
 import (
@@ -8,14 +10,14 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// A transaction that is committed, one that is aborted, and one that commits a group's offset with its record.
+// Commits one transaction, aborts one, and commits a third that includes a group offset.
 func TestTransactions(t *testing.T) {
-	for _, version := range lines() {
+	for _, version := range featureVersions() {
 		version := version
 		t.Run(version.String(), func(t *testing.T) {
 			t.Parallel()
-			topic, group := createTopic(t, version, 1), fresh("group")
-			producer := transactional(t, version, fresh("transaction"))
+			topic, group := createTopic(t, version, 1), uniqueName("group")
+			producer := newTransactionalProducer(t, version, uniqueName("transaction"))
 			defer func() { must(t, producer.Close()) }()
 
 			must(t, producer.BeginTxn())
@@ -30,25 +32,25 @@ func TestTransactions(t *testing.T) {
 			must(t, producer.AddOffsetsToTxn(map[string][]*sarama.PartitionOffsetMetadata{topic: {offset}}, group))
 			must(t, producer.CommitTxn())
 
-			expect(t, version, topic, sarama.ReadCommitted, "kept", "kept too")
-			expect(t, version, topic, sarama.ReadUncommitted, "kept", "dropped", "kept too")
-			eventually(t, "the offset of the transaction", func() bool { return committed(t, version, group, topic) == 1 })
+			expectValues(t, version, topic, sarama.ReadCommitted, "kept", "kept too")
+			expectValues(t, version, topic, sarama.ReadUncommitted, "kept", "dropped", "kept too")
+			eventually(t, "the offset of the transaction", func() bool { return committedOffset(t, version, group, topic) == 1 })
 		})
 	}
 }
 
-// The second producer of a transactional id ends what the first has begun, and the first can do nothing more.
+// A second producer with the same transactional ID aborts the open transaction and fences the first producer.
 func TestSecondProducerFencesTheFirst(t *testing.T) {
-	for _, version := range lines() {
+	for _, version := range featureVersions() {
 		version := version
 		t.Run(version.String(), func(t *testing.T) {
 			t.Parallel()
-			topic, id := createTopic(t, version, 1), fresh("transaction")
-			first := transactional(t, version, id)
+			topic, id := createTopic(t, version, 1), uniqueName("transaction")
+			first := newTransactionalProducer(t, version, id)
 			must(t, first.BeginTxn())
 			must(t, sendOne(first, topic, "early"))
 
-			second := transactional(t, version, id)
+			second := newTransactionalProducer(t, version, id)
 			defer func() { must(t, second.Close()) }()
 			err := first.CommitTxn()
 			if !errors.Is(err, sarama.ErrProducerFenced) && !errors.Is(err, sarama.ErrInvalidProducerEpoch) {
@@ -59,12 +61,12 @@ func TestSecondProducerFencesTheFirst(t *testing.T) {
 			must(t, second.BeginTxn())
 			must(t, sendOne(second, topic, "late"))
 			must(t, second.CommitTxn())
-			expect(t, version, topic, sarama.ReadCommitted, "late")
+			expectValues(t, version, topic, sarama.ReadCommitted, "late")
 		})
 	}
 }
 
-func transactional(t *testing.T, version sarama.KafkaVersion, id string) sarama.SyncProducer {
+func newTransactionalProducer(t *testing.T, version sarama.KafkaVersion, id string) sarama.SyncProducer {
 	t.Helper()
 	settings := config(version)
 	settings.Producer.Idempotent = true
@@ -72,7 +74,7 @@ func transactional(t *testing.T, version sarama.KafkaVersion, id string) sarama.
 	settings.Producer.Transaction.ID = id
 	settings.Net.MaxOpenRequests = 1
 	var producer sarama.SyncProducer
-	// Sarama 1.41 leaves it to its user to ask again while the transaction of another producer is being aborted.
+	// Sarama 1.41 does not retry while another producer's transaction is being aborted, so the caller has to.
 	eventually(t, "a producer", func() bool {
 		var err error
 		producer, err = sarama.NewSyncProducer(brokers(), settings)
@@ -89,8 +91,8 @@ func sendOne(producer sarama.SyncProducer, topic, value string) error {
 	return err
 }
 
-// expect holds that a reader at this level gets these records first, in this order.
-func expect(t *testing.T, version sarama.KafkaVersion, topic string, level sarama.IsolationLevel, values ...string) {
+// expectValues checks that a consumer at this isolation level reads these values first, in this order.
+func expectValues(t *testing.T, version sarama.KafkaVersion, topic string, level sarama.IsolationLevel, values ...string) {
 	t.Helper()
 	settings := config(version)
 	settings.Consumer.IsolationLevel = level
@@ -100,7 +102,7 @@ func expect(t *testing.T, version sarama.KafkaVersion, topic string, level saram
 	partition, err := consumer.ConsumePartition(topic, 0, sarama.OffsetOldest)
 	must(t, err)
 	defer func() { must(t, partition.Close()) }()
-	timeout := time.After(patience)
+	timeout := time.After(waitTimeout)
 	for _, value := range values {
 		select {
 		case message := <-partition.Messages():
@@ -110,15 +112,15 @@ func expect(t *testing.T, version sarama.KafkaVersion, topic string, level saram
 		case err := <-partition.Errors():
 			t.Fatalf("consume: %v", err)
 		case <-timeout:
-			t.Fatalf("no %q within %v", value, patience)
+			t.Fatalf("no %q within %v", value, waitTimeout)
 		}
 	}
 }
 
-// committed is the group's offset; -1 without one.
-func committed(t *testing.T, version sarama.KafkaVersion, group, topic string) int64 {
+// committedOffset returns the group's offset, or -1 if there is none.
+func committedOffset(t *testing.T, version sarama.KafkaVersion, group, topic string) int64 {
 	t.Helper()
-	found, err := clusterAdmin(t, version).ListConsumerGroupOffsets(group, map[string][]int32{topic: {0}})
+	response, err := clusterAdmin(t, version).ListConsumerGroupOffsets(group, map[string][]int32{topic: {0}})
 	must(t, err)
-	return found.GetBlock(topic, 0).Offset
+	return response.GetBlock(topic, 0).Offset
 }

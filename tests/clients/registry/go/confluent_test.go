@@ -1,3 +1,5 @@
+// Implements the client interface with confluent-kafka-go.
+
 package registry
 
 import (
@@ -22,11 +24,11 @@ func newConfluent(t *testing.T) confluent {
 }
 
 func info(s schema) schemaregistry.SchemaInfo {
-	made := schemaregistry.SchemaInfo{Schema: s.text, SchemaType: s.kind}
+	result := schemaregistry.SchemaInfo{Schema: s.text, SchemaType: s.kind}
 	for _, r := range s.references {
-		made.References = append(made.References, schemaregistry.Reference{Name: r.name, Subject: r.subject, Version: r.version})
+		result.References = append(result.References, schemaregistry.Reference{Name: r.name, Subject: r.subject, Version: r.version})
 	}
-	return made
+	return result
 }
 
 func (c confluent) register(subject string, s schema) (int, error) {
@@ -40,9 +42,9 @@ func (c confluent) isCompatible(subject string, s schema) (bool, error) {
 }
 
 func (c confluent) text(id int, subject string) (string, error) {
-	check := c.ClearCaches()
-	found, err := c.GetBySubjectAndID(subject, id)
-	return found.Schema, errors.Join(check, err)
+	clearErr := c.ClearCaches()
+	result, err := c.GetBySubjectAndID(subject, id)
+	return result.Schema, errors.Join(clearErr, err)
 }
 
 func (c confluent) deleteVersion(subject string, version int, permanent bool) error {
@@ -54,17 +56,17 @@ func (c confluent) deleteSubject(subject string, permanent bool) ([]int, error) 
 	return c.DeleteSubject(subject, permanent)
 }
 
-func (c confluent) code(err error) int {
-	var found *rest.Error
-	if errors.As(err, &found) {
-		return found.Code
+func (c confluent) errorCode(err error) int {
+	var restErr *rest.Error
+	if errors.As(err, &restErr) {
+		return restErr.Code
 	}
 	return 0
 }
 
-// Protobuf's serializer registers what the message knows of its file; the others take a schema by its id.
+// The Protobuf serializer registers the message's file descriptor itself. The others are given a schema ID.
 func (c confluent) serialize(t *testing.T, f format, topic string, s schema, o order) []byte {
-	var made serde.Serializer
+	var serializer serde.Serializer
 	var err error
 	var value any = &o
 	settings := serde.NewSerializerConfig()
@@ -75,40 +77,40 @@ func (c confluent) serialize(t *testing.T, f format, topic string, s schema, o o
 	}
 	switch f.name {
 	case "avro":
-		made, err = avrov2.NewSerializer(c, serde.ValueSerde, &avrov2.SerializerConfig{SerializerConfig: *settings})
+		serializer, err = avrov2.NewSerializer(c, serde.ValueSerde, &avrov2.SerializerConfig{SerializerConfig: *settings})
 	case "json":
 		config := jsonschema.NewSerializerConfig()
 		config.SerializerConfig, config.EnableValidation = *settings, true
-		made, err = jsonschema.NewSerializer(c, serde.ValueSerde, config)
+		serializer, err = jsonschema.NewSerializer(c, serde.ValueSerde, config)
 	case "protobuf":
 		value = toMessage(t, o)
-		made, err = protobuf.NewSerializer(c, serde.ValueSerde, protobuf.NewSerializerConfig())
+		serializer, err = protobuf.NewSerializer(c, serde.ValueSerde, protobuf.NewSerializerConfig())
 	}
 	check(t, err)
-	bytes, err := made.Serialize(topic, value)
+	bytes, err := serializer.Serialize(topic, value)
 	check(t, err)
 	return bytes
 }
 
 func (c confluent) deserialize(t *testing.T, f format, topic string, value []byte) order {
-	var made serde.Deserializer
+	var deserializer serde.Deserializer
 	var err error
-	var found order
+	var decoded order
 	switch f.name {
 	case "avro":
-		made, err = avrov2.NewDeserializer(c, serde.ValueSerde, avrov2.NewDeserializerConfig())
+		deserializer, err = avrov2.NewDeserializer(c, serde.ValueSerde, avrov2.NewDeserializerConfig())
 	case "json":
 		config := jsonschema.NewDeserializerConfig()
 		config.EnableValidation = true
-		made, err = jsonschema.NewDeserializer(c, serde.ValueSerde, config)
+		deserializer, err = jsonschema.NewDeserializer(c, serde.ValueSerde, config)
 	case "protobuf":
 		message := message(t, "noted")
-		made, err := protobuf.NewDeserializer(c, serde.ValueSerde, protobuf.NewDeserializerConfig())
+		deserializer, err := protobuf.NewDeserializer(c, serde.ValueSerde, protobuf.NewDeserializerConfig())
 		check(t, err)
-		check(t, made.DeserializeInto(topic, value, message))
+		check(t, deserializer.DeserializeInto(topic, value, message))
 		return fromMessage(t, message)
 	}
 	check(t, err)
-	check(t, made.DeserializeInto(topic, value, &found))
-	return found
+	check(t, deserializer.DeserializeInto(topic, value, &decoded))
+	return decoded
 }

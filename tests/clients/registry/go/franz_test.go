@@ -1,3 +1,5 @@
+// Implements the client interface with franz-go.
+
 package registry
 
 import (
@@ -12,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// franz has the registry and the frame of a record from franz-go, and what is in the frame from other libraries.
+// franz uses franz-go for the registry API and the wire format header, and other libraries for the payload.
 type franz struct{ *sr.Client }
 
 func newFranz(t *testing.T) franz {
@@ -24,31 +26,31 @@ func newFranz(t *testing.T) franz {
 var ctx = context.Background()
 
 func toFranz(t schema) sr.Schema {
-	made := sr.Schema{Schema: t.text}
-	if err := made.Type.UnmarshalText([]byte(t.kind)); err != nil {
+	result := sr.Schema{Schema: t.text}
+	if err := result.Type.UnmarshalText([]byte(t.kind)); err != nil {
 		panic(err)
 	}
 	for _, r := range t.references {
-		made.References = append(made.References, sr.SchemaReference{Name: r.name, Subject: r.subject, Version: r.version})
+		result.References = append(result.References, sr.SchemaReference{Name: r.name, Subject: r.subject, Version: r.version})
 	}
-	return made
+	return result
 }
 
 func (f franz) register(subject string, s schema) (int, error) {
-	made, err := f.CreateSchema(ctx, subject, toFranz(s))
-	return made.ID, err
+	result, err := f.CreateSchema(ctx, subject, toFranz(s))
+	return result.ID, err
 }
 
 func (f franz) versions(subject string) ([]int, error) { return f.SubjectVersions(ctx, subject) }
 
 func (f franz) isCompatible(subject string, s schema) (bool, error) {
-	found, err := f.CheckCompatibility(ctx, subject, -1, toFranz(s))
-	return found.Is, err
+	result, err := f.CheckCompatibility(ctx, subject, -1, toFranz(s))
+	return result.Is, err
 }
 
 func (f franz) text(id int, _ string) (string, error) {
-	found, err := f.SchemaByID(ctx, id)
-	return found.Schema, err
+	result, err := f.SchemaByID(ctx, id)
+	return result.Schema, err
 }
 
 func (f franz) deleteVersion(subject string, version int, permanent bool) error {
@@ -59,26 +61,26 @@ func (f franz) deleteSubject(subject string, permanent bool) ([]int, error) {
 	return f.DeleteSubject(ctx, subject, sr.DeleteHow(permanent))
 }
 
-func (f franz) code(err error) int {
-	var found *sr.ResponseError
-	if errors.As(err, &found) {
-		return found.ErrorCode
+func (f franz) errorCode(err error) int {
+	var responseErr *sr.ResponseError
+	if errors.As(err, &responseErr) {
+		return responseErr.ErrorCode
 	}
 	return 0
 }
 
-// avro parses a schema after those that it refers to.
+// avro parses a schema after the schemas that it references.
 func (f franz) avro(t *testing.T, id int) avro.Schema {
-	found, err := f.SchemaByID(ctx, id)
+	registered, err := f.SchemaByID(ctx, id)
 	check(t, err)
-	known := &avro.SchemaCache{}
-	for _, r := range found.References {
-		referred, err := f.SchemaByVersion(ctx, r.Subject, r.Version)
+	cache := &avro.SchemaCache{}
+	for _, r := range registered.References {
+		referenced, err := f.SchemaByVersion(ctx, r.Subject, r.Version)
 		check(t, err)
-		_, err = avro.ParseWithCache(referred.Schema.Schema, "", known)
+		_, err = avro.ParseWithCache(referenced.Schema.Schema, "", cache)
 		check(t, err)
 	}
-	parsed, err := avro.ParseWithCache(found.Schema, "", known)
+	parsed, err := avro.ParseWithCache(registered.Schema, "", cache)
 	check(t, err)
 	return parsed
 }
@@ -104,7 +106,7 @@ func (f franz) serialize(t *testing.T, kind format, topic string, s schema, o or
 
 func (f franz) deserialize(t *testing.T, kind format, _ string, value []byte) order {
 	var serde sr.Serde
-	var found order
+	var decoded order
 	id, _, err := serde.DecodeID(value)
 	check(t, err)
 	switch kind.name {
@@ -122,6 +124,6 @@ func (f franz) deserialize(t *testing.T, kind format, _ string, value []byte) or
 		}
 		serde.Register(id, order{}, sr.DecodeFn(decode), sr.Index(0))
 	}
-	check(t, serde.Decode(value, &found))
-	return found
+	check(t, serde.Decode(value, &decoded))
+	return decoded
 }

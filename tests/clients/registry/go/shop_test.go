@@ -1,5 +1,5 @@
-// Package registry has two Go clients of a schema registry, confluent-kafka-go and franz-go, write and read the same records; the
-// environment says where things are.
+// Package registry tests a schema registry with confluent-kafka-go and franz-go, which write and read the same records.
+// Addresses and paths come from environment variables. This file holds the sample data and the Kafka helpers.
 package registry
 
 import (
@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 type money struct {
 	Currency string `json:"currency" avro:"currency"`
@@ -35,7 +35,7 @@ type order struct {
 	Note  *string `json:"note,omitempty" avro:"note"`
 }
 
-// version is the schema by which an order is written.
+// version returns the name of the schema that the order is written with.
 func (o order) version() string {
 	if o.Note == nil {
 		return "order"
@@ -49,15 +49,15 @@ func (o order) String() string {
 }
 
 func orders(t *testing.T) []order {
-	var found []order
-	check(t, json.Unmarshal([]byte(read(t, filepath.Join(os.Getenv("SCHEMAS"), "orders.json"))), &found))
-	return found
+	var all []order
+	check(t, json.Unmarshal([]byte(read(t, filepath.Join(os.Getenv("SCHEMAS"), "orders.json"))), &all))
+	return all
 }
 
-// format is how schemas of one kind are called.
+// format describes a schema type and how its files are named.
 type format struct {
 	name, kind, suffix string
-	// money is what its schemas call that of shop.Money.
+	// money is the reference name of the shop.Money schema in this format.
 	money string
 }
 
@@ -75,7 +75,7 @@ func (f format) text(t *testing.T, name string) string {
 	return read(t, filepath.Join(folder, name+f.suffix))
 }
 
-// message is what a generated type would be: an empty shop.Order.
+// message returns an empty shop.Order, in place of a generated type.
 func message(t *testing.T, name string) *dynamicpb.Message {
 	var set descriptorpb.FileDescriptorSet
 	check(t, proto.Unmarshal([]byte(read(t, filepath.Join(os.Getenv("FILES"), name+".pb"))), &set))
@@ -87,41 +87,41 @@ func message(t *testing.T, name string) *dynamicpb.Message {
 }
 
 func toMessage(t *testing.T, o order) *dynamicpb.Message {
-	made := message(t, o.version())
-	check(t, protojson.Unmarshal([]byte(o.String()), made))
-	return made
+	result := message(t, o.version())
+	check(t, protojson.Unmarshal([]byte(o.String()), result))
+	return result
 }
 
-func fromMessage(t *testing.T, found *dynamicpb.Message) order {
-	field := func(of *dynamicpb.Message, name string) any {
-		return of.Get(of.Descriptor().Fields().ByTextName(name)).Interface()
+func fromMessage(t *testing.T, source *dynamicpb.Message) order {
+	field := func(parent *dynamicpb.Message, name string) any {
+		return parent.Get(parent.Descriptor().Fields().ByTextName(name)).Interface()
 	}
-	price := found.Get(found.Descriptor().Fields().ByTextName("price")).Message().Interface().(*dynamicpb.Message)
-	made := order{
-		ID:    field(found, "id").(int64),
-		Item:  field(found, "item").(string),
+	price := source.Get(source.Descriptor().Fields().ByTextName("price")).Message().Interface().(*dynamicpb.Message)
+	result := order{
+		ID:    field(source, "id").(int64),
+		Item:  field(source, "item").(string),
 		Price: money{field(price, "currency").(string), field(price, "cents").(int64)},
 	}
-	if found.Has(found.Descriptor().Fields().ByTextName("note")) {
-		note := field(found, "note").(string)
-		made.Note = &note
+	if source.Has(source.Descriptor().Fields().ByTextName("note")) {
+		note := field(source, "note").(string)
+		result.Note = &note
 	}
-	return made
+	return result
 }
 
 func topic(writer string, f format) string {
 	return fmt.Sprintf("%s-%s-%s", os.Getenv("RUN_ID"), writer, f.name)
 }
 
-func create(t *testing.T, topic string) {
+func createTopic(t *testing.T, topic string) {
 	client := connect(t)
 	request := kmsg.NewPtrCreateTopicsRequest()
-	wanted := kmsg.NewCreateTopicsRequestTopic()
-	wanted.Topic, wanted.NumPartitions, wanted.ReplicationFactor = topic, 1, 1
-	request.Topics = append(request.Topics, wanted)
-	answer, err := request.RequestWith(context.Background(), client)
+	requestTopic := kmsg.NewCreateTopicsRequestTopic()
+	requestTopic.Topic, requestTopic.NumPartitions, requestTopic.ReplicationFactor = topic, 1, 1
+	request.Topics = append(request.Topics, requestTopic)
+	response, err := request.RequestWith(context.Background(), client)
 	check(t, err)
-	check(t, kerr.ErrorForCode(answer.Topics[0].ErrorCode))
+	check(t, kerr.ErrorForCode(response.Topics[0].ErrorCode))
 }
 
 func produce(t *testing.T, topic string, values [][]byte) {
@@ -133,15 +133,15 @@ func produce(t *testing.T, topic string, values [][]byte) {
 
 func consume(t *testing.T, topic string, count int) [][]byte {
 	client := connect(t, kgo.ConsumeTopics(topic))
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	var found [][]byte
-	for len(found) < count {
+	var values [][]byte
+	for len(values) < count {
 		fetches := client.PollFetches(ctx)
 		check(t, fetches.Err())
-		fetches.EachRecord(func(record *kgo.Record) { found = append(found, record.Value) })
+		fetches.EachRecord(func(record *kgo.Record) { values = append(values, record.Value) })
 	}
-	return found
+	return values
 }
 
 func connect(t *testing.T, options ...kgo.Opt) *kgo.Client {
@@ -164,9 +164,9 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func expect(t *testing.T, wanted, found any) {
+func expect(t *testing.T, expected, actual any) {
 	t.Helper()
-	if fmt.Sprint(wanted) != fmt.Sprint(found) {
-		t.Fatalf("%v, not %v", found, wanted)
+	if fmt.Sprint(expected) != fmt.Sprint(actual) {
+		t.Fatalf("got %v, expected %v", actual, expected)
 	}
 }

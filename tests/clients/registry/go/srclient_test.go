@@ -1,3 +1,5 @@
+// Tests the registry API with srclient, the library that Dapr and others use.
+
 package registry
 
 import (
@@ -8,7 +10,7 @@ import (
 	"github.com/riferrei/srclient"
 )
 
-// srclient has no serializers of its own: what Dapr and others ask the registry for by it.
+// srclient has no serializers, so this test writes no records.
 func TestSrclient(t *testing.T) {
 	for _, f := range formats {
 		t.Run(f.name, func(t *testing.T) {
@@ -18,12 +20,12 @@ func TestSrclient(t *testing.T) {
 			money := os.Getenv("RUN_ID") + "-srclient-money" + f.suffix
 			_, err := client.CreateSchema(money, f.text(t, "money"), kind)
 			check(t, err)
-			referred := srclient.Reference{Name: f.money, Subject: money, Version: 1}
+			referenced := srclient.Reference{Name: f.money, Subject: money, Version: 1}
 
 			subject := os.Getenv("RUN_ID") + "-srclient-" + f.name
-			first, err := client.CreateSchema(subject, f.text(t, "order"), kind, referred)
+			first, err := client.CreateSchema(subject, f.text(t, "order"), kind, referenced)
 			check(t, err)
-			second, err := client.CreateSchema(subject, f.text(t, "noted"), kind, referred)
+			second, err := client.CreateSchema(subject, f.text(t, "noted"), kind, referenced)
 			check(t, err)
 			versions, err := client.GetSchemaVersions(subject)
 			check(t, err)
@@ -32,20 +34,20 @@ func TestSrclient(t *testing.T) {
 			latest, err := client.GetLatestSchema(subject)
 			check(t, err)
 			expect(t, second.ID(), latest.ID())
-			found, err := client.LookupSchema(subject, f.text(t, "order"), kind, referred)
+			found, err := client.LookupSchema(subject, f.text(t, "order"), kind, referenced)
 			check(t, err)
 			expect(t, first.ID(), found.ID())
 			byID, err := client.GetSchema(first.ID())
 			check(t, err)
 			expect(t, found.Schema(), byID.Schema())
 
-			fits, err := client.IsSchemaCompatible(subject, f.text(t, "broken"), "latest", kind, referred)
+			compatible, err := client.IsSchemaCompatible(subject, f.text(t, "broken"), "latest", kind, referenced)
 			check(t, err)
-			expect(t, false, fits)
-			_, err = client.CreateSchema(subject, f.text(t, "broken"), kind, referred)
-			var refused srclient.Error
-			expect(t, true, errors.As(err, &refused))
-			expect(t, 40901, refused.Code)
+			expect(t, false, compatible)
+			_, err = client.CreateSchema(subject, f.text(t, "broken"), kind, referenced)
+			var rejection srclient.Error
+			expect(t, true, errors.As(err, &rejection))
+			expect(t, 40901, rejection.Code)
 
 			level, err := client.ChangeSubjectCompatibilityLevel(subject, srclient.None)
 			check(t, err)

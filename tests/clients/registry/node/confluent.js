@@ -1,5 +1,5 @@
 'use strict'
-// @confluentinc/schemaregistry.
+// Adapter and tests for @confluentinc/schemaregistry.
 
 const { randomBytes } = require('node:crypto')
 const { createFileRegistry, createMutableRegistry, fromBinary, fromJson } = require('@bufbuild/protobuf')
@@ -11,8 +11,8 @@ const name = 'confluent-js'
 const connect = () => new sr.SchemaRegistryClient({ baseURLs: [process.env.REGISTRY] })
 const registry = connect()
 const info = ({ kind, text, references = [] }) => ({ schemaType: kind, schema: text, references })
-const register = (subject, wanted) => registry.register(subject, info(wanted))
-const refused = (errorCode, promise) => assert.rejects(promise, { errorCode })
+const register = (subject, definition) => registry.register(subject, info(definition))
+const assertRejected = (errorCode, promise) => assert.rejects(promise, { errorCode })
 
 const message = order => {
   const files = createFileRegistry(fromBinary(FileDescriptorSetSchema, descriptors(versionOf(order))))
@@ -20,7 +20,7 @@ const message = order => {
   return [createMutableRegistry(type), fromJson(type, order)]
 }
 
-/** Protobuf's serializer registers what the message knows of its file; the others take a schema by its id. */
+/** The Protobuf serializer registers the message's file descriptor itself. The others are given a schema ID. */
 const serialize = async (format, topic, order) => {
   if (format === 'protobuf') {
     const [types, value] = message(order)
@@ -28,48 +28,48 @@ const serialize = async (format, topic, order) => {
     return serializer.serialize(topic, value)
   }
   const useSchemaId = await register(`${topic}-value`, await schema(register, format, versionOf(order)))
-  const made = { avro: sr.AvroSerializer, json: sr.JsonSerializer }[format]
-  return new made(registry, sr.SerdeType.VALUE, { useSchemaId, validate: true }).serialize(topic, order)
+  const Serializer = { avro: sr.AvroSerializer, json: sr.JsonSerializer }[format]
+  return new Serializer(registry, sr.SerdeType.VALUE, { useSchemaId, validate: true }).serialize(topic, order)
 }
 
 const deserialize = (format, topic, value) => {
-  const made = { avro: sr.AvroDeserializer, json: sr.JsonDeserializer, protobuf: sr.ProtobufDeserializer }[format]
-  return new made(registry, sr.SerdeType.VALUE, { validate: true }).deserialize(topic, value)
+  const Deserializer = { avro: sr.AvroDeserializer, json: sr.JsonDeserializer, protobuf: sr.ProtobufDeserializer }[format]
+  return new Deserializer(registry, sr.SerdeType.VALUE, { validate: true }).deserialize(topic, value)
 }
 
-const refuse = async format => {
+const rejectIncompatible = async format => {
   const subject = `${RUN_ID}-${name}-refuses-${format}`
   const [order, noted, broken] = await Promise.all(['order', 'noted', 'broken'].map(name => schema(register, format, name)))
   await register(subject, order)
   assert.equal(await registry.testSubjectCompatibility(subject, info(noted)), true)
   assert.equal(await registry.testSubjectCompatibility(subject, info(broken)), false)
-  await refused(40901, register(subject, broken))
+  await assertRejected(40901, register(subject, broken))
 }
 
-/** A version, then the subject; softly, then for good; and not what others refer to. */
+/** Deletes a version and then the subject, each soft and then permanently. A referenced schema cannot be deleted. */
 const deletion = async () => {
   const subject = `${RUN_ID}-${name}-deletes`
   const enumOf = (...symbols) => ({ kind: 'AVRO', text: JSON.stringify({ type: 'enum', name: unique, symbols }) })
   const unique = `R${randomBytes(4).toString('hex')}`
   await register(subject, enumOf('A'))
   const second = await register(subject, enumOf('A', 'B'))
-  await refused(40407, registry.deleteSubjectVersion(subject, 1, true))
+  await assertRejected(40407, registry.deleteSubjectVersion(subject, 1, true))
   assert.equal(await registry.deleteSubjectVersion(subject, 1), 1)
   assert.deepEqual(await registry.getAllVersions(subject), [2])
   assert.equal(await registry.deleteSubjectVersion(subject, 1, true), 1)
-  await refused(40405, registry.deleteSubject(subject, true))
+  await assertRejected(40405, registry.deleteSubject(subject, true))
   assert.deepEqual(await registry.deleteSubject(subject), [2])
   assert.equal((await registry.getAllSubjects()).includes(subject), false)
   assert.equal((await connect().getBySubjectAndId(subject, second)).schema, enumOf('A', 'B').text)
   assert.deepEqual(await registry.deleteSubject(subject, true), [2])
-  await refused(40403, connect().getBySubjectAndId(subject, second))
+  await assertRejected(40403, connect().getBySubjectAndId(subject, second))
 
   const order = await schema(register, 'avro', 'order')
   await register(subject, order)
-  await refused(42206, registry.deleteSubjectVersion(order.references[0].subject, 1))
+  await assertRejected(42206, registry.deleteSubjectVersion(order.references[0].subject, 1))
 }
 
-/** That client registers references as "Money", not "shop.Money"; this one cannot follow these in the registry's descriptors. */
+/** The Go client registers the type name "Money", not "shop.Money", which this client cannot resolve in the registry's descriptors. */
 const unreadable = ['confluent-kafka-go/protobuf']
 
-module.exports = { name, serialize, deserialize, refuse, unreadable, more: { deletion } }
+module.exports = { name, serialize, deserialize, rejectIncompatible, unreadable, extraTests: { deletion } }

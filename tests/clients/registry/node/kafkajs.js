@@ -1,5 +1,5 @@
 'use strict'
-// @kafkajs/confluent-schema-registry, which knows registering, asking, encoding and decoding.
+// Adapter and tests for @kafkajs/confluent-schema-registry, which supports only registration, lookup, encoding and decoding.
 
 const { COMPATIBILITY, SchemaRegistry } = require('@kafkajs/confluent-schema-registry')
 const { RUN_ID, assert, schema, versionOf } = require('./shop')
@@ -15,7 +15,7 @@ const serialize = async (format, topic, order) => {
 }
 const deserialize = (_format, _topic, value) => registry.decode(value)
 
-const refuse = async format => {
+const rejectIncompatible = async format => {
   const subject = `${RUN_ID}-${name}-refuses-${format}`
   const { id } = await register(subject, await schema(register, format, 'order'))
   assert.equal(await registry.getLatestSchemaId(subject), id)
@@ -23,7 +23,7 @@ const refuse = async format => {
   await assert.rejects(register(subject, await schema(register, format, 'broken')), { status: 409 })
 }
 
-/** It asks for the level that the subject has, and sets that of a new one. */
+/** The client checks the compatibility level of an existing subject, and sets it for a new one. */
 const compatibility = async () => {
   const options = { subject: `${RUN_ID}-${name}-compatibility`, compatibility: COMPATIBILITY.FULL }
   const enumOf = (...symbols) => ({ type: 'AVRO', schema: JSON.stringify({ type: 'enum', name: 'Size', symbols }) })
@@ -32,7 +32,7 @@ const compatibility = async () => {
   await assert.rejects(registry.register(enumOf('S'), { subject: options.subject }), /BACKWARD != FULL/)
 }
 
-/** It leaves out which message of the schema it is, which no other client forgives. */
-const alone = ['kafkajs/protobuf']
+/** This client omits the Protobuf message index, so no other client can read these topics. */
+const ownTopics = ['kafkajs/protobuf']
 
-module.exports = { name, serialize, deserialize, refuse, alone, more: { compatibility } }
+module.exports = { name, serialize, deserialize, rejectIncompatible, ownTopics, extraTests: { compatibility } }

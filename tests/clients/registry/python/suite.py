@@ -1,4 +1,4 @@
-"""confluent-kafka's serializers on a broker and its registry: `suite.py write|read`. Each line that begins with ok or FAIL counts."""
+"""Runs one phase for confluent-kafka's serializers: `suite.py write|read`. `run` counts the lines that start with ok or FAIL."""
 
 import functools
 import json
@@ -24,7 +24,7 @@ from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, Proto
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 SCHEMAS = Path(os.environ["SCHEMAS"])
 RUN = os.environ["RUN_ID"]
 ORDERS = json.loads((SCHEMAS / "orders.json").read_text())
@@ -32,13 +32,13 @@ registry = SchemaRegistryClient({"url": os.environ["REGISTRY"]})
 
 
 class Format:
-    """How a schema of one kind comes into the registry, and records into bytes."""
+    """Registers the schemas of one type and creates their serializers and deserializers."""
 
     def __init__(self, name, kind, suffix):
         self.name, self.kind, self.suffix = name, kind, suffix
 
     def schema(self, name):
-        """That of shop.Order in one of its versions, which refers to that of shop.Money."""
+        """Returns the named version of shop.Order, which references shop.Money."""
         return Schema(self.text(name), self.kind, [self.reference()])
 
     def text(self, name):
@@ -56,7 +56,7 @@ class Format:
         return JSONSerializer(self.schema(name), registry, conf=settings)
 
     def deserializer(self):
-        """Avro's reads what was written in either version as the newer one."""
+        """The Avro deserializer reads both versions with the newer schema."""
         if self.kind == "AVRO":
             return AvroDeserializer(registry, self.schema("noted"))
         return JSONDeserializer(None, schema_registry_client=registry)
@@ -69,7 +69,7 @@ class Format:
 
 
 class Protobuf(Format):
-    """The serializer registers what a generated class knows of its file: a descriptor, and no text."""
+    """The Protobuf serializer registers the generated class's file descriptor instead of the schema text."""
 
     def __init__(self):
         super().__init__("protobuf", "PROTOBUF", ".proto")
@@ -102,53 +102,53 @@ class Protobuf(Format):
 FORMATS = {format.name: format for format in [Format("avro", "AVRO", ".avsc"), Format("json", "JSON", ".json"), Protobuf()]}
 
 
-def expect(wanted, found):
-    assert found == wanted, f"{found}, not {wanted}"
+def expect(expected, actual):
+    assert actual == expected, f"got {actual}, expected {expected}"
 
 
-def refused(status, code, act):
-    """That the registry refuses it with this status and code."""
+def assert_rejected(status, code, action):
+    """Asserts that the registry rejects the action with this HTTP status and error code."""
     try:
-        found = act()
+        actual = action()
     except SchemaRegistryError as error:
         expect((status, code), (error.http_status_code, error.error_code))
         return
-    raise AssertionError(f"not refused: {found}")
+    raise AssertionError(f"expected a rejection, got {actual}")
 
 
-def serialized(serializer, topic, value, headers=None):
+def apply_serde(serializer, topic, value, headers=None):
     return serializer(value, SerializationContext(topic, MessageField.VALUE, headers))
 
 
 def write(format):
-    """Records in two versions of their schema, each registered by its serializer."""
+    """Writes records with two versions of their schema. The serializer registers each version."""
     topic = f"{RUN}-python-{format.name}"
     admin = AdminClient({"bootstrap.servers": os.environ["BROKER"]})
-    admin.create_topics([NewTopic(topic, 1)])[topic].result(PATIENCE_S)
+    admin.create_topics([NewTopic(topic, 1)])[topic].result(TIMEOUT_S)
     time.sleep(int(os.environ.get("SETTLE_MS", "0")) / 1000)
     producer = Producer({"bootstrap.servers": os.environ["BROKER"]})
-    lost = []
+    delivery_errors = []
     for order in ORDERS:
         name = "noted" if "note" in order else "order"
-        value = serialized(format.serializer(name), topic, format.value(name, order))
-        producer.produce(topic, value, on_delivery=lambda error, _: error and lost.append(error))
-    expect(0, producer.flush(PATIENCE_S))
-    expect([], lost)
+        value = apply_serde(format.serializer(name), topic, format.value(name, order))
+        producer.produce(topic, value, on_delivery=lambda error, _: error and delivery_errors.append(error))
+    expect(0, producer.flush(TIMEOUT_S))
+    expect([], delivery_errors)
     subject = f"{topic}-value"
     expect([1, 2], registry.get_versions(subject))
     for version in [1, 2]:
-        found = registry.get_version(subject, version)
-        expect(version, registry.lookup_schema(subject, found.schema).version)
-        expect(found.schema_id, registry.register_schema(subject, found.schema))
+        registered = registry.get_version(subject, version)
+        expect(version, registry.lookup_schema(subject, registered.schema).version)
+        expect(registered.schema_id, registry.register_schema(subject, registered.schema))
 
 
-def refuse(format):
-    """What readers of the newer version could not read, asked and done."""
+def reject_incompatible(format):
+    """An incompatible schema fails the compatibility check and is rejected until the level is NONE."""
     subject = f"{RUN}-python-refuses-{format.name}"
     registry.register_schema(subject, format.schema("order"))
     expect(True, registry.test_compatibility(subject, format.schema("noted")))
     expect(False, registry.test_compatibility(subject, format.schema("broken")))
-    refused(409, 40901, lambda: registry.register_schema(subject, format.schema("broken")))
+    assert_rejected(409, 40901, lambda: registry.register_schema(subject, format.schema("broken")))
     registry.set_compatibility(subject, "NONE")
     expect("NONE", registry.get_compatibility(subject))
     registry.register_schema(subject, format.schema("broken"))
@@ -156,21 +156,21 @@ def refuse(format):
 
 
 def delete():
-    """A version, then the subject; softly, then for good."""
+    """Deletes a version and then the subject, each soft and then permanently."""
     subject, name = f"{RUN}-python-deletes", f"R{random.getrandbits(32):08x}"
     texts = [json.dumps({"type": "enum", "name": name, "symbols": symbols}) for symbols in (["A"], ["A", "B"])]
     first, second = (registry.register_schema(subject, Schema(text)) for text in texts)
-    refused(404, 40407, lambda: registry.delete_version(subject, 1, permanent=True))
+    assert_rejected(404, 40407, lambda: registry.delete_version(subject, 1, permanent=True))
     expect(1, registry.delete_version(subject, 1))
     expect([2], registry.get_versions(subject))
     expect(1, registry.delete_version(subject, 1, permanent=True))
-    refused(404, 40405, lambda: registry.delete_subject(subject, permanent=True))
+    assert_rejected(404, 40405, lambda: registry.delete_subject(subject, permanent=True))
     expect([2], registry.delete_subject(subject))
     expect([], registry.get_subjects(subject_prefix=subject))
     expect([subject], registry.get_subjects(subject_prefix=subject, deleted=True))
-    anew = SchemaRegistryClient({"url": os.environ["REGISTRY"]})  # one that remembers nothing
-    expect(json.loads(texts[1]), json.loads(anew.get_schema(second).schema_str))
-    refused(404, 40403, lambda: anew.get_schema(first))
+    uncached_client = SchemaRegistryClient({"url": os.environ["REGISTRY"]})
+    expect(json.loads(texts[1]), json.loads(uncached_client.get_schema(second).schema_str))
+    assert_rejected(404, 40403, lambda: uncached_client.get_schema(first))
     expect([2], registry.delete_subject(subject, permanent=True))
     expect([], registry.get_subjects(subject_prefix=subject, deleted=True))
 
@@ -180,17 +180,17 @@ def keep_references():
     subject = f"{RUN}-python-refers"
     order = registry.register_schema(subject, FORMATS["avro"].schema("order"))
     assert order in registry.get_referenced_by(money.subject, 1)
-    refused(422, 42206, lambda: registry.delete_version(money.subject, 1))
+    assert_rejected(422, 42206, lambda: registry.delete_version(money.subject, 1))
 
 
 def find_by_guid():
-    """A record whose header says by which schema it was written."""
+    """Looks up a schema by the GUID in a record's header."""
     format, topic, headers = FORMATS["avro"], f"{RUN}-python-headers", []
-    value = serialized(format.serializer("order", {"schema.id.serializer": header_schema_id_serializer}), topic, ORDERS[0], headers)
+    value = apply_serde(format.serializer("order", {"schema.id.serializer": header_schema_id_serializer}), topic, ORDERS[0], headers)
     (_, header), = headers
-    found = registry.get_schema_by_guid(str(uuid.UUID(bytes=bytes(header[1:]))))
-    expect("Order", json.loads(found.schema_str)["name"])
-    expect(ORDERS[0] | {"note": None}, serialized(format.deserializer(), topic, value, headers))
+    registered = registry.get_schema_by_guid(str(uuid.UUID(bytes=bytes(header[1:]))))
+    expect("Order", json.loads(registered.schema_str)["name"])
+    expect(ORDERS[0] | {"note": None}, apply_serde(format.deserializer(), topic, value, headers))
 
 
 def read(writer, format):
@@ -198,34 +198,34 @@ def read(writer, format):
     settings = {"bootstrap.servers": os.environ["BROKER"], "group.id": f"{topic}-python", "auto.offset.reset": "earliest"}
     consumer = Consumer(settings)
     consumer.subscribe([topic])
-    found, deserializer, deadline = [], format.deserializer(), time.monotonic() + PATIENCE_S
-    while len(found) < len(ORDERS) and time.monotonic() < deadline:
+    consumed, deserializer, deadline = [], format.deserializer(), time.monotonic() + TIMEOUT_S
+    while len(consumed) < len(ORDERS) and time.monotonic() < deadline:
         for message in consumer.consume(len(ORDERS), 0.2):
             if message.error():
                 raise KafkaException(message.error())
-            found.append(format.order(serialized(deserializer, topic, message.value())))
+            consumed.append(format.order(apply_serde(deserializer, topic, message.value())))
     consumer.close()
-    expect([order | {"note": order.get("note")} for order in ORDERS], [order | {"note": order.get("note")} for order in found])
+    expect([order | {"note": order.get("note")} for order in ORDERS], [order | {"note": order.get("note")} for order in consumed])
 
 
-def check(name, act, *arguments):
-    began = time.monotonic()
+def check(name, action, *arguments):
+    startTime = time.monotonic()
     try:
-        act(*arguments)
+        action(*arguments)
     except Exception as error:
         print(f"FAIL python: {name}: {type(error).__name__}: {error}", flush=True)
         return False
-    print(f"ok   python: {name} ({(time.monotonic() - began) * 1000:.0f} ms)", flush=True)
+    print(f"ok   python: {name} ({(time.monotonic() - startTime) * 1000:.0f} ms)", flush=True)
     return True
 
 
 def phase(name):
     if name == "read":
         pairs = [pair.split("/") for pair in os.environ["WRITTEN"].split()]
-        return [check(f"read {format} of {writer}", read, writer, FORMATS[format]) for writer, format in pairs]
-    done = [check(f"write {name}", write, format) for name, format in FORMATS.items()]
-    done += [check(f"refuse {name}", refuse, format) for name, format in FORMATS.items()]
-    return done + [check(act.__name__.replace("_", " "), act) for act in (delete, keep_references, find_by_guid)]
+        return [check(f"read {format} written by {writer}", read, writer, FORMATS[format]) for writer, format in pairs]
+    results = [check(f"write {name}", write, format) for name, format in FORMATS.items()]
+    results += [check(f"reject incompatible {name}", reject_incompatible, format) for name, format in FORMATS.items()]
+    return results + [check(action.__name__.replace("_", " "), action) for action in (delete, keep_references, find_by_guid)]
 
 
 if __name__ == "__main__":

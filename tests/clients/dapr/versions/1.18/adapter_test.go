@@ -1,3 +1,5 @@
+// Adapts the tests to the API of components-contrib 1.18.
+
 package dapr
 
 import (
@@ -14,8 +16,8 @@ import (
 	pubsubsuite "github.com/dapr/components-contrib/tests/conformance/pubsub"
 )
 
-// The protocol levels people write into `version`: Dapr's default, its advice for Event Hubs, and the newest that it knows.
-var levels = []string{"2.0.0", "1.0.0", "2.8.0", sarama.MaxVersion.String()}
+// Typical values of `version`: Dapr's default, its recommendation for Event Hubs, and the newest that it supports.
+var kafkaVersions = []string{"2.0.0", "1.0.0", "2.8.0", sarama.MaxVersion.String()}
 
 var strategies = []string{"range", "sticky", "roundrobin"}
 
@@ -45,7 +47,7 @@ func pubsubConformance(t *testing.T, properties map[string]string, config map[st
 	if err != nil {
 		t.Fatal(err)
 	}
-	pubsubsuite.ConformanceTests(t, properties, kafkapubsub.NewKafka(quiet()), suite)
+	pubsubsuite.ConformanceTests(t, properties, kafkapubsub.NewKafka(quietLogger()), suite)
 }
 
 func bindingConformance(t *testing.T, properties map[string]string) {
@@ -53,6 +55,6 @@ func bindingConformance(t *testing.T, properties map[string]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := kafkabinding.NewKafka(quiet())
+	b := kafkabinding.NewKafka(quietLogger())
 	bindingsuite.ConformanceTests(t, properties, b, b, suite)
 }

@@ -1,3 +1,5 @@
+// Adapts the tests to the API of components-contrib 1.9.
+
 package dapr
 
 import (
@@ -14,10 +16,11 @@ import (
 	pubsubsuite "github.com/dapr/components-contrib/tests/conformance/pubsub"
 )
 
-// The protocol levels people write into `version`: Dapr's default, its advice for Event Hubs, and the newest that it knows (it writes OffsetCommit v1 at every one of them).
-var levels = []string{"2.0.0", "1.0.0", "2.8.0", sarama.MaxVersion.String()}
+// Typical values of `version`: Dapr's default, its recommendation for Event Hubs, and the newest that it supports.
+// This release sends OffsetCommit v1 with all of them.
+var kafkaVersions = []string{"2.0.0", "1.0.0", "2.8.0", sarama.MaxVersion.String()}
 
-// This release takes no strategy and no options for its producer: what stands here is ignored, the tests run all the same.
+// This release has no rebalance strategy or producer options. It ignores these values, but the tests still run.
 var strategies = []string{"range"}
 
 var publishOptions = map[string]map[string]string{
@@ -41,7 +44,7 @@ func pubsubConformance(t *testing.T, properties map[string]string, config map[st
 	if err != nil {
 		t.Fatal(err)
 	}
-	pubsubsuite.ConformanceTests(t, properties, kafkapubsub.NewKafka(quiet()), suite)
+	pubsubsuite.ConformanceTests(t, properties, kafkapubsub.NewKafka(quietLogger()), suite)
 }
 
 func bindingConformance(t *testing.T, properties map[string]string) {
@@ -49,6 +52,6 @@ func bindingConformance(t *testing.T, properties map[string]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := kafkabinding.NewKafka(quiet())
+	b := kafkabinding.NewKafka(quietLogger())
 	bindingsuite.ConformanceTests(t, properties, b, b, suite)
 }

@@ -1,3 +1,5 @@
+// Adapts the tests to the API of Sarama 1.61.
+
 package main
 
 import "github.com/IBM/sarama"
