@@ -10,18 +10,18 @@ import java.util.HexFormat;
 import org.apache.kafka.common.utils.Exit;
 
 /**
- * Kafka's tools, many command lines in one JVM: starting one for each would take most of the test's time.
+ * Runs many invocations of Kafka's tools in one JVM, because JVM startup would otherwise dominate the test time.
  *
- * A line of standard input is a command, in hexadecimal: the class name, standard input, and each argument, with blanks
- * between them. The answer is a line: exit code, standard output and standard error in hexadecimal.
+ * Each input line is a command: the class name, standard input and the arguments, hex-encoded and separated by spaces.
+ * Each response is one line: the exit code, then standard output and standard error in hexadecimal.
  */
 public class Tools {
-    private static class Exited extends RuntimeException {
+    private static class ToolExit extends RuntimeException {
         final int code;
         final String out = hex(Tools.out);
         final String err = hex(Tools.err);
 
-        Exited(int code) {
+        ToolExit(int code) {
             super(null, null, false, false);
             this.code = code;
         }
@@ -29,35 +29,35 @@ public class Tools {
 
     private static ByteArrayOutputStream out;
     private static ByteArrayOutputStream err;
-    private static Exited exited;
+    private static ToolExit exited;
 
-    /** The first exit counts: a process would be gone, and a tool that catches everything cannot say more. */
+    /** Keeps only the first exit. A real process would have ended there, even if the tool catches the exception. */
     private static void exit(int code) {
         if (exited == null)
-            exited = new Exited(code);
+            exited = new ToolExit(code);
         throw exited;
     }
 
-    public static void main(String[] none) throws Exception {
-        PrintStream answers = System.out;
+    public static void main(String[] unused) throws Exception {
+        PrintStream responses = System.out;
         Exit.setExitProcedure((code, message) -> exit(code));
         Exit.setHaltProcedure((code, message) -> exit(code));
         BufferedReader commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = commands.readLine(); line != null; line = commands.readLine()) {
-            String[] words = line.split(" ", -1);
-            for (int i = 0; i < words.length; i++)
-                words[i] = new String(HexFormat.of().parseHex(words[i]), StandardCharsets.UTF_8);
+            String[] fields = line.split(" ", -1);
+            for (int i = 0; i < fields.length; i++)
+                fields[i] = new String(HexFormat.of().parseHex(fields[i]), StandardCharsets.UTF_8);
             out = new ByteArrayOutputStream();
             err = new ByteArrayOutputStream();
             exited = null;
             System.setOut(new PrintStream(out, true));
             System.setErr(new PrintStream(err, true));
-            System.setIn(new ByteArrayInputStream(words[1].getBytes(StandardCharsets.UTF_8)));
-            int code = run(words[0], java.util.Arrays.copyOfRange(words, 2, words.length));
+            System.setIn(new ByteArrayInputStream(fields[1].getBytes(StandardCharsets.UTF_8)));
+            int code = run(fields[0], java.util.Arrays.copyOfRange(fields, 2, fields.length));
             if (exited == null)
-                exited = new Exited(code);
-            answers.println(exited.code + " " + exited.out + " " + exited.err);
-            answers.flush();
+                exited = new ToolExit(code);
+            responses.println(exited.code + " " + exited.out + " " + exited.err);
+            responses.flush();
         }
     }
 

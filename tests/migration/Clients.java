@@ -23,14 +23,14 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** What Kafka's own clients write, and what they find. Each command is one word and its arguments, ended by a comma. */
+/** Writes and reads test data with Kafka's own clients. A command is a name and its arguments; commas separate commands. */
 public final class Clients {
-    /** Not long ago: producers of old records are forgotten. */
-    private static final long BEGIN_MS = System.currentTimeMillis() / 1000 * 1000 - 3_600_000;
-    private static final long PATIENCE_MS = 60_000;
+    /** A recent time, because the broker expires the producer state of old records. */
+    private static final long BASE_TIMESTAMP_MS = System.currentTimeMillis() / 1000 * 1000 - 3_600_000;
+    private static final long TIMEOUT_MS = 60_000;
     private static final int KEYS = 10;
     private static final int ROUNDS = 8;
-    private static final long COMMITTED = 40;
+    private static final long COMMITTED_OFFSET = 40;
 
     private final String address;
     private final Map<String, Long> counts = new HashMap<>();
@@ -51,7 +51,7 @@ public final class Clients {
         }
         run(command);
         System.out.flush();
-        // Kafka's tools leave threads behind.
+        // Kafka's tools leave threads running, which would keep the JVM alive.
         Runtime.getRuntime().halt(0);
     }
 
@@ -86,7 +86,7 @@ public final class Clients {
         return new KafkaConsumer<>(settings(pairs), new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }
 
-    /** Arguments are topics, those that end in "compacted" with the settings for it. */
+    /** Creates the topics. A name that ends in "compacted" gets the compaction settings. */
     private void create(List<String> names) throws Exception {
         List<NewTopic> topics = new ArrayList<>();
         for (String name : names) {
@@ -112,11 +112,11 @@ public final class Clients {
         return record;
     }
 
-    /** Rounds are further apart than segment.ms, so that each begins a segment. */
-    private static void round(KafkaProducer<byte[], byte[]> producer, String topic, long round, String word) {
+    /** Writes one record per key. Rounds are more than segment.ms apart, so each starts a new segment. */
+    private static void produceRound(KafkaProducer<byte[], byte[]> producer, String topic, long round, String word) {
         for (int key = 0; key < KEYS; key++) {
             String value = (key + round) % 4 == 0 ? null : (word + " " + round + " of key " + key + " ").repeat(20);
-            producer.send(record(topic, BEGIN_MS + round * 2000 + (key * 7) % 10, "key " + key, value));
+            producer.send(record(topic, BASE_TIMESTAMP_MS + round * 2000 + (key * 7) % 10, "key " + key, value));
         }
         producer.flush();
     }
@@ -130,22 +130,22 @@ public final class Clients {
             for (String idempotence : List.of("false", "true")) {
                 try (KafkaProducer<byte[], byte[]> producer = producer("compression.type=" + codec, "linger.ms=5", "acks=all",
                         "enable.idempotence=" + idempotence)) {
-                    round(producer, codecs, round++, codec);
-                    round(producer, codecs, round++, codec);
+                    produceRound(producer, codecs, round++, codec);
+                    produceRound(producer, codecs, round++, codec);
                 }
             }
         }
         try (KafkaProducer<byte[], byte[]> producer = producer("compression.type=lz4", "linger.ms=5")) {
             for (round = 0; round < ROUNDS; round++) {
-                round(producer, compacted, round, "value");
+                produceRound(producer, compacted, round, "value");
             }
         }
         if (transactions) {
-            transactions(prefix);
+            produceTransactions(prefix);
         }
         try (KafkaProducer<byte[], byte[]> producer = producer("linger.ms=5")) {
-            // Behind the ends of transactions, which carry the broker's time.
-            round(producer, compacted, (System.currentTimeMillis() - BEGIN_MS) / 2000 + 30, "last");
+            // These timestamps must be later than the transaction markers, which carry the broker's time.
+            produceRound(producer, compacted, (System.currentTimeMillis() - BASE_TIMESTAMP_MS) / 2000 + 30, "last");
         }
         TopicPartition partition = new TopicPartition(codecs, 0);
         try (KafkaConsumer<byte[], byte[]> consumer = consumer("group.id=readers")) {
@@ -156,21 +156,21 @@ public final class Clients {
             consumer.assign(Set.of(partition));
             consumer.commitSync(Map.of(partition, new OffsetAndMetadata(consumer.endOffsets(Set.of(partition)).get(partition))));
             TopicPartition cleaned = new TopicPartition(compacted, 0);
-            // All but the active segment.
+            // Compaction covers every segment except the active one.
             awaitCleaned(data, compacted, consumer.endOffsets(Set.of(cleaned)).get(cleaned) - KEYS);
         }
     }
 
-    /** Two that are committed and two that are aborted by each of two producers, each over two segments. */
-    private void transactions(String prefix) {
+    /** Two producers each commit two transactions and abort two. Every transaction spans two segments. */
+    private void produceTransactions(String prefix) {
         for (int writer = 0; writer < 2; writer++) {
             try (KafkaProducer<byte[], byte[]> producer = producer("transactional.id=writer-" + writer, "compression.type=zstd", "linger.ms=5")) {
                 producer.initTransactions();
                 for (int i = 0; i < 4; i++) {
                     producer.beginTransaction();
-                    round(producer, prefix + "transactions", writer * 8 + i * 2, "begun");
-                    round(producer, prefix + "transactions", writer * 8 + i * 2 + 1, "done");
-                    round(producer, prefix + "compacted", ROUNDS + writer * 4 + i, i % 2 == 0 ? "committed" : "aborted");
+                    produceRound(producer, prefix + "transactions", writer * 8 + i * 2, "begun");
+                    produceRound(producer, prefix + "transactions", writer * 8 + i * 2 + 1, "done");
+                    produceRound(producer, prefix + "compacted", ROUNDS + writer * 4 + i, i % 2 == 0 ? "committed" : "aborted");
                     if (i % 2 == 0) {
                         producer.commitTransaction();
                     } else {
@@ -181,29 +181,29 @@ public final class Clients {
         }
     }
 
-    /** Where commits are soon compacted, until they were. */
+    /** Commits offsets. With untilCompacted, it first repeats a commit until __consumer_offsets has been compacted. */
     private static void commit(KafkaConsumer<byte[], byte[]> consumer, TopicPartition partition, Path data, boolean untilCompacted)
             throws Exception {
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         while (untilCompacted && cleanedOffset(data, "__consumer_offsets") <= 0 && System.currentTimeMillis() < deadline) {
             consumer.commitSync(Map.of(partition, new OffsetAndMetadata(7, "early")));
         }
-        for (long offset = 1; offset <= COMMITTED; offset++) {
+        for (long offset = 1; offset <= COMMITTED_OFFSET; offset++) {
             consumer.commitSync(Map.of(partition, new OffsetAndMetadata(offset, "half")));
         }
     }
 
     private static void awaitCleaned(Path data, String topic, long offset) throws Exception {
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         while (cleanedOffset(data, topic) < offset) {
             if (System.currentTimeMillis() > deadline) {
-                throw new IllegalStateException("compaction of " + topic + " does not reach " + offset);
+                throw new IllegalStateException("compaction of " + topic + " did not reach " + offset);
             }
             Thread.sleep(20);
         }
     }
 
-    /** What is compacted of a topic's partition 0, as the broker says it on disk; -1 before it says anything. */
+    /** Returns the cleaner checkpoint of the topic's partition 0, or -1 if the broker has not written one. */
     private static long cleanedOffset(Path data, String topic) throws IOException {
         Path file = data.resolve("cleaner-offset-checkpoint");
         if (!Files.exists(file)) {
@@ -221,7 +221,7 @@ public final class Clients {
         return bytes == null ? "-" : "x" + HexFormat.of().formatHex(bytes);
     }
 
-    /** Prints every record of the topics, as readers of all and of committed records see them, and what times lead to. */
+    /** Prints every record of the topics at both isolation levels, and the results of offset lookups by timestamp. */
     private void read(List<String> topics) {
         for (String isolation : List.of("read_uncommitted", "read_committed")) {
             try (KafkaConsumer<byte[], byte[]> consumer = consumer("isolation.level=" + isolation)) {
@@ -239,7 +239,7 @@ public final class Clients {
         long begin = consumer.beginningOffsets(Set.of(partition)).get(partition);
         System.out.printf("range %s %s %d %d%n", partition.topic(), isolation, begin, end);
         TreeSet<Long> times = new TreeSet<>();
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         while (consumer.position(partition) < end) {
             if (System.currentTimeMillis() > deadline) {
                 throw new IllegalStateException(partition + " ends at " + consumer.position(partition) + ", not at " + end);
@@ -253,21 +253,21 @@ public final class Clients {
             }
         }
         for (long time : times) {
-            for (long asked : new long[] {time - 1, time, time + 500}) {
-                OffsetAndTimestamp found = consumer.offsetsForTimes(Map.of(partition, asked)).get(partition);
-                System.out.printf("time %s %s %d %s%n", partition.topic(), isolation, asked,
-                    found == null ? "none" : found.offset() + "@" + found.timestamp());
+            for (long target : new long[] {time - 1, time, time + 500}) {
+                OffsetAndTimestamp result = consumer.offsetsForTimes(Map.of(partition, target)).get(partition);
+                System.out.printf("time %s %s %d %s%n", partition.topic(), isolation, target,
+                    result == null ? "none" : result.offset() + "@" + result.timestamp());
             }
         }
     }
 
-    /** New producers write behind what is there. */
+    /** Appends records to the existing logs with new producers. */
     private void append(List<String> topics) throws Exception {
         for (String topic : topics) {
             for (int i = 0; i < 3; i++) {
                 try (KafkaProducer<byte[], byte[]> producer = producer()) {
                     for (int number = 0; number < 5; number++) {
-                        long offset = producer.send(record(topic, BEGIN_MS + 1_000_000, "new", "appended")).get().offset();
+                        long offset = producer.send(record(topic, BASE_TIMESTAMP_MS + 1_000_000, "new", "appended")).get().offset();
                         System.out.printf("appended %s %d%n", topic, offset);
                     }
                 }
@@ -275,11 +275,11 @@ public final class Clients {
         }
     }
 
-    /** Waits until another cluster's topics have as many records as these have that count, and a group its place. */
+    /** Waits until the target cluster has all committed records of the topics and an offset for the group "finished". */
     private void awaitCopy(String copy, List<String> topics) throws Exception {
         Clients target = new Clients(copy);
         TopicPartition first = new TopicPartition(topics.get(0), 0);
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         try (Admin admin = Admin.create(target.settings()); KafkaConsumer<byte[], byte[]> consumer = target.consumer()) {
             String missing = "everything";
             while (!missing.isEmpty()) {
@@ -287,17 +287,17 @@ public final class Clients {
                     throw new IllegalStateException(missing);
                 }
                 Thread.sleep(200);
-                missing = missing(admin, consumer, topics);
-                OffsetAndMetadata place = admin.listConsumerGroupOffsets("finished").partitionsToOffsetAndMetadata().get().get(first);
-                // The copy of a commit may lie before the place that was meant, and never behind it.
-                if (place == null || place.offset() <= 0 || place.offset() > count(first.topic())) {
-                    missing += "finished is at " + place;
+                missing = describeMissing(admin, consumer, topics);
+                OffsetAndMetadata committed = admin.listConsumerGroupOffsets("finished").partitionsToOffsetAndMetadata().get().get(first);
+                // A translated offset may be lower than the original position, but never higher.
+                if (committed == null || committed.offset() <= 0 || committed.offset() > count(first.topic())) {
+                    missing += "finished is at " + committed;
                 }
             }
         }
     }
 
-    private String missing(Admin admin, KafkaConsumer<byte[], byte[]> consumer, List<String> topics) throws Exception {
+    private String describeMissing(Admin admin, KafkaConsumer<byte[], byte[]> consumer, List<String> topics) throws Exception {
         Set<String> names = admin.listTopics().names().get();
         String missing = "";
         for (String topic : topics) {
@@ -328,8 +328,8 @@ public final class Clients {
 
     private void committed(String group) throws Exception {
         try (Admin admin = Admin.create(settings())) {
-            admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().forEach((partition, found) ->
-                System.out.printf("committed %s %s %d %s%n", group, partition, found.offset(), found.metadata()));
+            admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().forEach((partition, result) ->
+                System.out.printf("committed %s %s %d %s%n", group, partition, result.offset(), result.metadata()));
         }
     }
 }

@@ -17,8 +17,8 @@ import org.apache.avro.io.Encoder;
 import org.apache.avro.io.EncoderFactory;
 
 /**
- * Avro's own library behind a pipe. A request is a line of words with tabs between them, and so is its answer, which begins
- * with "ok" or with "refused" and the reason.
+ * Exposes the Apache Avro library over standard input and output. Requests and responses are lines of tab-separated
+ * fields. A response starts with "ok", or with "refused" and the reason.
  */
 public final class Oracle {
   private static final char TAB = '\t';
@@ -27,20 +27,20 @@ public final class Oracle {
     BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     PrintStream out = new PrintStream(System.out, false, "UTF-8");
     for (String line = in.readLine(); line != null; line = in.readLine()) {
-      out.println(answer(line.split("\t", -1)));
+      out.println(handleRequest(line.split("\t", -1)));
       out.flush();
     }
   }
 
-  private static String answer(String[] words) {
+  private static String handleRequest(String[] fields) {
     try {
-      return "ok" + switch (words[0]) {
-        case "text" -> TAB + text(words, true);
-        case "known" -> TAB + text(words, false);
-        case "compare" -> compare(words[1], words[2]);
-        case "value" -> value(words[1], Long.parseLong(words[2]));
-        case "numbers" -> numbers(Long.parseLong(words[1]));
-        default -> throw new IllegalArgumentException("no such request: " + words[0]);
+      return "ok" + switch (fields[0]) {
+        case "text" -> TAB + text(fields, true);
+        case "known" -> TAB + text(fields, false);
+        case "compare" -> compare(fields[1], fields[2]);
+        case "value" -> value(fields[1], Long.parseLong(fields[2]));
+        case "numbers" -> numbers(Long.parseLong(fields[1]));
+        default -> throw new IllegalArgumentException("no such request: " + fields[0]);
       };
     } catch (Exception | StackOverflowError e) {
       return ("refused" + TAB + e).replaceAll("[\n\r]", " ");
@@ -52,29 +52,29 @@ public final class Oracle {
     return new Schema.Parser(names).setValidateDefaults(isNew);
   }
 
-  /** Words: a schema, then those it refers to. Answers its text, without and with them. */
-  private static String text(String[] words, boolean isNew) {
+  /** Takes a schema and the schemas that it references. Returns its text without and with the references inlined. */
+  private static String text(String[] fields, boolean isNew) {
     Schema.Parser parser = parser(isNew);
     List<Schema> references = new ArrayList<>();
-    for (int at = 2; at < words.length; at++) {
-      references.add(parser.parse(words[at]));
+    for (int i = 2; i < fields.length; i++) {
+      references.add(parser.parse(fields[i]));
     }
-    Schema schema = parser.parse(words[1]);
+    Schema schema = parser.parse(fields[1]);
     return schema.toString(references, false) + TAB + schema.toString();
   }
 
-  /** Words: the reader's schema and the writer's. Answers type, place and reason of each mismatch. */
+  /** Returns the type, location and message of each incompatibility between a reader and a writer schema. */
   private static String compare(String reader, String writer) {
     var result = SchemaCompatibility.checkReaderWriterCompatibility(parser(false).parse(reader), parser(false).parse(writer));
-    StringBuilder answer = new StringBuilder();
-    for (var found : result.getResult().getIncompatibilities()) {
-      answer.append(TAB).append(found.getType()).append(TAB).append(found.getLocation());
-      answer.append(TAB).append(found.getMessage());
+    StringBuilder response = new StringBuilder();
+    for (var incompatibility : result.getResult().getIncompatibilities()) {
+      response.append(TAB).append(incompatibility.getType()).append(TAB).append(incompatibility.getLocation());
+      response.append(TAB).append(incompatibility.getMessage());
     }
-    return answer.toString();
+    return response.toString();
   }
 
-  /** Words: a schema and a seed. Answers a value in the binary encoding, as hexadecimal digits, and in JSON. */
+  /** Generates a value from the seed. Returns its binary encoding in hexadecimal and its JSON encoding. */
   private static String value(String text, long seed) throws IOException {
     Schema schema = parser(false).parse(text);
     ByteArrayOutputStream binary = new ByteArrayOutputStream();
@@ -87,7 +87,7 @@ public final class Oracle {
     return TAB + HexFormat.of().formatHex(binary.toByteArray()) + TAB + json.toString(StandardCharsets.UTF_8);
   }
 
-  /** A double and a float of these bits, as Java prints them since release 19 whatever release this is. */
+  /** Formats the bits as a double and as a float in the way of Java 19 and later, whichever JVM is running. */
   private static String numbers(long bits) {
     return TAB + DoubleToDecimal.toString(Double.longBitsToDouble(bits)) + TAB + FloatToDecimal.toString(Float.intBitsToFloat((int) bits));
   }
@@ -100,7 +100,7 @@ public final class Oracle {
         }
       }
       case UNION -> {
-        // The first type ends what would go on for ever.
+        // Choosing the first branch ends the recursion of a recursive schema.
         int index = depth > 12 ? 0 : random.nextInt(schema.getTypes().size());
         for (Encoder encoder : encoders) {
           encoder.writeIndex(index);
@@ -128,11 +128,11 @@ public final class Oracle {
       }
       encoder.setItemCount(count);
     }
-    for (int at = 0; at < count; at++) {
+    for (int i = 0; i < count; i++) {
       for (Encoder encoder : encoders) {
         encoder.startItem();
         if (isMap) {
-          encoder.writeString("k" + at);
+          encoder.writeString("k" + i);
         }
       }
       write(isMap ? schema.getValueType() : schema.getElementType(), random, depth + 1, encoders);
@@ -154,14 +154,14 @@ public final class Oracle {
       case BOOLEAN -> encoder.writeBoolean(random.nextBoolean());
       case INT -> encoder.writeInt(random.nextInt() >> random.nextInt(32));
       case LONG -> encoder.writeLong(random.nextLong() >> random.nextInt(64));
-      // Releases of Avro, and of Java, differ in how they print numbers with more digits.
+      // Avro and Java releases differ in how they print numbers with more digits than these.
       case FLOAT -> encoder.writeFloat((random.nextInt(8192) - 4096) * 0.5f);
       case DOUBLE -> encoder.writeDouble((random.nextInt() >> random.nextInt(32)) * 0.25);
       case BYTES -> encoder.writeBytes(bytes);
       case FIXED -> encoder.writeFixed(bytes);
       case STRING -> encoder.writeString(new String(bytes, StandardCharsets.UTF_16LE).replaceAll("[\ud800-\udfff]", "\ud83d\ude00"));
       case ENUM -> encoder.writeEnum(random.nextInt(schema.getEnumSymbols().size()));
-      default -> throw new IllegalStateException(schema.getType() + " is no scalar");
+      default -> throw new IllegalStateException(schema.getType() + " is not a scalar type");
     }
   }
 }
