@@ -1,5 +1,5 @@
-# Each alert: silent while all is well, firing when it is ill for long enough, silent again afterwards.
-# Half an hour well, half an hour ill, an hour well.
+# promtool tests. Each alert must be inactive while healthy, fire once its condition has held long enough, and resolve.
+# The input series are healthy for 30 minutes, unhealthy for 30 minutes, then healthy for an hour.
 rule_files:
   - rules.yaml
 evaluation_interval: 1m
@@ -10,22 +10,22 @@ tests:
       - series: 'kafka_server_kafkaserver_brokerstate{instance="a"}'
         values: '3x29 _x30 3x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaDown
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 31m
         alertname: KafkaDown
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaDown
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'Prometheus cannot scrape any broker. Check the broker log; if the broker is running, check ottla.http.listener.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaDown
         exp_alerts: []
@@ -35,22 +35,22 @@ tests:
       - series: 'kafka_brokers{instance="a"}'
         values: '3x29 2x29 3x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaBrokersMissing
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaBrokersMissing
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaBrokersMissing
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'The cluster has fewer brokers than it had during the last 24 hours.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaBrokersMissing
         exp_alerts: []
@@ -62,22 +62,22 @@ tests:
       - series: 'kafka_controller_kafkacontroller_globalpartitioncount{instance="a"}'
         values: '4x29 4x29 4x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaBrokerDown
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaBrokerDown
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaBrokerDown
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
               summary: 'The broker leads no partitions, although the cluster has partitions.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaBrokerDown
         exp_alerts: []
@@ -87,22 +87,22 @@ tests:
       - series: 'kafka_controller_kafkacontroller_activecontrollercount{instance="a"}'
         values: '1x29 0x29 1x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaNotOneController
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaNotOneController
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaNotOneController
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'The cluster does not have exactly one active controller. Topics cannot be created or changed.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaNotOneController
         exp_alerts: []
@@ -114,22 +114,22 @@ tests:
       - series: 'kafka_server_raftmetrics_current_leader{instance="b"}'
         values: '2x29 _x30 1x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaQuorumLost
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 30m
         alertname: KafkaQuorumLost
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaQuorumLost
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'The metadata quorum is lost: a majority of the nodes is down or unreachable, so failover is not possible. Start the missing nodes.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaQuorumLost
         exp_alerts: []
@@ -141,22 +141,22 @@ tests:
       - series: 'kafka_controller_kafkacontroller_fencedbrokercount{instance="b"}'
         values: '0x29 0x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaBrokerFenced
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaBrokerFenced
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaBrokerFenced
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: 'A broker is fenced and is not serving clients. Run ottla cluster to see which broker and for how long.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaBrokerFenced
         exp_alerts: []
@@ -166,22 +166,22 @@ tests:
       - series: 'kafka_controller_kafkacontroller_offlinepartitionscount{instance="a"}'
         values: '0x29 1x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaOfflinePartitions
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaOfflinePartitions
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaOfflinePartitions
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'Partitions are offline and cannot be read or written. Run ottla doctor to list them and the brokers to start. For a corrupt log, the broker logs the file to restore.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaOfflinePartitions
         exp_alerts: []
@@ -191,22 +191,22 @@ tests:
       - series: 'kafka_server_replicamanager_underminisrpartitioncount{instance="a"}'
         values: '0x29 2x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaProducersLackReplicas
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 30m
         alertname: KafkaProducersLackReplicas
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaProducersLackReplicas
         exp_alerts:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
               summary: 'Partitions are below min.insync.replicas and reject writes with acks=all. Run ottla doctor to see which broker to start.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaProducersLackReplicas
         exp_alerts: []
@@ -216,22 +216,22 @@ tests:
       - series: 'kafka_server_replicamanager_underreplicatedpartitions{instance="a"}'
         values: '0x29 2x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaUnderReplicatedPartitions
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 39m
         alertname: KafkaUnderReplicatedPartitions
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaUnderReplicatedPartitions
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: 'Partitions are under-replicated, and another failure may make them unavailable. Run ottla doctor to see which broker is down or lagging.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaUnderReplicatedPartitions
         exp_alerts: []
@@ -241,22 +241,22 @@ tests:
       - series: 'kafka_server_replicamanager_isrshrinks_total{instance="a"}'
         values: '0x29 0+1x29 29x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaISRShrink
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaISRShrink
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaISRShrink
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: 'Replicas are dropping out of the ISR. Check for a slow broker, disk or network.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaISRShrink
         exp_alerts: []
@@ -266,22 +266,22 @@ tests:
       - series: 'kafka_controller_controllerstats_leaderelectionrateandtimems_count{instance="a"}'
         values: '0x29 0+30x29 870x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaLeaderElectionRateHigh
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaLeaderElectionRateHigh
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaLeaderElectionRateHigh
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: 'Leader elections are frequent. Check for a broker that keeps restarting or losing its connection.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaLeaderElectionRateHigh
         exp_alerts: []
@@ -291,22 +291,22 @@ tests:
       - series: 'kafka_consumergroup_lag{consumergroup="g",topic="t",partition="0"}'
         values: '3x29 5000x29 3x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaConsumerLagHigh
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 39m
         alertname: KafkaConsumerLagHigh
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaConsumerLagHigh
         exp_alerts:
           - exp_labels: { severity: warning, consumergroup: g, topic: t, partition: '0' }
             exp_annotations:
               summary: 'Consumer lag exceeds 1,000 records on a partition.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaConsumerLagHigh
         exp_alerts: []
@@ -316,22 +316,22 @@ tests:
       - series: 'kafka_consumergroup_lag_seconds{consumergroup="g",topic="t",partition="0"}'
         values: '0x29 900x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaConsumerLagOld
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 39m
         alertname: KafkaConsumerLagOld
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaConsumerLagOld
         exp_alerts:
           - exp_labels: { severity: warning, consumergroup: g, topic: t, partition: '0' }
             exp_annotations:
               summary: 'Consumer lag exceeds five minutes on a partition.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaConsumerLagOld
         exp_alerts: []
@@ -341,22 +341,22 @@ tests:
       - series: 'kafka_producer_request_latency_avg{client_id="p"}'
         values: '4x29 2500x29 4x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaProducerLatencyHigh
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 34m
         alertname: KafkaProducerLatencyHigh
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaProducerLatencyHigh
         exp_alerts:
           - exp_labels: { severity: warning, client_id: p }
             exp_annotations:
               summary: 'The mean produce latency of a client ID exceeds one second.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaProducerLatencyHigh
         exp_alerts: []
@@ -368,22 +368,22 @@ tests:
       - series: 'ottla_log_dir_total_bytes{dir="/d"}'
         values: '100x29 100x29 100x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaDiskUsageHigh
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 39m
         alertname: KafkaDiskUsageHigh
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaDiskUsageHigh
         exp_alerts:
           - exp_labels: { severity: warning, dir: /d }
             exp_annotations:
               summary: 'The data volume is more than 80% full. Expand it, or lower retention.ms, retention.bytes or ottla.log.retention.total.bytes.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaDiskUsageHigh
         exp_alerts: []
@@ -395,22 +395,22 @@ tests:
       - series: 'kubelet_volume_stats_capacity_bytes{persistentvolumeclaim="data-kafka-0"}'
         values: '100x29 100x29 100x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: KafkaVolumeUsageHigh
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 39m
         alertname: KafkaVolumeUsageHigh
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: KafkaVolumeUsageHigh
         exp_alerts:
           - exp_labels: { severity: warning, persistentvolumeclaim: data-kafka-0 }
             exp_annotations:
               summary: 'A persistent volume is more than 85% full.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: KafkaVolumeUsageHigh
         exp_alerts: []
@@ -420,22 +420,22 @@ tests:
       - series: 'ottla_log_dir_nearly_full{dir="/d"}'
         values: '0x29 1x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: OttlaProducersRefused
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 30m
         alertname: OttlaProducersRefused
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: OttlaProducersRefused
         exp_alerts:
           - exp_labels: { severity: critical, dir: /d }
             exp_annotations:
               summary: 'The disk is nearly full, and the broker is rejecting produce requests. Free up space or expand the volume.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: OttlaProducersRefused
         exp_alerts: []
@@ -445,22 +445,22 @@ tests:
       - series: 'ottla_log_dir_offline{dir="/d"}'
         values: '0x29 1x29 0x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: OttlaLogDirOffline
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 30m
         alertname: OttlaLogDirOffline
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: OttlaLogDirOffline
         exp_alerts:
           - exp_labels: { severity: critical, dir: /d }
             exp_annotations:
               summary: 'The log directory is offline after a disk error and rejects writes. Check the disk and restart the broker.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: OttlaLogDirOffline
         exp_alerts: []
@@ -545,22 +545,22 @@ tests:
       - series: 'ottla_certificate_expiry_seconds{listener="SSL",subject="CN=a"}'
         values: '7776000x29 1000000x29 7776000x59'
     alert_rule_test:
-      # well
+      # healthy
       - eval_time: 25m
         alertname: OttlaCertificateExpires
         exp_alerts: []
-      # ill, and not for long enough
+      # pending
       - eval_time: 33m
         alertname: OttlaCertificateExpires
         exp_alerts: []
-      # ill
+      # firing
       - eval_time: 58m
         alertname: OttlaCertificateExpires
         exp_alerts:
           - exp_labels: { severity: warning, listener: SSL, subject: CN=a }
             exp_annotations:
               summary: 'A listener certificate expires within two weeks. Replace the file before clients reject it; the broker reloads it without a restart.'
-      # well again
+      # resolved
       - eval_time: 110m
         alertname: OttlaCertificateExpires
         exp_alerts: []

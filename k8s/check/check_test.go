@@ -1,3 +1,5 @@
+// Tests that the checker detects invalid manifests.
+
 package main
 
 import (
@@ -6,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestFaultsAreFound plants one fault at a time into the default rendering.
-func TestFaultsAreFound(t *testing.T) {
+// TestInjectedFaultsAreDetected injects one fault at a time into the default rendering.
+func TestInjectedFaultsAreDetected(t *testing.T) {
 	text, err := os.ReadFile("../golden/default.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -38,12 +40,12 @@ func TestFaultsAreFound(t *testing.T) {
 		if broken == string(text) {
 			t.Errorf("%q is not in the rendering", fault.old)
 		} else if problems := problemsOf(broken); !strings.Contains(strings.Join(problems, "\n"), fault.want) {
-			t.Errorf("%q: found %q, not %q", fault.new, problems, fault.want)
+			t.Errorf("%q: got %q, want %q", fault.new, problems, fault.want)
 		}
 	}
 }
 
 func problemsOf(text string) []string {
 	objects, problems := decode(text)
-	return append(problems, relations(objects)...)
+	return append(problems, checkReferences(objects)...)
 }

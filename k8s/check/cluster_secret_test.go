@@ -1,3 +1,5 @@
+// Tests when the chart generates, keeps or omits the cluster secret.
+
 package main
 
 import (
@@ -12,22 +14,22 @@ import (
 
 const generatedRef = "secretKeyRef: { name: kafka-cluster-secret, key: cluster-secret }"
 
-// securedRelease is three brokers with SASL for clients: the StatefulSet, and the generated Secret if there is one.
+// securedRelease holds the StatefulSet and the generated Secret, if any, of three brokers with SASL for clients.
 type securedRelease struct{ set, secret string }
 
-func renderSecured(t *testing.T, there installed, changes map[string]any) (release securedRelease) {
+func renderSecured(t *testing.T, existing fakeCluster, changes map[string]any) (release securedRelease) {
 	t.Helper()
-	given := map[string]any{"replicaCount": 3}
-	set(given, "listeners.client.protocol", "SASL_PLAINTEXT")
+	overrides := map[string]any{"replicaCount": 3}
+	set(overrides, "listeners.client.protocol", "SASL_PLAINTEXT")
 	for path, value := range changes {
-		set(given, path, value)
+		set(overrides, path, value)
 	}
 	loaded := load(t)
-	values, err := chartutil.ToRenderValues(loaded, given, chartutil.ReleaseOptions{Name: "kafka", Namespace: "kafka"}, nil)
+	values, err := chartutil.ToRenderValues(loaded, overrides, chartutil.ReleaseOptions{Name: "kafka", Namespace: "kafka"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := engine.RenderWithClientProvider(loaded, values, there)
+	files, err := engine.RenderWithClientProvider(loaded, values, existing)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +42,7 @@ func renderSecured(t *testing.T, there installed, changes map[string]any) (relea
 	return release
 }
 
-func (release securedRelease) objects(t *testing.T) (there installed) {
+func (release securedRelease) objects(t *testing.T) (existing fakeCluster) {
 	t.Helper()
 	for _, text := range []string{release.set, release.secret} {
 		object := &unstructured.Unstructured{}
@@ -48,13 +50,13 @@ func (release securedRelease) objects(t *testing.T) (there installed) {
 			t.Fatal(err)
 		}
 		if text != "" {
-			there = append(there, object)
+			existing = append(existing, object)
 		}
 	}
-	return there
+	return existing
 }
 
-func TestTheClusterSecretIsGeneratedOnceAndKept(t *testing.T) {
+func TestClusterSecretIsGeneratedOnceAndKept(t *testing.T) {
 	before := renderSecured(t, nil, map[string]any{"clusterSecret.enabled": false})
 	first := renderSecured(t, before.objects(t), nil)
 	if before.secret != "" || first.secret == "" || !strings.Contains(first.set, generatedRef) {
@@ -71,7 +73,7 @@ func TestTheClusterSecretIsGeneratedOnceAndKept(t *testing.T) {
 	}
 }
 
-func TestGivenPasswordsMakeTheClusterSecretReproducible(t *testing.T) {
+func TestExplicitPasswordsMakeClusterSecretReproducible(t *testing.T) {
 	for _, changes := range []map[string]any{
 		{"sasl.interbroker.password": "given"}, {"sasl.existingSecret": "users"}, {"clusterSecret.existingSecret": "own"},
 	} {
@@ -90,8 +92,8 @@ func TestNoClusterSecretIsAddedWhereItCouldSplitTheCluster(t *testing.T) {
 		{"listeners.controller.protocol": "SASL_PLAINTEXT"},
 		{"persistence.enabled": false},
 	} {
-		there := renderSecured(t, nil, map[string]any{"clusterSecret.enabled": false}).objects(t)
-		if next := renderSecured(t, there, changes); next.secret != "" || strings.Contains(next.set, generatedRef) {
+		existing := renderSecured(t, nil, map[string]any{"clusterSecret.enabled": false}).objects(t)
+		if next := renderSecured(t, existing, changes); next.secret != "" || strings.Contains(next.set, generatedRef) {
 			t.Errorf("%v adds a secret", changes)
 		}
 	}

@@ -1,3 +1,5 @@
+// Tests upgrades and advertised listeners of multi-broker releases.
+
 package main
 
 import (
@@ -21,23 +23,23 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// installed is a cluster with the objects of an earlier installation, or with none.
-type installed []runtime.Object
+// fakeCluster serves the objects of an earlier installation, if any, to Helm's lookup function.
+type fakeCluster []runtime.Object
 
-func (there installed) GetClientFor(apiVersion, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
+func (existing fakeCluster) GetClientFor(apiVersion, kind string) (dynamic.NamespaceableResourceInterface, bool, error) {
 	resource, _ := meta.UnsafeGuessKindToResource(schema.FromAPIVersionAndKind(apiVersion, kind))
-	return fake.NewSimpleDynamicClient(runtime.NewScheme(), there...).Resource(resource), true, nil
+	return fake.NewSimpleDynamicClient(runtime.NewScheme(), existing...).Resource(resource), true, nil
 }
 
-// upgrade answers the StatefulSet that replaces the one that is there.
-func upgrade(t *testing.T, loaded *chart.Chart, there installed, brokers int) (string, error) {
+// upgrade renders the chart against the existing objects and returns the new StatefulSet.
+func upgrade(t *testing.T, loaded *chart.Chart, existing fakeCluster, brokers int) (string, error) {
 	t.Helper()
-	options := chartutil.ReleaseOptions{Name: "kafka", Namespace: "kafka", IsUpgrade: len(there) > 0}
+	options := chartutil.ReleaseOptions{Name: "kafka", Namespace: "kafka", IsUpgrade: len(existing) > 0}
 	values, err := chartutil.ToRenderValues(loaded, map[string]any{"replicaCount": brokers}, options, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := engine.RenderWithClientProvider(loaded, values, there)
+	files, err := engine.RenderWithClientProvider(loaded, values, existing)
 	return files["ottla/templates/statefulset.yaml"], err
 }
 
@@ -50,7 +52,7 @@ func load(t *testing.T) *chart.Chart {
 	return loaded
 }
 
-func TestAReleaseKeepsItsNumberOfBrokers(t *testing.T) {
+func TestUpgradeCannotChangeBrokerCount(t *testing.T) {
 	for _, step := range []struct {
 		from, to int
 		want     string
@@ -69,19 +71,19 @@ func TestAReleaseKeepsItsNumberOfBrokers(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(text), &set.Object); err != nil {
 			t.Fatal(err)
 		}
-		// Whoever has stopped it by hand may upgrade it all the same.
+		// A StatefulSet that was manually scaled to zero can still be upgraded.
 		if err := unstructured.SetNestedField(set.Object, int64(0), "spec", "replicas"); err != nil {
 			t.Fatal(err)
 		}
-		_, err = upgrade(t, load(t), installed{set}, step.to)
+		_, err = upgrade(t, load(t), fakeCluster{set}, step.to)
 		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
 			t.Errorf("from %d to %d: %v", step.from, step.to, err)
 		}
 	}
 }
 
-// TestValuesOfAnEarlierChart is helm upgrade --reuse-values, which brings the defaults of the chart that was installed.
-func TestValuesOfAnEarlierChart(t *testing.T) {
+// TestReusedValuesFromOlderChart simulates helm upgrade --reuse-values, which keeps the old chart's defaults.
+func TestReusedValuesFromOlderChart(t *testing.T) {
 	loaded := load(t)
 	delete(loaded.Values["listeners"].(map[string]any), "controller")
 	delete(loaded.Values, "restartGuard")
@@ -93,26 +95,26 @@ func TestValuesOfAnEarlierChart(t *testing.T) {
 	}
 }
 
-// TestEachBrokerTellsItsOwnAddresses runs what a pod of three runs, with env in the place of the broker.
-func TestEachBrokerTellsItsOwnAddresses(t *testing.T) {
+// TestEachBrokerAdvertisesItsOwnAddresses runs the pod's start script with printenv in place of the broker.
+func TestEachBrokerAdvertisesItsOwnAddresses(t *testing.T) {
 	text, err := os.ReadFile("../golden/three-outside.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	objects, _ := decode(string(text))
-	at := slices.IndexFunc(objects, func(object any) bool { _, ok := object.(*apps.StatefulSet); return ok })
-	container := objects[at].(*apps.StatefulSet).Spec.Template.Spec.Containers[0]
-	own := slices.Index(container.Command, "ottla")
+	setIndex := slices.IndexFunc(objects, func(object any) bool { _, ok := object.(*apps.StatefulSet); return ok })
+	container := objects[setIndex].(*apps.StatefulSet).Spec.Template.Spec.Containers[0]
+	brokerIndex := slices.Index(container.Command, "ottla")
 	for pod, want := range map[string]string{
 		"kafka-0": "CLIENT://x:1,LOCAL://localhost:19092,EXTERNAL://192.0.2.7:30092\n",
 		"kafka-2": "CLIENT://x:1,LOCAL://localhost:19094,EXTERNAL://192.0.2.7:30094\n",
 	} {
-		// Kubernetes has put in what is written in brackets before a shell sees it.
-		script := strings.ReplaceAll(strings.Join(container.Command[2:own-1], "\n"), "$(HOST_IP)", "192.0.2.7")
+		// Kubernetes expands $(VAR) references before the shell runs.
+		script := strings.ReplaceAll(strings.Join(container.Command[2:brokerIndex-1], "\n"), "$(HOST_IP)", "192.0.2.7")
 		command := exec.Command("sh", container.Command[1], script, "sh", "printenv", "KAFKA_ADVERTISED_LISTENERS")
 		command.Env = append(os.Environ(), "POD_NAME="+pod, "KAFKA_ADVERTISED_LISTENERS=CLIENT://x:1")
-		if told, err := command.CombinedOutput(); err != nil || string(told) != want {
-			t.Errorf("%s: %v %s", pod, err, told)
+		if output, err := command.CombinedOutput(); err != nil || string(output) != want {
+			t.Errorf("%s: %v %s", pod, err, output)
 		}
 	}
 }

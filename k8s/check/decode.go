@@ -1,3 +1,5 @@
+// Strict decoding of YAML streams into Kubernetes, Dapr and kustomize objects.
+
 package main
 
 import (
@@ -15,16 +17,16 @@ import (
 )
 
 var (
-	separator = regexp.MustCompile(`(?m)^---.*$`)
-	strict    = func() runtime.Decoder {
+	separator     = regexp.MustCompile(`(?m)^---.*$`)
+	strictDecoder = func() runtime.Decoder {
 		utilruntime.Must(monitoring.AddToScheme(scheme.Scheme))
 		return serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).UniversalDeserializer()
 	}()
 )
 
-// Dapr's own types bring all of Dapr along; these are what its reference describes.
+// These types follow Dapr's reference documentation. Importing Dapr's own would pull in all of Dapr.
 type (
-	named struct {
+	objectHeader struct {
 		APIVersion string `json:"apiVersion"`
 		Kind       string `json:"kind"`
 		Metadata   struct {
@@ -35,8 +37,8 @@ type (
 		Scopes []string `json:"scopes"`
 	}
 	daprComponent struct {
-		named `json:",inline"`
-		Spec  struct {
+		objectHeader `json:",inline"`
+		Spec         struct {
 			Type         string `json:"type"`
 			Version      string `json:"version"`
 			IgnoreErrors bool   `json:"ignoreErrors"`
@@ -48,8 +50,8 @@ type (
 		} `json:"spec"`
 	}
 	daprSubscription struct {
-		named `json:",inline"`
-		Spec  struct {
+		objectHeader `json:",inline"`
+		Spec         struct {
 			PubsubName      string            `json:"pubsubname"`
 			Topic           string            `json:"topic"`
 			Metadata        map[string]string `json:"metadata"`
@@ -65,31 +67,30 @@ type (
 	}
 )
 
-// others are the kinds that no scheme knows, each with a value to decode into.
-var others = map[string]func() any{
+// customKinds has a constructor for each kind that is not registered in the scheme.
+var customKinds = map[string]func() any{
 	"dapr.io/v1alpha1 Component":                    func() any { return new(daprComponent) },
 	"dapr.io/v2alpha1 Subscription":                 func() any { return new(daprSubscription) },
 	"kustomize.config.k8s.io/v1beta1 Kustomization": func() any { return new(types.Kustomization) },
 }
 
-// decode answers every object of a YAML stream, and a sentence for each that has a field too many, twice, or of a wrong
-// type.
+// decode returns the objects of a YAML stream, and a problem for each with an unknown, duplicate or mistyped field.
 func decode(text string) (objects []any, problems []string) {
 	for _, document := range separator.Split(text, -1) {
-		head := new(named)
-		if err := yaml.Unmarshal([]byte(document), head); err != nil {
+		header := new(objectHeader)
+		if err := yaml.Unmarshal([]byte(document), header); err != nil {
 			problems = append(problems, err.Error())
 			continue
 		}
-		if head.Kind == "" {
+		if header.Kind == "" {
 			if strings.TrimSpace(stripComments(document)) != "" {
 				problems = append(problems, fmt.Sprintf("not an object: %.60q", document))
 			}
 			continue
 		}
-		object, err := decodeOne(document, head)
+		object, err := decodeOne(document, header)
 		if err != nil {
-			problems = append(problems, fmt.Sprintf("%s %s: %v", head.Kind, head.Metadata.Name, err))
+			problems = append(problems, fmt.Sprintf("%s %s: %v", header.Kind, header.Metadata.Name, err))
 			continue
 		}
 		objects = append(objects, object)
@@ -97,12 +98,12 @@ func decode(text string) (objects []any, problems []string) {
 	return objects, problems
 }
 
-func decodeOne(document string, head *named) (any, error) {
-	if fresh, ok := others[head.APIVersion+" "+head.Kind]; ok {
-		object := fresh()
+func decodeOne(document string, header *objectHeader) (any, error) {
+	if newObject, ok := customKinds[header.APIVersion+" "+header.Kind]; ok {
+		object := newObject()
 		return object, yaml.UnmarshalStrict([]byte(document), object)
 	}
-	object, _, err := strict.Decode([]byte(document), nil, nil)
+	object, _, err := strictDecoder.Decode([]byte(document), nil, nil)
 	return object, err
 }
 

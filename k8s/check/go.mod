@@ -2,7 +2,7 @@ module ottla.test/k8s
 
 go 1.26.0
 
-// Helm's renderer and linter want of client-go only what client-go/ has. All of it takes minutes to compile.
+// client-go/ stubs the parts of client-go that Helm's renderer and linter use. The real module takes minutes to compile.
 replace k8s.io/client-go => ./client-go
 
 require (

@@ -1,3 +1,5 @@
+// The Helm commands that the tests use, implemented with Helm's libraries.
+
 package main
 
 import (
@@ -14,7 +16,7 @@ import (
 	"helm.sh/helm/v3/pkg/strvals"
 )
 
-// template is `helm template RELEASE CHART` with the options that golden/ and ../run give it.
+// template implements `helm template RELEASE CHART`, with only the options that ../golden and ../run use.
 func template(args []string) (string, error) {
 	var sets, apis []string
 	options := flag.NewFlagSet("template", flag.ContinueOnError)
@@ -28,7 +30,7 @@ func template(args []string) (string, error) {
 		return "", err
 	}
 	if len(names) != 2 {
-		return "", errors.New("template wants a release and a chart")
+		return "", errors.New("template requires a release and a chart")
 	}
 	values, err := chartutil.ReadValuesFile(*valuesFile)
 	if err != nil {
@@ -39,37 +41,37 @@ func template(args []string) (string, error) {
 			return "", fmt.Errorf("--set %s: %w", value, err)
 		}
 	}
-	done, err := renderDirectory(names[1], names[0], *namespace, values, apis...)
+	result, err := renderDirectory(names[1], names[0], *namespace, values, apis...)
 	if err != nil {
 		return "", err
 	}
-	return done.text(!*skipTests), nil
+	return result.text(!*skipTests), nil
 }
 
-// parse answers what is not an option. Helm takes options after it, too.
-func parse(options *flag.FlagSet, args []string) (rest []string, err error) {
+// parse returns the positional arguments. Like Helm, it accepts options after them.
+func parse(options *flag.FlagSet, args []string) (positional []string, err error) {
 	for len(args) > 0 && err == nil {
 		if strings.HasPrefix(args[0], "-") {
 			err = options.Parse(args)
 			args = options.Args()
 		} else {
-			rest, args = append(rest, args[0]), args[1:]
+			positional, args = append(positional, args[0]), args[1:]
 		}
 	}
-	return rest, err
+	return positional, err
 }
 
-// notes is what Helm prints after an installation, for which its command line wants a cluster.
+// notes returns the installation notes, which the Helm CLI can print only with a cluster.
 func notes(chartDirectory, release, namespace, valuesFile string) (string, error) {
 	values, err := chartutil.ReadValuesFile(valuesFile)
 	if err != nil {
 		return "", err
 	}
-	done, err := renderDirectory(chartDirectory, release, namespace, values)
+	result, err := renderDirectory(chartDirectory, release, namespace, values)
 	if err != nil {
 		return "", err
 	}
-	return done.notes + "\n", nil
+	return result.notes + "\n", nil
 }
 
 func renderDirectory(directory, release, namespace string, values map[string]any, apis ...string) (*rendered, error) {
@@ -80,15 +82,15 @@ func renderDirectory(directory, release, namespace string, values map[string]any
 	return render(loaded, release, namespace, values, apis...)
 }
 
-// lintStrictly is `helm lint --strict`: a warning is an error.
+// lintStrictly implements `helm lint --strict`, which treats warnings as errors.
 func lintStrictly(chartDirectory string) (string, error) {
-	linter := lint.AllWithKubeVersion(chartDirectory, map[string]any{}, "default", kubernetes)
-	var said strings.Builder
+	linter := lint.AllWithKubeVersion(chartDirectory, map[string]any{}, "default", kubeVersion)
+	var output strings.Builder
 	for _, message := range linter.Messages {
-		fmt.Fprintln(&said, message)
+		fmt.Fprintln(&output, message)
 	}
 	if linter.HighestSeverity >= support.WarningSev {
-		return said.String(), fmt.Errorf("%s has faults", chartDirectory)
+		return output.String(), fmt.Errorf("%s failed linting", chartDirectory)
 	}
-	return said.String(), nil
+	return output.String(), nil
 }

@@ -1,11 +1,11 @@
-// Command check reads Kubernetes objects as strictly as the API server would, and looks whether those of one file fit
-// together. Besides that it shows what only Helm's and kustomize's libraries can show without a cluster.
+// Command check decodes Kubernetes objects as strictly as the API server and checks the references between the objects
+// of each file. It also runs Helm's and kustomize's libraries, so that the tests need neither binary nor a cluster.
 //
-//	check FILE...                                every object of each file
-//	check template RELEASE CHART [OPTION...]     prints what `helm template` does
-//	check lint --strict CHART                    prints what `helm lint` does
-//	check -kustomize DIR                         prints what kustomize builds
-//	check -notes CHART RELEASE NAMESPACE VALUES  prints what Helm says after an installation
+//	check FILE...                                checks every object in each file
+//	check template RELEASE CHART [OPTION...]     equivalent to `helm template`
+//	check lint --strict CHART                    equivalent to `helm lint --strict`
+//	check -kustomize DIR                         equivalent to `kustomize build`
+//	check -notes CHART RELEASE NAMESPACE VALUES  prints the installation notes
 //	check -data FILE KEY                         prints a key of the ConfigMap in a file
 package main
 
@@ -40,11 +40,11 @@ func run(args []string) (string, error) {
 	case len(args) == 5 && args[0] == "-notes":
 		return notes(args[1], args[2], args[3], args[4])
 	case len(args) == 3 && args[0] == "-data":
-		return data(args[1], args[2])
+		return configMapValue(args[1], args[2])
 	case len(args) > 0 && !strings.HasPrefix(args[0], "-"):
 		return checkFiles(args)
 	}
-	return "", errors.New("check: the head of main.go says how it is called")
+	return "", errors.New("check: invalid arguments; see the usage at the top of main.go")
 }
 
 func kustomize(directory string) (string, error) {
@@ -56,7 +56,7 @@ func kustomize(directory string) (string, error) {
 	return string(text), err
 }
 
-func data(file, key string) (string, error) {
+func configMapValue(file, key string) (string, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return "", err
@@ -72,21 +72,21 @@ func data(file, key string) (string, error) {
 
 func checkFiles(files []string) (string, error) {
 	total := 0
-	var broken []error
+	var failures []error
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return "", err
 		}
 		objects, problems := decode(string(text))
-		problems = append(problems, relations(objects)...)
+		problems = append(problems, checkReferences(objects)...)
 		if len(objects) == 0 && len(problems) == 0 {
-			problems = append(problems, "no objects in it")
+			problems = append(problems, "contains no objects")
 		}
 		for _, problem := range problems {
-			broken = append(broken, fmt.Errorf("%s: %s", file, problem))
+			failures = append(failures, fmt.Errorf("%s: %s", file, problem))
 		}
 		total += len(objects)
 	}
-	return fmt.Sprintf("%d objects in %d files\n", total, len(files)), errors.Join(broken...)
+	return fmt.Sprintf("%d objects in %d files\n", total, len(files)), errors.Join(failures...)
 }

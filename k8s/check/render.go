@@ -1,3 +1,5 @@
+// Chart rendering without a cluster.
+
 package main
 
 import (
@@ -16,37 +18,37 @@ import (
 )
 
 //go:embed go.mod
-var modules string
+var goMod string
 
-// kubernetes is what a cluster without a connection is taken for: the newest that the libraries know.
-var kubernetes = func() *chartutil.KubeVersion {
-	minor := regexp.MustCompile(`k8s\.io/api v0\.(\d+)`).FindStringSubmatch(modules)[1]
+// kubeVersion is the Kubernetes version to render for: the newest that the libraries support.
+var kubeVersion = func() *chartutil.KubeVersion {
+	minor := regexp.MustCompile(`k8s\.io/api v0\.(\d+)`).FindStringSubmatch(goMod)[1]
 	return &chartutil.KubeVersion{Version: "v1." + minor + ".0", Major: "1", Minor: minor}
 }()
 
-// rendered is what Helm would send to a cluster, in that order, and the notes that it prints afterwards.
+// rendered holds the manifests in Helm's install order, the hooks and the installation notes.
 type rendered struct {
 	manifests []releaseutil.Manifest
 	hooks     []*release.Hook
 	notes     string
 }
 
-// render takes the steps of Helm's own pkg/action, which comes with clients for clusters, registries and databases.
+// render follows the steps of Helm's pkg/action. Importing that would pull in cluster, registry and database clients.
 func render(loaded *chart.Chart, name, namespace string, values map[string]any, apis ...string) (*rendered, error) {
 	if err := chartutil.ValidateReleaseName(name); err != nil {
 		return nil, fmt.Errorf("release name %q: %w", name, err)
 	}
-	if wanted := loaded.Metadata.KubeVersion; wanted != "" && !chartutil.IsCompatibleRange(wanted, kubernetes.Version) {
-		return nil, fmt.Errorf("the chart wants Kubernetes %s, which %s is not", wanted, kubernetes.Version)
+	if required := loaded.Metadata.KubeVersion; required != "" && !chartutil.IsCompatibleRange(required, kubeVersion.Version) {
+		return nil, fmt.Errorf("the chart requires Kubernetes %s, got %s", required, kubeVersion.Version)
 	}
 	if err := chartutil.ProcessDependenciesWithMerge(loaded, values); err != nil {
 		return nil, err
 	}
-	cluster := chartutil.DefaultCapabilities.Copy()
-	cluster.KubeVersion = *kubernetes
-	cluster.APIVersions = slices.Concat(cluster.APIVersions, apis)
+	capabilities := chartutil.DefaultCapabilities.Copy()
+	capabilities.KubeVersion = *kubeVersion
+	capabilities.APIVersions = slices.Concat(capabilities.APIVersions, apis)
 	options := chartutil.ReleaseOptions{Name: name, Namespace: namespace, Revision: 1, IsInstall: true}
-	input, err := chartutil.ToRenderValues(loaded, values, options, cluster)
+	input, err := chartutil.ToRenderValues(loaded, values, options, capabilities)
 	if err != nil {
 		return nil, err
 	}
@@ -55,19 +57,19 @@ func render(loaded *chart.Chart, name, namespace string, values map[string]any, 
 		return nil, err
 	}
 	notesFile := path.Join(loaded.Name(), "templates", "NOTES.txt")
-	done := &rendered{notes: files[notesFile]}
+	result := &rendered{notes: files[notesFile]}
 	delete(files, notesFile)
-	done.hooks, done.manifests, err = releaseutil.SortManifests(files, nil, releaseutil.InstallOrder)
-	return done, err
+	result.hooks, result.manifests, err = releaseutil.SortManifests(files, nil, releaseutil.InstallOrder)
+	return result, err
 }
 
-// text is what `helm template` prints.
-func (done *rendered) text(withTests bool) string {
+// text returns the output of `helm template`.
+func (result *rendered) text(withTests bool) string {
 	var text strings.Builder
-	for _, manifest := range done.manifests {
+	for _, manifest := range result.manifests {
 		fmt.Fprintf(&text, "---\n# Source: %s\n%s\n", manifest.Name, manifest.Content)
 	}
-	for _, hook := range done.hooks {
+	for _, hook := range result.hooks {
 		if withTests || !slices.Contains(hook.Events, release.HookTest) {
 			fmt.Fprintf(&text, "---\n# Source: %s\n%s\n", hook.Path, hook.Manifest)
 		}

@@ -1,3 +1,5 @@
+// Tests that the chart never silently ignores a value.
+
 package main
 
 import (
@@ -13,20 +15,20 @@ import (
 
 const chartDirectory = "../chart/ottla"
 
-// bases are values files on top of which a value is changed: what one of them switches off, another has on. In the first
-// two nearly all is on.
+// bases are the values files that a change is applied to. A feature that one disables is enabled in another. The first
+// two enable nearly everything, so most values match early.
 var bases = []string{
 	"every-value", "secured", "default", "minikube-node-port", "load-balancer", "existing", "three-outside", "three-secured",
 	"three-sasl",
 }
 
-// made are certificates and cluster secrets, which are others each time.
-var made = regexp.MustCompile(`(?m)^ *((ca|tls)\.(crt|key): .{200,}|cluster-secret: .*)$`)
+// generatedSecrets matches certificates and cluster secrets, which differ on every rendering.
+var generatedSecrets = regexp.MustCompile(`(?m)^ *((ca|tls)\.(crt|key): .{200,}|cluster-secret: .*)$`)
 
-// outcome is all that a change of a value could change.
-func outcome(t *testing.T, base string, changes map[string]any) string {
+// renderOutput returns everything that a value can affect: the manifests and notes, or the error.
+func renderOutput(t *testing.T, base string, changes map[string]any) string {
 	t.Helper()
-	// Rendering merges defaults into both, so they are read anew each time.
+	// Rendering modifies both the chart and the values, so they are reloaded each time.
 	loaded, err := loader.Load(chartDirectory)
 	if err != nil {
 		t.Fatal(err)
@@ -38,43 +40,43 @@ func outcome(t *testing.T, base string, changes map[string]any) string {
 	for path, value := range changes {
 		set(values, path, value)
 	}
-	done, err := render(loaded, "kafka", "kafka", values)
+	result, err := render(loaded, "kafka", "kafka", values)
 	if err == nil {
-		return made.ReplaceAllString(done.text(true), "") + done.notes
+		return generatedSecrets.ReplaceAllString(result.text(true), "") + result.notes
 	}
-	// What the chart says itself begins with an empty line.
+	// The chart's own error messages begin with an empty line.
 	if !strings.Contains(err.Error(), "\n\n") {
 		t.Errorf("%v breaks a template: %v", changes, err)
 	}
-	return "refused: " + err.Error()
+	return "rejected: " + err.Error()
 }
 
 func set(values map[string]any, path string, value any) {
 	names := strings.Split(path, ".")
 	for _, name := range names[:len(names)-1] {
-		below, ok := values[name].(map[string]any)
+		child, ok := values[name].(map[string]any)
 		if !ok {
-			below = map[string]any{}
-			values[name] = below
+			child = map[string]any{}
+			values[name] = child
 		}
-		values = below
+		values = child
 	}
 	values[names[len(names)-1]] = value
 }
 
-// TestNothingIsAcceptedAndIgnored changes each value that the chart takes: something has to come of it.
-func TestNothingIsAcceptedAndIgnored(t *testing.T) {
+// TestEverySupportedValueHasAnEffect changes each supported value and expects the output to change.
+func TestEverySupportedValueHasAnEffect(t *testing.T) {
 	unchanged := map[string]string{}
 	for _, base := range bases {
-		unchanged[base] = outcome(t, base, nil)
-		if strings.HasPrefix(unchanged[base], "refused: ") {
+		unchanged[base] = renderOutput(t, base, nil)
+		if strings.HasPrefix(unchanged[base], "rejected: ") {
 			t.Fatalf("%s: %s", base, unchanged[base])
 		}
 	}
 	paths := map[string]string{}
-	leaves(t, "known.yaml", paths)
+	collectLeaves(t, "supported-values.yaml", paths)
 	brokerKeys := map[string]string{}
-	leaves(t, "broker-keys.yaml", brokerKeys)
+	collectLeaves(t, "broker-keys.yaml", brokerKeys)
 	for path := range brokerKeys {
 		paths[path] = "scalar"
 	}
@@ -82,19 +84,19 @@ func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 		t.Fatalf("only %d values", len(paths))
 	}
 	for path, kind := range paths {
-		honoured := false
+		hasEffect := false
 		for _, base := range bases {
 			for _, value := range samples(kind) {
-				honoured = honoured || outcome(t, base, map[string]any{path: value}) != unchanged[base]
+				hasEffect = hasEffect || renderOutput(t, base, map[string]any{path: value}) != unchanged[base]
 			}
 		}
-		if !honoured {
+		if !hasEffect {
 			t.Errorf("%s is accepted and changes nothing", path)
 		}
 	}
 }
 
-// samples are values of a kind, of which at least one is not what a base has.
+// samples returns values of a type, at least one of which differs from the base's value.
 func samples(kind string) []any {
 	return map[string][]any{
 		"string": {"zz"},
@@ -106,7 +108,7 @@ func samples(kind string) []any {
 	}[kind]
 }
 
-func leaves(t *testing.T, file string, found map[string]string) {
+func collectLeaves(t *testing.T, file string, leaves map[string]string) {
 	t.Helper()
 	text, err := os.ReadFile(chartDirectory + "/files/" + file)
 	if err != nil {
@@ -118,60 +120,60 @@ func leaves(t *testing.T, file string, found map[string]string) {
 	}
 	var walk func(prefix string, tree map[string]any)
 	walk = func(prefix string, tree map[string]any) {
-		for name, below := range tree {
-			if deeper, ok := below.(map[string]any); ok {
-				walk(prefix+name+".", deeper)
+		for name, child := range tree {
+			if subtree, ok := child.(map[string]any); ok {
+				walk(prefix+name+".", subtree)
 			} else {
-				found[prefix+name], _ = below.(string)
+				leaves[prefix+name], _ = child.(string)
 			}
 		}
 	}
 	walk("", tree)
 }
 
-// TestForeignValuesAreAnswered sets the values of other charts: each is refused with its cure, or told in the notes.
-func TestForeignValuesAreAnswered(t *testing.T) {
-	text, err := os.ReadFile(chartDirectory + "/files/foreign.yaml")
+// TestUnsupportedValuesAreReported checks that each value of another chart is rejected with its remedy or listed in the notes.
+func TestUnsupportedValuesAreReported(t *testing.T) {
+	text, err := os.ReadFile(chartDirectory + "/files/unsupported-values.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	foreign := map[string]struct {
-		Cure, Note string
-		Fine       []string
+	unsupported := map[string]struct {
+		Remedy, Note string
+		Allowed      []string
 	}{}
-	if err := yaml.UnmarshalStrict(text, &foreign); err != nil {
+	if err := yaml.UnmarshalStrict(text, &unsupported); err != nil {
 		t.Fatal(err)
 	}
-	cured, noted := map[string]any{}, map[string]any{}
-	// What is off is taken, and what is fine.
-	taken := []map[string]any{{}}
-	for path, entry := range foreign {
-		if (entry.Cure == "") == (entry.Note == "") {
-			t.Errorf("%s needs a cure or a note", path)
+	withRemedy, withNote := map[string]any{}, map[string]any{}
+	// Empty values and those listed as allowed must be accepted.
+	accepted := []map[string]any{{}}
+	for path, entry := range unsupported {
+		if (entry.Remedy == "") == (entry.Note == "") {
+			t.Errorf("%s needs either a remedy or a note", path)
 		}
-		if entry.Cure != "" {
-			cured[path] = "on"
+		if entry.Remedy != "" {
+			withRemedy[path] = "on"
 		} else {
-			noted[path] = "on"
+			withNote[path] = "on"
 		}
-		for round, value := range append([]string{""}, entry.Fine...) {
-			if round == len(taken) {
-				taken = append(taken, map[string]any{})
+		for round, value := range append([]string{""}, entry.Allowed...) {
+			if round == len(accepted) {
+				accepted = append(accepted, map[string]any{})
 			}
-			taken[round][path] = value
+			accepted[round][path] = value
 		}
 	}
-	refused, told := outcome(t, "default", cured), outcome(t, "default", noted)
-	for path, entry := range foreign {
-		if entry.Cure != "" && !strings.Contains(refused, "\n  * "+path+": "+entry.Cure+"\n") {
-			t.Errorf("%s is not refused with its cure", path)
+	rejected, notesOutput := renderOutput(t, "default", withRemedy), renderOutput(t, "default", withNote)
+	for path, entry := range unsupported {
+		if entry.Remedy != "" && !strings.Contains(rejected, "\n  * "+path+": "+entry.Remedy+"\n") {
+			t.Errorf("%s is not rejected with its remedy", path)
 		}
-		if !strings.Contains(told, entry.Note) {
+		if !strings.Contains(notesOutput, entry.Note) {
 			t.Errorf("%s is not in the notes", path)
 		}
 	}
-	for _, changes := range append(taken, noted) {
-		if got := outcome(t, "default", changes); strings.HasPrefix(got, "refused: ") {
+	for _, changes := range append(accepted, withNote) {
+		if got := renderOutput(t, "default", changes); strings.HasPrefix(got, "rejected: ") {
 			t.Error(got)
 		}
 	}

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# The newer chart's own defaults: three controllers, SASL.
+# The defaults of the newer Bitnami chart: three controllers and SASL.
 listeners:
   client: { protocol: SASL_PLAINTEXT }
 sasl:

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# The newer chart has everything about the pod below controller, and its listeners are encrypted unless told otherwise.
+# The newer Bitnami chart nests the pod settings under controller, and secures its listeners by default.
 listeners:
   client: { protocol: PLAINTEXT }
   controller: { protocol: PLAINTEXT }

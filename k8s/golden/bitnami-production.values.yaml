@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka --set resources.requests.cpu=2 --set persistence.size=100Gi
-# The same chart's production file, with one broker. What names ZooKeeper and KRaft makes no difference.
+# Bitnami's production values, with one broker. The ZooKeeper and KRaft values have no effect.
 replicaCount: 1
 kraft:
   enabled: true

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# The command line of an older chart, word for word: three brokers, which are one cluster.
+# The unmodified install options of an older Bitnami chart: a cluster of three brokers.
 replicaCount: 3
 resources:
   requests: { memory: 4Gi, cpu: 2 }

@@ -1,3 +1,3 @@
 # helm: kafka --namespace learnflow
-# What people get who type nothing but a name. The pod has to be called kafka-0.
+# The default values. The pod must be named kafka-0.
 {}

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Whatever the other files leave out, so that each line of the templates is rendered once.
+# The values that the other files omit, so that every template line is rendered at least once.
 nameOverride: events
 fullnameOverride: events-kafka
 namespaceOverride: events

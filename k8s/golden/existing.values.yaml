@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# A claim, a service account and a whole server.properties that are there already.
+# An existing PVC, service account and complete server.properties.
 existingConfigmap: kafka-config
 extraEnvVars: [{ name: KAFKA_NUM_PARTITIONS, value: "3" }]
 persistence: { existingClaim: data-kafka-0 }

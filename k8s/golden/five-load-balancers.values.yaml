@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Five brokers, each with an address outside.
+# Five brokers, each with its own external address.
 replicaCount: 5
 externalAccess:
   enabled: true

@@ -1,5 +1,5 @@
 # helm: kafka-prod --namespace kafka
-# A managed cluster with a load balancer and block storage, closed inside.
+# A managed cluster with a load balancer, block storage and restricted in-cluster access.
 externalAccess:
   enabled: true
   service:

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# A small minikube: limits as people set them there, and clients on the host through the node's address.
+# A small minikube with typical limits. Clients on the host connect through the node's address.
 resources:
   requests: { cpu: 100m, memory: 256Mi }
   limits: { cpu: 250m, memory: 512Mi }

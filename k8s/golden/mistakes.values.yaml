@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka --set config.num.partitions=3
-# What people mistype: a name, a level too deep, a text for a number, a number for a text; and what contradicts itself.
+# Common mistakes: a misspelled name, wrong nesting, wrong types and conflicting values.
 persistance: { size: 10Gi }
 persistence: { sise: 10Gi }
 image: { tag: 1.10, pullPolicy: [Always] }

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Names of another vendor's chart: each is told where its meaning went.
+# Values from another vendor's chart. Each error names the replacement.
 statefulset: { replicas: 3 }
 storage: { persistentVolume: { size: 20Gi } }
 tls: { enabled: true }

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# One broker with certificates of cert-manager; passwords inside, certificates outside.
+# One broker with cert-manager certificates. Internal clients use passwords; external clients use certificates.
 listeners:
   client: { protocol: SASL_SSL }
   external: { protocol: SSL }

@@ -1,3 +1,3 @@
 # helm: kafka --namespace kafka --set config.num.partitions=3
-# --set takes dots apart unless they are escaped.
+# --set splits a key at unescaped dots.
 {}

@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# What one broker can have and three cannot.
+# Values that are valid for one broker but not for three.
 replicaCount: 3
 listeners: { controller: { protocol: SASL_PLAINTEXT }, interbroker: { protocol: PLAINTEXT } }
 config: { node.id: 7 }

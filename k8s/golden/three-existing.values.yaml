@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Three brokers with a whole server.properties that is there already: it says nothing of the others.
+# Three brokers with an existing server.properties that does not list the voters.
 replicaCount: 3
 existingConfigmap: mine
 listeners: { local: { enabled: false } }

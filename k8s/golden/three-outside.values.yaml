@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Three brokers with clients on the host, closed inside, with topics; and a pod that keeps a command of its own.
+# Three brokers with external clients, restricted in-cluster access, provisioned topics and a custom command.
 controller: { replicaCount: 3 }
 listeners: { controller: { containerPort: 9193 } }
 externalAccess:

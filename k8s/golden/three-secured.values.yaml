@@ -1,5 +1,5 @@
 # helm: kafka --namespace kafka
-# Three brokers that trust nobody without a password, not even each other; certificates are made.
+# Three brokers that require SASL from clients and from each other, with generated certificates.
 replicaCount: 3
 listeners:
   client: { protocol: SASL_SSL }

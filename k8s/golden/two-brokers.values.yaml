@@ -1,3 +1,3 @@
 # helm: kafka --namespace kafka
-# A number that looks like more safety and is none.
+# An even broker count is rejected, because it adds no fault tolerance.
 replicaCount: 2

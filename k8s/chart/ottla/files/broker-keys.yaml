@@ -1,4 +1,4 @@
-# Top-level values of other charts that stand for one setting of the broker.
+# Maps top-level values of other charts to the broker settings that they set.
 allowEveryoneIfNoAclFound: allow.everyone.if.no.acl.found
 authorizerClassName: authorizer.class.name
 autoCreateTopicsEnable: auto.create.topics.enable

@@ -10,16 +10,16 @@ rule here prefers the value that the release already has.
 {{/* The secretKeyRef of OTTLA_CLUSTER_SECRET as JSON; an empty object if the chart does not set the variable. */}}
 {{- define "ottla.clusterSecretRef" -}}
 {{- $values := .Values -}}
-{{- /* An upgrade may bring the values of a chart that did not have them. */ -}}
+{{- /* An upgrade may reuse the values of an older chart, which lack clusterSecret. */ -}}
 {{- $settings := $values.clusterSecret | default dict -}}
 {{- $properties := include "ottla.properties" . -}}
-{{- $isGiven := regexMatch "(?m)^\\s*ottla\\.cluster\\.secret" $properties -}}
-{{- range $values.extraEnvVars }}{{ $isGiven = or $isGiven (contains "OTTLA_CLUSTER_SECRET" (toString .name)) }}{{ end -}}
+{{- $isUserSet := regexMatch "(?m)^\\s*ottla\\.cluster\\.secret" $properties -}}
+{{- range $values.extraEnvVars }}{{ $isUserSet = or $isUserSet (contains "OTTLA_CLUSTER_SECRET" (toString .name)) }}{{ end -}}
 {{- $ref := dict -}}
-{{- if not (and (include "ottla.several" .) (dig "enabled" true $settings)) -}}
+{{- if not (and (include "ottla.isMultiBroker" .) (dig "enabled" true $settings)) -}}
 {{- else if $settings.existingSecret -}}
   {{- $ref = dict "name" $settings.existingSecret "key" "cluster-secret" -}}
-{{- else if not $isGiven -}}
+{{- else if not $isUserSet -}}
   {{- $set := lookup "apps/v1" "StatefulSet" (include "ottla.namespace" .) (include "ottla.fullname" .) -}}
   {{- range dig "spec" "template" "spec" "containers" list $set -}}
     {{- range .env -}}
@@ -27,14 +27,14 @@ rule here prefers the value that the release already has.
     {{- end -}}
   {{- end -}}
   {{- $isSecured := or (include "ottla.hasSasl" .) (include "ottla.hasTls" .) (regexMatch "(?m)^\\s*authorizer\\.class\\.name *[=:] *\\S" $properties) -}}
-  {{- $isOpen := eq (include "ottla.protocol" (dict "root" . "name" "controller")) "PLAINTEXT" -}}
-  {{- /* The chart cannot see whether these hold a secret, and its own would take precedence. */ -}}
-  {{- $mayBeGiven := or $values.extraEnvVarsSecret $values.extraEnvVarsCM $values.existingConfigmap -}}
+  {{- $isControllerPlaintext := eq (include "ottla.protocol" (dict "root" . "name" "controller")) "PLAINTEXT" -}}
+  {{- /* These sources may hold a secret that the chart cannot see and would override. */ -}}
+  {{- $mayBeUserSet := or $values.extraEnvVarsSecret $values.extraEnvVarsCM $values.existingConfigmap -}}
   {{- /* Only a broker that keeps its data can add the secret by a rolling restart. */ -}}
   {{- $canAdd := or $values.persistence.enabled (not $set) -}}
-  {{- if and (not $ref) $isSecured $isOpen $canAdd (not $mayBeGiven) -}}
+  {{- if and (not $ref) $isSecured $isControllerPlaintext $canAdd (not $mayBeUserSet) -}}
     {{- $ref = dict "name" (include "ottla.generatedClusterSecret" .) "key" "cluster-secret" -}}
-    {{- /* It is known only to the brokers, and is the same in every rendering. */ -}}
+    {{- /* Only the brokers know the inter-broker password, and it is the same in every rendering. */ -}}
     {{- if and $values.sasl.existingSecret (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
       {{- $ref = dict "name" $values.sasl.existingSecret "key" "inter-broker-password" -}}
     {{- end -}}

@@ -1,9 +1,9 @@
-{{/* What the broker is told: a server.properties, and where clients reach it. */}}
+{{/* Builds the broker's server.properties and advertised listeners. */}}
 
-{{/* One value as the text of a property. Numbers come as floats, which print large ones with an exponent. */}}
-{{- define "ottla.scalar" -}}
+{{/* Formats a value as a property. Helm parses numbers as floats, which would print large ones with an exponent. */}}
+{{- define "ottla.propertyValue" -}}
 {{- if kindIs "float64" .value -}}
-{{- /* As a float, Kafka's "for ever" is one more than an integer can be. */ -}}
+{{- /* Long.MAX_VALUE, Kafka's "unlimited", rounds up as a float and would overflow int64. */ -}}
 {{- if ge .value 9223372036854775807.0 }}9223372036854775807{{ else if eq (floor .value) .value }}{{ int64 .value }}{{ else }}{{ .value }}{{ end -}}
 {{- else if has (kindOf .value) (list "string" "bool" "int" "int64") -}}
 {{- $text := toString .value -}}
@@ -17,14 +17,14 @@
 {{- define "ottla.properties" -}}
 listeners=CLIENT://:{{ int .Values.listeners.client.containerPort }}
 {{- if .Values.externalAccess.enabled }},EXTERNAL://:{{ int .Values.listeners.external.containerPort }}{{ end }}
-{{- if include "ottla.hasLocal" . }},LOCAL://127.0.0.1:{{ int .Values.listeners.local.containerPort }}{{ end }}
+{{- if include "ottla.hasLocalListener" . }},LOCAL://127.0.0.1:{{ int .Values.listeners.local.containerPort }}{{ end }}
 {{- $protocols := list }}
 {{- range $name := list "client" "external" "local" }}
 {{- $protocols = append $protocols (printf "%s:%s" (upper $name) (include "ottla.protocol" (dict "root" $ "name" $name))) }}
 {{- end }}
-{{- $between := include "ottla.protocol" (dict "root" . "name" "controller") }}
-{{- if ne $between "PLAINTEXT" }}
-{{- $protocols = append $protocols (printf "CONTROLLER:%s" $between) }},CONTROLLER://:{{ include "ottla.controllerPort" . }}
+{{- $controllerProtocol := include "ottla.protocol" (dict "root" . "name" "controller") }}
+{{- if ne $controllerProtocol "PLAINTEXT" }}
+{{- $protocols = append $protocols (printf "CONTROLLER:%s" $controllerProtocol) }},CONTROLLER://:{{ include "ottla.controllerPort" . }}
 {{- end }}
 listener.security.protocol.map={{ join "," $protocols }}
 {{- include "ottla.securityProperties" . }}
@@ -37,12 +37,12 @@ ottla.cluster.id={{ . }}
 {{- range $name, $key := .Files.Get "files/broker-keys.yaml" | fromYaml }}
 {{- $value := get $.Values $name }}
 {{- if not (has (toString $value) (list "" "<nil>")) }}
-{{ $key }}={{ include "ottla.scalar" (dict "name" $name "value" (ternary (trimPrefix "_" (toString $value)) $value (kindIs "string" $value))) }}
+{{ $key }}={{ include "ottla.propertyValue" (dict "name" $name "value" (ternary (trimPrefix "_" (toString $value)) $value (kindIs "string" $value))) }}
 {{- end }}
 {{- end }}
 {{- range $group := list "config" "extraConfigYaml" "overrideConfiguration" }}
 {{- range $key, $value := get $.Values $group }}
-{{ $key }}={{ include "ottla.scalar" (dict "name" (printf "%s.%s" $group $key) "value" $value) }}
+{{ $key }}={{ include "ottla.propertyValue" (dict "name" (printf "%s.%s" $group $key) "value" $value) }}
 {{- end }}
 {{- end }}
 {{- with .Values.extraConfig }}
@@ -50,27 +50,27 @@ ottla.cluster.id={{ . }}
 {{- end }}
 {{- end }}
 
-{{/* Whether somebody has written what clients are told, which then counts. */}}
-{{- define "ottla.ownAdvertised" -}}
-{{- $isGiven := regexMatch "(?m)^\\s*advertised\\.listeners" (.Values.extraConfig | default "") -}}
+{{/* Non-empty if the user set advertised.listeners, which then takes precedence over the chart's value. */}}
+{{- define "ottla.hasCustomAdvertisedListeners" -}}
+{{- $isUserSet := regexMatch "(?m)^\\s*advertised\\.listeners" (.Values.extraConfig | default "") -}}
 {{- range $group := list "config" "extraConfigYaml" "overrideConfiguration" -}}
-  {{- $isGiven = or $isGiven (hasKey (get $.Values $group | default dict) "advertised.listeners") -}}
+  {{- $isUserSet = or $isUserSet (hasKey (get $.Values $group | default dict) "advertised.listeners") -}}
 {{- end -}}
-{{- if $isGiven }}true{{ end -}}
+{{- if $isUserSet }}true{{ end -}}
 {{- end }}
 
-{{/* Inside, the pod's name; outside, what externalAccess says, which is another address for each of several brokers. */}}
-{{- define "ottla.advertised" -}}
-{{- $several := include "ottla.several" . -}}
-{{- $pod := ternary "$(POD_NAME)" (printf "%s-0" (include "ottla.fullname" .)) (ne $several "") -}}
-CLIENT://{{ include "ottla.host" (dict "root" . "pod" $pod) }}:{{ int .Values.listeners.client.containerPort }}
-{{- if and .Values.externalAccess.enabled (not $several) -}}
-,EXTERNAL://{{ include "ottla.outside" (dict "root" . "ordinal" 0) }}
+{{/* The pod's DNS name and, for a single broker, its external address. With more brokers, ottla.advertiseScript adds that. */}}
+{{- define "ottla.advertisedListeners" -}}
+{{- $isMultiBroker := include "ottla.isMultiBroker" . -}}
+{{- $pod := ternary "$(POD_NAME)" (printf "%s-0" (include "ottla.fullname" .)) (ne $isMultiBroker "") -}}
+CLIENT://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values.listeners.client.containerPort }}
+{{- if and .Values.externalAccess.enabled (not $isMultiBroker) -}}
+,EXTERNAL://{{ include "ottla.externalAddress" (dict "root" . "ordinal" 0) }}
 {{- end -}}
 {{- end }}
 
-{{/* Where clients outside reach a broker. Takes a dict: root, ordinal. */}}
-{{- define "ottla.outside" -}}
+{{/* The host:port that a broker advertises to external clients. Takes a dict: root, ordinal. */}}
+{{- define "ottla.externalAddress" -}}
 {{- $service := .root.Values.externalAccess.service -}}
 {{- if eq $service.type "NodePort" -}}
 {{ default "$(HOST_IP)" $service.domain }}:{{ index $service.nodePorts .ordinal | int }}

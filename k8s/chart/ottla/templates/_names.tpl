@@ -1,6 +1,6 @@
 {{/* Names, labels and images. */}}
 
-{{/* Name of the StatefulSet; its pods and a revision label hang behind it, so it stays short of 63 characters. */}}
+{{/* The StatefulSet's name. Truncated so that pod names and the revision label, which add suffixes, fit in 63 characters. */}}
 {{- define "ottla.fullname" -}}
 {{- default .Release.Name .Values.fullnameOverride | trunc 50 | trimSuffix "-" -}}
 {{- end }}
@@ -9,7 +9,7 @@
 {{ include "ottla.fullname" . }}-headless
 {{- end }}
 
-{{/* What people who come from an operator have in their clients. */}}
+{{/* The bootstrap Service name that clients of an operator-managed cluster are already configured with. */}}
 {{- define "ottla.bootstrap" -}}
 {{ .Release.Name | trunc 47 | trimSuffix "-" }}-kafka-bootstrap
 {{- end }}
@@ -26,7 +26,7 @@
 {{- end -}}
 {{- end }}
 
-{{/* Labels by which things find each other: they never change. */}}
+{{/* Selector labels. They must not change between chart versions. */}}
 {{- define "ottla.selector" -}}
 app.kubernetes.io/name: {{ .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -47,7 +47,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
-{{/* metadata of an object. Takes a dict: root, name, component, annotations, namespace. */}}
+{{/* The metadata block of an object. Takes a dict: root, name, component, labels, annotations, namespace. */}}
 {{- define "ottla.metadata" -}}
 metadata:
   name: {{ .name }}
@@ -73,7 +73,7 @@ metadata:
 {{- if .Values.image.digest }}@{{ .Values.image.digest }}{{ else }}:{{ default .Chart.AppVersion .Values.image.tag }}{{ end -}}
 {{- end }}
 
-{{/* Secrets for the registry, given by name or as {name: ...}. */}}
+{{/* Image pull secrets, each given as a name or as {name: ...}. */}}
 {{- define "ottla.pullSecrets" -}}
 {{- with concat .Values.global.imagePullSecrets .Values.image.pullSecrets -}}
 imagePullSecrets:
@@ -83,7 +83,7 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
-{{/* A security context without the switch, and on OpenShift without the numbers that it chooses itself. */}}
+{{/* A security context without the enabled flag. On OpenShift, also omits the IDs that the platform assigns. */}}
 {{- define "ottla.securityContext" -}}
 {{- $context := omit .context "enabled" -}}
 {{- if .root.Capabilities.APIVersions.Has "security.openshift.io/v1" -}}

@@ -1,14 +1,14 @@
-{{/* Parts of the broker's pod. */}}
+{{/* Builds the parts of the broker's pod spec. */}}
 
-{{/* Where it may run. */}}
+{{/* The pod's scheduling, runtime and DNS settings, omitting empty ones. */}}
 {{- define "ottla.placement" -}}
 {{- $settings := dict "nodeSelector" .Values.nodeSelector "tolerations" .Values.tolerations
   "topologySpreadConstraints" .Values.topologySpreadConstraints "priorityClassName" .Values.priorityClassName
   "schedulerName" .Values.schedulerName "runtimeClassName" .Values.runtimeClassName "hostAliases" .Values.hostAliases
   "dnsPolicy" .Values.dnsPolicy "dnsConfig" .Values.dnsConfig "affinity" (include "ottla.affinity" . | fromYaml) -}}
-{{- $given := dict -}}
-{{- range $name, $value := $settings }}{{- if $value }}{{- $_ := set $given $name $value }}{{- end }}{{- end -}}
-{{- if $given }}{{ toYaml $given }}{{ end -}}
+{{- $nonEmpty := dict -}}
+{{- range $name, $value := $settings }}{{- if $value }}{{- $_ := set $nonEmpty $name $value }}{{- end }}{{- end -}}
+{{- if $nonEmpty }}{{ toYaml $nonEmpty }}{{ end -}}
 {{- end }}
 
 {{- define "ottla.affinity" -}}
@@ -26,16 +26,16 @@ podAntiAffinity:
 {{- end -}}
 {{- end }}
 
-{{/* The container without its name. */}}
+{{/* The broker container, except for its name. */}}
 {{- define "ottla.container" -}}
 image: {{ include "ottla.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 command:
-  {{- if and (include "ottla.several" .) (not .Values.existingConfigmap) (include "ottla.toldOutside" (dict "root" . "ordinal" 0)) }}
+  {{- if and (include "ottla.isMultiBroker" .) (not .Values.existingConfigmap) (include "ottla.externalAdvertisedListeners" (dict "root" . "ordinal" 0)) }}
   - /bin/sh
   - -ec
   - |
-    {{- include "ottla.tell" . | nindent 4 }}
+    {{- include "ottla.advertiseScript" . | nindent 4 }}
   - sh
   {{- end }}
   {{- if .Values.command }}
@@ -50,9 +50,9 @@ command:
 args:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.several" .) (include "ottla.securityVariables" . | trim) }}
+{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.isMultiBroker" .) (include "ottla.securityEnv" . | trim) }}
 env:
-  {{- if include "ottla.several" . }}
+  {{- if include "ottla.isMultiBroker" . }}
   - name: KAFKA_CONTROLLER_QUORUM_VOTERS
     value: {{ include "ottla.voters" . }}
   - name: POD_NAME
@@ -63,16 +63,16 @@ env:
   {{- end }}
   {{- end }}
   {{- if not .Values.existingConfigmap }}
-  {{- if and .Values.externalAccess.enabled (contains "$(HOST_IP)" (include "ottla.outside" (dict "root" . "ordinal" 0))) }}
+  {{- if and .Values.externalAccess.enabled (contains "$(HOST_IP)" (include "ottla.externalAddress" (dict "root" . "ordinal" 0))) }}
   - name: HOST_IP
     valueFrom: { fieldRef: { fieldPath: status.hostIP } }
   {{- end }}
-  {{- if not (include "ottla.ownAdvertised" .) }}
+  {{- if not (include "ottla.hasCustomAdvertisedListeners" .) }}
   - name: KAFKA_ADVERTISED_LISTENERS
-    value: {{ include "ottla.advertised" . }}
+    value: {{ include "ottla.advertisedListeners" . }}
   {{- end }}
   {{- end }}
-  {{- with include "ottla.securityVariables" . | trim }}
+  {{- with include "ottla.securityEnv" . | trim }}
   {{- . | nindent 2 }}
   {{- end }}
   {{- with .Values.extraEnvVars }}
@@ -90,7 +90,7 @@ envFrom:
 {{- end }}
 ports:
   - { name: tcp-client, containerPort: {{ int .Values.listeners.client.containerPort }} }
-  {{- if include "ottla.several" . }}
+  {{- if include "ottla.isMultiBroker" . }}
   - { name: tcp-controller, containerPort: {{ include "ottla.controllerPort" . }} }
   {{- end }}
   {{- if .Values.externalAccess.enabled }}
@@ -98,9 +98,9 @@ ports:
   {{- end }}
   - { name: http, containerPort: {{ int .Values.http.containerPort }} }
   - { name: registry, containerPort: {{ int .Values.registry.containerPort }} }
-{{- include "ottla.probe" (dict "name" "startupProbe" "own" .Values.customStartupProbe "probe" .Values.startupProbe "path" "/livez") }}
-{{- include "ottla.probe" (dict "name" "livenessProbe" "own" .Values.customLivenessProbe "probe" .Values.livenessProbe "path" "/livez") }}
-{{- include "ottla.probe" (dict "name" "readinessProbe" "own" .Values.customReadinessProbe "probe" .Values.readinessProbe "path" "/readyz") }}
+{{- include "ottla.probe" (dict "name" "startupProbe" "custom" .Values.customStartupProbe "probe" .Values.startupProbe "path" "/livez") }}
+{{- include "ottla.probe" (dict "name" "livenessProbe" "custom" .Values.customLivenessProbe "probe" .Values.livenessProbe "path" "/livez") }}
+{{- include "ottla.probe" (dict "name" "readinessProbe" "custom" .Values.customReadinessProbe "probe" .Values.readinessProbe "path" "/readyz") }}
 {{- with include "ottla.lifecycle" . | fromYaml }}
 lifecycle:
   {{- toYaml . | nindent 2 }}
@@ -123,11 +123,11 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* The Services learn a moment after the pod that it goes. Whoever they still send there would find nobody, and wait for
-an answer until his client gives up; so one of several brokers serves on until they send new clients to the others. */}}
+{{/* Lifecycle hooks. Services drop a terminating pod only after a delay, and a client routed to a stopped broker hangs
+until its timeout. With more than one broker, preStop therefore keeps the broker serving until the Services have dropped it. */}}
 {{- define "ottla.lifecycle" -}}
 {{- $hooks := deepCopy .Values.lifecycleHooks -}}
-{{- if and (include "ottla.several" .) (not (hasKey $hooks "preStop")) -}}
+{{- if and (include "ottla.isMultiBroker" .) (not (hasKey $hooks "preStop")) -}}
   {{- $command := list "sleep" "3" -}}
   {{- if ne (include "ottla.guardSeconds" .) "0" -}}
     {{- $command = list "/bin/sh" "-c" (include "ottla.guardScript" .) -}}
@@ -138,9 +138,9 @@ an answer until his client gives up; so one of several brokers serves on until t
 {{- end }}
 
 {{- define "ottla.probe" -}}
-{{- if .own }}
+{{- if .custom }}
 {{ .name }}:
-  {{- toYaml .own | nindent 2 }}
+  {{- toYaml .custom | nindent 2 }}
 {{- else if .probe.enabled }}
 {{ .name }}:
   httpGet: { path: {{ .path }}, port: http }
@@ -150,8 +150,8 @@ an answer until his client gives up; so one of several brokers serves on until t
 {{- end }}
 {{- end }}
 
-{{/* The claim carries the labels by which people look for it, and none that an upgrade would change. */}}
-{{- define "ottla.claim" -}}
+{{/* The volume claim template. It has the labels that users select PVCs by, but none that an upgrade would change. */}}
+{{- define "ottla.volumeClaimTemplate" -}}
 {{- $class := default .Values.global.storageClass .Values.persistence.storageClass | default .Values.global.defaultStorageClass -}}
 - apiVersion: v1
   kind: PersistentVolumeClaim

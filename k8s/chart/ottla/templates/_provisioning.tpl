@@ -1,33 +1,33 @@
-{{/* Topics that are there from the start, and what has to be right about them. */}}
+{{/* Builds and validates the list of provisioned topics. */}}
 
-{{/* Replicas of a topic that does not say. One is what a single broker can have, not what somebody wants who has three. */}}
-{{- define "ottla.replicas" -}}
-{{- $wanted := int .Values.provisioning.replicationFactor -}}
-{{- ternary (min 3 (int .Values.replicaCount)) $wanted (eq $wanted 1) -}}
+{{/* The default replication factor. The value 1 only suits a single broker, so it is raised to the broker count, up to 3. */}}
+{{- define "ottla.defaultReplicationFactor" -}}
+{{- $configured := int .Values.provisioning.replicationFactor -}}
+{{- ternary (min 3 (int .Values.replicaCount)) $configured (eq $configured 1) -}}
 {{- end }}
 
-{{/* As `ottla topic apply` reads them. */}}
+{{/* The topics file for `ottla topic apply`. */}}
 {{- define "ottla.topics" -}}
 {{- $provisioning := .Values.provisioning -}}
 topics:
 {{- range $topic := $provisioning.topics }}
   - name: {{ $topic.name | quote }}
     partitions: {{ default $provisioning.numPartitions $topic.partitions | int }}
-    replicas: {{ default (include "ottla.replicas" $) $topic.replicationFactor | int }}
+    replicas: {{ default (include "ottla.defaultReplicationFactor" $) $topic.replicationFactor | int }}
     {{- with $topic.config }}
     config:
       {{- range $key, $value := . }}
-      {{ $key }}: {{ include "ottla.scalar" (dict "name" (printf "provisioning.topics.config.%s" $key) "value" $value) | quote }}
+      {{ $key }}: {{ include "ottla.propertyValue" (dict "name" (printf "provisioning.topics.config.%s" $key) "value" $value) | quote }}
       {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* A JSON list of what is wrong with them. */}}
-{{- define "ottla.disagree.provisioning" -}}
+{{/* A JSON list of problems with the provisioning values. */}}
+{{- define "ottla.problems.provisioning" -}}
 {{- $problems := list -}}
 {{- $provisioning := .Values.provisioning -}}
-{{- $known := list "name" "partitions" "replicationFactor" "config" -}}
+{{- $validKeys := list "name" "partitions" "replicationFactor" "config" -}}
 {{- if and $provisioning.enabled (not $provisioning.topics) -}}
   {{- $problems = append $problems "provisioning.topics: the list is empty; add topics, or set provisioning.enabled=false" -}}
 {{- end -}}
@@ -38,11 +38,11 @@ topics:
     {{- $problems = append $problems (printf "provisioning.topics: %s has no name" (toJson $topic)) -}}
   {{- else -}}
     {{- range $key := keys $topic | sortAlpha -}}
-      {{- if not (has $key $known) -}}
-        {{- $problems = append $problems (printf "provisioning.topics: unknown key %s in topic %s; valid keys: %s" $key $topic.name (join ", " $known)) -}}
+      {{- if not (has $key $validKeys) -}}
+        {{- $problems = append $problems (printf "provisioning.topics: unknown key %s in topic %s; valid keys: %s" $key $topic.name (join ", " $validKeys)) -}}
       {{- end -}}
     {{- end -}}
-    {{- $replicas := default (include "ottla.replicas" $) $topic.replicationFactor | int -}}
+    {{- $replicas := default (include "ottla.defaultReplicationFactor" $) $topic.replicationFactor | int -}}
     {{- $count := int $.Values.replicaCount -}}
     {{- if gt $replicas $count -}}
       {{- $brokers := ternary "broker" "brokers" (eq $count 1) -}}

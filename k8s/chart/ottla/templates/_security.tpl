@@ -1,4 +1,4 @@
-{{/* Who may connect, and how: protocols of the listeners, passwords, certificates. */}}
+{{/* Configures and validates listener security protocols, SASL credentials and TLS certificates. */}}
 
 {{/* The protocol of a listener. Takes a dict: root, name. */}}
 {{- define "ottla.protocol" -}}
@@ -8,30 +8,30 @@
 {{- else if eq .name "external" -}}
 {{ dig "external" "protocol" "" .root.Values.listeners | default $client | upper }}
 {{- else if eq .name "local" -}}
-{{- /* Nobody listens on the pod's own loopback, so passwords are enough. */ -}}
+{{- /* Loopback traffic does not leave the pod, so SASL without TLS is sufficient. */ -}}
 {{ ternary "SASL_PLAINTEXT" $client (eq $client "SASL_SSL") }}
-{{- else if include "ottla.several" .root -}}
+{{- else if include "ottla.isMultiBroker" .root -}}
 {{ dig "controller" "protocol" "" .root.Values.listeners | default "PLAINTEXT" | upper }}
 {{- else -}}
 PLAINTEXT
 {{- end -}}
 {{- end }}
 
-{{/* The protocols of all listeners that there are. */}}
+{{/* The protocols of the client, controller and, if enabled, external listeners, separated by spaces. */}}
 {{- define "ottla.protocols" -}}
 {{ include "ottla.protocol" (dict "root" . "name" "client") }}
 {{- if .Values.externalAccess.enabled }} {{ include "ottla.protocol" (dict "root" . "name" "external") }}{{ end }} {{ include "ottla.protocol" (dict "root" . "name" "controller") }}
 {{- end }}
 
-{{/* Each says something when it is so. */}}
+{{/* The ottla.has* helpers are non-empty if the condition holds. */}}
 {{- define "ottla.hasTls" -}}
 {{- if regexMatch "SSL" (include "ottla.protocols" .) }}yes{{ end -}}
 {{- end }}
 {{- define "ottla.hasSasl" -}}
 {{- if regexMatch "SASL" (include "ottla.protocols" .) }}yes{{ end -}}
 {{- end }}
-{{/* A client that shows a certificate has none for localhost. */}}
-{{- define "ottla.hasLocal" -}}
+{{/* The port-forward listener is disabled with SSL, where clients authenticate by certificate and have none for localhost. */}}
+{{- define "ottla.hasLocalListener" -}}
 {{- if and .Values.listeners.local.enabled (ne (include "ottla.protocol" (dict "root" . "name" "local")) "SSL") }}yes{{ end -}}
 {{- end }}
 
@@ -48,12 +48,12 @@ PLAINTEXT
 {{- with .Values.tls }}{{ if or .passwordsSecret .keystorePassword .truststorePassword .keyPassword }}yes{{ end }}{{ end -}}
 {{- end }}
 
-{{/* Settings besides the map of protocols; none where everything is PLAINTEXT. */}}
+{{/* Security settings other than listener.security.protocol.map. Empty if all listeners are PLAINTEXT. */}}
 {{- define "ottla.securityProperties" -}}
 {{- if include "ottla.hasSasl" . }}
 sasl.enabled.mechanisms={{ .Values.sasl.enabledMechanisms | upper }}
 {{- end }}
-{{- if include "ottla.several" . }}
+{{- if include "ottla.isMultiBroker" . }}
 {{- if regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client")) }}
 sasl.mechanism.inter.broker.protocol={{ .Values.sasl.interBrokerMechanism | upper }}
 {{- end }}
@@ -69,24 +69,24 @@ ssl.endpoint.identification.algorithm={{ .Values.tls.endpointIdentificationAlgor
 {{- end }}
 {{- range $name := list "client" "external" }}
 {{- $protocol := include "ottla.protocol" (dict "root" $ "name" $name) }}
-{{- $own := dig $name "sslClientAuth" "" $.Values.listeners }}
-{{- $auth := ternary (default $.Values.tls.sslClientAuth $own) $own (eq $protocol "SSL") }}
+{{- $listenerAuth := dig $name "sslClientAuth" "" $.Values.listeners }}
+{{- $auth := ternary (default $.Values.tls.sslClientAuth $listenerAuth) $listenerAuth (eq $protocol "SSL") }}
 {{- if and $auth (regexMatch "SSL" $protocol) (or (eq $name "client") $.Values.externalAccess.enabled) }}
 listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
 {{- end }}
 {{- end }}
 {{- end }}
 
-{{/* Passwords of users and of stores, as the broker's variables. */}}
-{{- define "ottla.securityVariables" -}}
+{{/* The broker's environment variables for SASL credentials and keystore passwords. */}}
+{{- define "ottla.securityEnv" -}}
 {{- $secret := include "ottla.userSecret" . -}}
-{{- $several := include "ottla.several" . -}}
+{{- $isMultiBroker := include "ottla.isMultiBroker" . -}}
 {{- if include "ottla.hasSasl" . }}
 - name: KAFKA_CLIENT_USERS
   value: {{ .Values.sasl.client.users | join "," | quote }}
 - name: KAFKA_CLIENT_PASSWORDS
   valueFrom: { secretKeyRef: { name: {{ $secret }}, key: client-passwords } }
-{{- if and $several (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) }}
+{{- if and $isMultiBroker (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) }}
 - name: KAFKA_INTER_BROKER_USER
   value: {{ .Values.sasl.interbroker.user | quote }}
 - name: KAFKA_INTER_BROKER_PASSWORD
@@ -99,10 +99,10 @@ listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
   valueFrom: { secretKeyRef: { name: {{ $secret }}, key: controller-password } }
 {{- end }}
 {{- end }}
-{{- include "ottla.storeVariables" . }}
+{{- include "ottla.storeEnv" . }}
 {{- end }}
 
-{{- define "ottla.storeVariables" -}}
+{{- define "ottla.storeEnv" -}}
 {{- if and (include "ottla.hasTls" .) (include "ottla.hasStorePasswords" .) }}
 {{- $secret := include "ottla.storeSecret" . }}
 {{- range $variable, $key := dict "KAFKA_SSL_KEYSTORE_PASSWORD" "keystore-password" "KAFKA_SSL_KEY_PASSWORD" "key-password" "KAFKA_SSL_TRUSTSTORE_PASSWORD" "truststore-password" }}
@@ -112,7 +112,7 @@ listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
 {{- end }}
 {{- end }}
 
-{{/* A shell's lines that tell tools in the cluster how to connect; nothing where they need not be told. */}}
+{{/* Shell commands that write the client configuration for the chart's own client pods. Empty for PLAINTEXT. */}}
 {{- define "ottla.clientSetup" -}}
 {{- $protocol := include "ottla.protocol" (dict "root" . "name" "client") -}}
 {{- if ne $protocol "PLAINTEXT" -}}
@@ -145,13 +145,13 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
 {{- end -}}
 {{- end }}
 
-{{/* The password of the first user, and those of stores, for pods that are clients. */}}
-{{- define "ottla.clientVariables" -}}
+{{/* Environment variables for client pods: the SASL passwords, of which they use the first, and the keystore passwords. */}}
+{{- define "ottla.clientEnv" -}}
 {{- if regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client")) }}
 - name: PASSWORDS
   valueFrom: { secretKeyRef: { name: {{ include "ottla.userSecret" . }}, key: client-passwords } }
 {{- end }}
-{{- include "ottla.storeVariables" . }}
+{{- include "ottla.storeEnv" . }}
 {{- end }}
 
 {{- define "ottla.certificateMount" -}}
@@ -166,8 +166,8 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
 {{- end }}
 {{- end }}
 
-{{/* What older charts say below auth, in the words of today. */}}
-{{- define "ottla.older" -}}
+{{/* Translates the auth.* values of older charts to their current names. */}}
+{{- define "ottla.translateLegacyValues" -}}
 {{- $values := .Values -}}
 {{- $auth := $values.auth | default dict -}}
 {{- $protocols := dict "plaintext" "PLAINTEXT" "tls" "SSL" "mtls" "SSL" "sasl" "SASL_PLAINTEXT" "sasl_tls" "SASL_SSL" -}}
@@ -194,22 +194,22 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
 {{- if hasKey $tls "endpointIdentificationAlgorithm" }}{{ $_ := set $values.tls "endpointIdentificationAlgorithm" $tls.endpointIdentificationAlgorithm }}{{ end -}}
 {{- end }}
 
-{{/* A JSON list of what is half of something. */}}
-{{- define "ottla.disagree.security" -}}
+{{/* A JSON list of problems with incomplete or inconsistent security values. */}}
+{{- define "ottla.problems.security" -}}
 {{- $problems := list -}}
 {{- $values := .Values -}}
 {{- $protocols := list "PLAINTEXT" "SSL" "SASL_PLAINTEXT" "SASL_SSL" -}}
-{{- $between := "" -}}
+{{- $interBrokerProtocol := "" -}}
 {{- range $name := list "client" "external" "controller" "interbroker" -}}
   {{- $listener := get $values.listeners $name -}}
   {{- $protocol := "" -}}
   {{- if kindIs "map" $listener }}{{ $protocol = $listener.protocol | default "" | toString | upper }}{{ end -}}
-  {{- if eq $name "interbroker" }}{{ $between = $protocol }}{{ end -}}
+  {{- if eq $name "interbroker" }}{{ $interBrokerProtocol = $protocol }}{{ end -}}
   {{- if and $protocol (not (has $protocol $protocols)) -}}
     {{- $problems = append $problems (printf "listeners.%s.protocol: %s is not valid; use one of %s" $name $protocol (join ", " $protocols)) -}}
   {{- end -}}
 {{- end -}}
-{{- if and (include "ottla.several" .) $between (ne $between (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
+{{- if and (include "ottla.isMultiBroker" .) $interBrokerProtocol (ne $interBrokerProtocol (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
   {{- $problems = append $problems (printf "listeners.interbroker.protocol: inter-broker traffic uses the client listener; set this value to %s, or remove it" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
 {{- end -}}
 {{- if include "ottla.hasSasl" . -}}
@@ -221,15 +221,15 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
   {{- end -}}
 {{- end -}}
 {{- $broker := printf "User:%s" ($values.sasl.interbroker.user | default "") -}}
-{{- $isAsked := and $values.authorizerClassName (include "ottla.several" .) (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
-{{- if and $isAsked (not (has $broker (splitList ";" (toString $values.superUsers)))) -}}
+{{- $needsSuperUser := and $values.authorizerClassName (include "ottla.isMultiBroker" .) (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
+{{- if and $needsSuperUser (not (has $broker (splitList ";" (toString $values.superUsers)))) -}}
   {{- $problems = append $problems (printf "superUsers: replication would be denied by ACLs; add %s to this semicolon-separated list" $broker) -}}
 {{- end -}}
-{{- $isMade := and (include "ottla.hasTls" .) (not $values.tls.existingSecret) -}}
-{{- if and $isMade $values.externalAccess.enabled (not $values.externalAccess.service.domain) (eq $values.externalAccess.service.type "NodePort") -}}
+{{- $isGenerated := and (include "ottla.hasTls" .) (not $values.tls.existingSecret) -}}
+{{- if and $isGenerated $values.externalAccess.enabled (not $values.externalAccess.service.domain) (eq $values.externalAccess.service.type "NodePort") -}}
   {{- $problems = append $problems "externalAccess.service.domain: the generated certificate must include the host name that external clients use; set this value, or provide a certificate in tls.existingSecret" -}}
 {{- end -}}
-{{- if and $isMade (not $values.tls.autoGenerated.enabled) -}}
+{{- if and $isGenerated (not $values.tls.autoGenerated.enabled) -}}
   {{- $problems = append $problems "tls.existingSecret: TLS requires a Secret with tls.crt, tls.key and ca.crt, or with kafka.keystore.jks and kafka.truststore.jks; set its name here, or set tls.autoGenerated.enabled=true" -}}
 {{- end -}}
 {{ toJson $problems }}

@@ -17,13 +17,13 @@ spec:
         - podSelector:
             matchLabels:
               {{ include "ottla.fullname" . }}-client: "true"
-        {{- if include "ottla.several" . }}
+        {{- if include "ottla.isMultiBroker" . }}
         - podSelector:
             matchLabels:
               {{- include "ottla.podSelector" . | nindent 14 }}
         {{- end }}
       {{- end }}
-    {{- if include "ottla.several" . }}
+    {{- if include "ottla.isMultiBroker" . }}
     # Brokers only: without node authentication, any host that reaches this port can join the cluster.
     - ports:
         - port: tcp-controller
@@ -49,7 +49,7 @@ spec:
     - ports:
         - { port: 53, protocol: UDP }
         - { port: 53, protocol: TCP }
-    {{- if include "ottla.several" . }}
+    {{- if include "ottla.isMultiBroker" . }}
     - to:
         - podSelector:
             matchLabels:

@@ -18,7 +18,7 @@ kind: Job
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning" $name) "component" "provisioning"
   "annotations" (dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}
 {{- else }}
-{{- /* A Job cannot be changed, so another list of topics is another Job. */}}
+{{- /* Jobs are immutable, so the name includes a hash of the topics. */}}
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning-%s" $name (sha256sum $topics | trunc 8)) "component" "provisioning") }}
 {{- end }}
 spec:
@@ -63,7 +63,7 @@ spec:
           env:
             - name: OTTLA_BOOTSTRAP_SERVER
               value: {{ $bootstrap }}
-            {{- with include "ottla.clientVariables" . | trim }}
+            {{- with include "ottla.clientEnv" . | trim }}
             {{- . | nindent 12 }}
             {{- end }}
           command:

@@ -4,14 +4,14 @@
 {{- if and (include "ottla.hasSasl" .) (not .Values.sasl.existingSecret) }}
 {{- $secret := include "ottla.userSecret" . }}
 {{- $old := get (lookup "v1" "Secret" $namespace $secret) "data" | default dict }}
-{{- $kept := get $old "client-passwords" | default "" | b64dec | splitList "," }}
+{{- $oldPasswords := get $old "client-passwords" | default "" | b64dec | splitList "," }}
 {{- $users := get $old "client-users" | default "" | b64dec | splitList "," }}
-{{- /* A Secret of an older chart does not say whose they are. */ -}}
+{{- /* A Secret from an older chart has no user names, so assume the configured order. */ -}}
 {{- if not (get $old "client-users") }}{{ $users = .Values.sasl.client.users }}{{ end }}
-{{- $known := dict }}
-{{- if eq (len $users) (len $kept) }}{{ range $place, $user := $users }}{{ $_ := set $known $user (index $kept $place) }}{{ end }}{{ end }}
+{{- $passwordByUser := dict }}
+{{- if eq (len $users) (len $oldPasswords) }}{{ range $index, $user := $users }}{{ $_ := set $passwordByUser $user (index $oldPasswords $index) }}{{ end }}{{ end }}
 {{- $passwords := list }}
-{{- range .Values.sasl.client.users }}{{ $passwords = append $passwords (get $known . | default (randAlphaNum 24)) }}{{ end }}
+{{- range .Values.sasl.client.users }}{{ $passwords = append $passwords (get $passwordByUser . | default (randAlphaNum 24)) }}{{ end }}
 ---
 # SASL credentials. A password that is not set is generated once and kept across upgrades.
 apiVersion: v1
@@ -21,7 +21,7 @@ type: Opaque
 data:
   client-passwords: {{ .Values.sasl.client.passwords | b64enc | default (join "," $passwords | b64enc) | quote }}
   client-users: {{ join "," .Values.sasl.client.users | b64enc | quote }}
-  {{- if include "ottla.several" . }}
+  {{- if include "ottla.isMultiBroker" . }}
   inter-broker-password: {{ .Values.sasl.interbroker.password | b64enc | default (get $old "inter-broker-password") | default (randAlphaNum 24 | b64enc) | quote }}
   controller-password: {{ .Values.sasl.controller.password | b64enc | default (get $old "controller-password") | default (randAlphaNum 24 | b64enc) | quote }}
   {{- end }}
@@ -61,11 +61,11 @@ data:
 {{- range $service := list $name (include "ottla.bootstrap" .) (printf "*.%s" (include "ottla.headless" .)) | uniq }}
 {{- $names = concat $names (list $service (printf "%s.%s" $service $namespace) (printf "%s.%s.svc" $service $namespace) (printf "%s.%s.svc.%s" $service $namespace $.Values.clusterDomain)) }}
 {{- end }}
-{{- $outside := concat (list .Values.externalAccess.service.domain) .Values.externalAccess.service.loadBalancerNames }}
-{{- $names = concat $names (without $outside "") | uniq }}
-{{- $authority := genCA (printf "%s-ca" $name) 3650 }}
-{{- $made := genSignedCert $name (concat (list "127.0.0.1") .Values.externalAccess.service.loadBalancerIPs) $names 3650 $authority }}
-{{- $old = dict "ca.crt" (b64enc $authority.Cert) "tls.crt" (b64enc $made.Cert) "tls.key" (b64enc $made.Key) }}
+{{- $externalHosts := concat (list .Values.externalAccess.service.domain) .Values.externalAccess.service.loadBalancerNames }}
+{{- $names = concat $names (without $externalHosts "") | uniq }}
+{{- $ca := genCA (printf "%s-ca" $name) 3650 }}
+{{- $certificate := genSignedCert $name (concat (list "127.0.0.1") .Values.externalAccess.service.loadBalancerIPs) $names 3650 $ca }}
+{{- $old = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $certificate.Cert) "tls.key" (b64enc $certificate.Key) }}
 {{- end }}
 ---
 # Generated at installation and kept across upgrades. Clients must trust ca.crt.

@@ -28,7 +28,7 @@ spec:
       port: {{ int .Values.listeners.client.containerPort }}
       targetPort: tcp-client
       appProtocol: tcp
-    {{- if include "ottla.several" . }}
+    {{- if include "ottla.isMultiBroker" . }}
     - name: tcp-controller
       port: {{ include "ottla.controllerPort" . }}
       targetPort: tcp-controller

@@ -83,5 +83,5 @@ spec:
   {{- end }}
   {{- end }}
   volumeClaimTemplates:
-    {{- include "ottla.claim" . | nindent 4 }}
+    {{- include "ottla.volumeClaimTemplate" . | nindent 4 }}
   {{- end }}

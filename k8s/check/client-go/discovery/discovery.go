@@ -1,4 +1,4 @@
-// Package discovery has no cluster to ask what it serves.
+// Package discovery is a stub whose calls all fail with rest.ErrNoCluster.
 package discovery
 
 import (

@@ -1,4 +1,4 @@
-// Package dynamic is how a template looks up what is installed: a test gives it objects, nobody else has any.
+// Package dynamic declares the interfaces behind Helm's lookup function. Only package fake implements them.
 package dynamic
 
 import (

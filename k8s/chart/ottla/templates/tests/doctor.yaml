@@ -24,7 +24,7 @@ spec:
       env:
         - name: OTTLA_BOOTSTRAP_SERVER
           value: {{ $name }}:{{ int .Values.service.ports.client }}
-        {{- with include "ottla.clientVariables" . | trim }}
+        {{- with include "ottla.clientEnv" . | trim }}
         {{- . | nindent 8 }}
         {{- end }}
       # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes

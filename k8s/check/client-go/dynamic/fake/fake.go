@@ -1,10 +1,10 @@
-// Package fake is a cluster that has the objects which a test gives it.
+// Package fake is an in-memory dynamic client that serves the objects supplied by a test.
 package fake
 
 import (
 	"context"
 
-	missing "k8s.io/apimachinery/pkg/api/errors"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -15,46 +15,46 @@ import (
 
 type cluster []runtime.Object
 
-// objects are those of one kind, in one namespace or in all.
-type objects struct {
-	kind  schema.GroupVersionResource
-	found unstructured.UnstructuredList
+// resourceClient serves item kind, in item namespace or in all.
+type resourceClient struct {
+	kind schema.GroupVersionResource
+	list unstructured.UnstructuredList
 }
 
-func NewSimpleDynamicClient(_ *runtime.Scheme, there ...runtime.Object) dynamic.Interface {
-	return cluster(there)
+func NewSimpleDynamicClient(_ *runtime.Scheme, stored ...runtime.Object) dynamic.Interface {
+	return cluster(stored)
 }
 
-func (there cluster) Resource(kind schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
-	those := objects{kind: kind}
-	for _, object := range there {
-		one := object.(*unstructured.Unstructured)
-		if its, _ := meta.UnsafeGuessKindToResource(one.GroupVersionKind()); its == kind {
-			those.found.Items = append(those.found.Items, *one)
+func (stored cluster) Resource(kind schema.GroupVersionResource) dynamic.NamespaceableResourceInterface {
+	client := resourceClient{kind: kind}
+	for _, object := range stored {
+		item := object.(*unstructured.Unstructured)
+		if resource, _ := meta.UnsafeGuessKindToResource(item.GroupVersionKind()); resource == kind {
+			client.list.Items = append(client.list.Items, *item)
 		}
 	}
-	return those
+	return client
 }
 
-func (those objects) Namespace(namespace string) dynamic.ResourceInterface {
-	inside := objects{kind: those.kind}
-	for _, one := range those.found.Items {
-		if one.GetNamespace() == namespace {
-			inside.found.Items = append(inside.found.Items, one)
+func (client resourceClient) Namespace(namespace string) dynamic.ResourceInterface {
+	namespaced := resourceClient{kind: client.kind}
+	for _, item := range client.list.Items {
+		if item.GetNamespace() == namespace {
+			namespaced.list.Items = append(namespaced.list.Items, item)
 		}
 	}
-	return inside
+	return namespaced
 }
 
-func (those objects) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
-	for _, one := range those.found.Items {
-		if one.GetName() == name {
-			return &one, nil
+func (client resourceClient) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
+	for _, item := range client.list.Items {
+		if item.GetName() == name {
+			return &item, nil
 		}
 	}
-	return nil, missing.NewNotFound(those.kind.GroupResource(), name)
+	return nil, apierrors.NewNotFound(client.kind.GroupResource(), name)
 }
 
-func (those objects) List(context.Context, metav1.ListOptions) (*unstructured.UnstructuredList, error) {
-	return &those.found, nil
+func (client resourceClient) List(context.Context, metav1.ListOptions) (*unstructured.UnstructuredList, error) {
+	return &client.list, nil
 }

@@ -1,5 +1,5 @@
-// Package scheme knows the kinds that the chart and the examples have. An object of another group is answered with
-// "no kind": add the group here. Helm takes these for what a cluster serves, and --api-versions adds to them.
+// Package scheme registers the API groups that the chart and the examples use. If decoding fails with "no kind", add the
+// group here. Helm treats these groups as the cluster's API versions; --api-versions adds to them.
 package scheme
 
 import (

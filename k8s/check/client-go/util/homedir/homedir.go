@@ -1,4 +1,4 @@
-// Package homedir is wanted by Helm's tests, which nobody runs here but `go mod tidy` reads.
+// Package homedir exists only for `go mod tidy`, which resolves the imports of Helm's own tests.
 package homedir
 
 import "os"

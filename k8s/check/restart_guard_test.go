@@ -1,3 +1,5 @@
+// Tests the restart guard: the upgrade check and the preStop hook.
+
 package main
 
 import (
@@ -25,12 +27,12 @@ func threeBrokers(t *testing.T, set any) {
 	}
 }
 
-// running is a release with one pod for each letter: r is ready, n is not ready, t is terminating, and - is missing.
-func running(t *testing.T, pods string) installed {
+// clusterWithPods returns a release with one pod per character: r is ready, n is not ready, t is terminating, and - is missing.
+func clusterWithPods(t *testing.T, pods string) fakeCluster {
 	t.Helper()
 	set := &unstructured.Unstructured{}
 	threeBrokers(t, &set.Object)
-	there := installed{set}
+	existing := fakeCluster{set}
 	for ordinal, state := range pods {
 		metadata := map[string]any{"name": fmt.Sprint("kafka-", ordinal), "namespace": "kafka"}
 		ready := map[string]any{"type": "Ready", "status": "True"}
@@ -42,14 +44,14 @@ func running(t *testing.T, pods string) installed {
 		case 't':
 			metadata["deletionTimestamp"] = "2026-01-01T00:00:00Z"
 		}
-		there = append(there, &unstructured.Unstructured{Object: map[string]any{
+		existing = append(existing, &unstructured.Unstructured{Object: map[string]any{
 			"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": map[string]any{"conditions": []any{ready}},
 		}})
 	}
-	return there
+	return existing
 }
 
-func TestAnUpgradeIsRefusedIfItWouldStopASecondBroker(t *testing.T) {
+func TestUpgradeIsRejectedIfItWouldStopSecondBroker(t *testing.T) {
 	for pods, want := range map[string]string{
 		"rrr": "",
 		"rrn": "",
@@ -61,7 +63,7 @@ func TestAnUpgradeIsRefusedIfItWouldStopASecondBroker(t *testing.T) {
 		"trr": "kafka-0 is not ready",
 		"nrn": "would restart kafka-1 first",
 	} {
-		_, err := upgrade(t, load(t), running(t, pods), 3)
+		_, err := upgrade(t, load(t), clusterWithPods(t, pods), 3)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", pods, err)
 		}
@@ -72,14 +74,14 @@ func TestAnUpgradeIsRefusedIfItWouldStopASecondBroker(t *testing.T) {
 	} {
 		loaded := load(t)
 		loaded.Values[name] = value
-		if _, err := upgrade(t, loaded, running(t, "nrr"), 3); err != nil {
+		if _, err := upgrade(t, loaded, clusterWithPods(t, "nrr"), 3); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// TestATerminatingBrokerWaitsForTheOthers runs the preStop hook of kafka-2 with a simulated clock and simulated probes.
-func TestATerminatingBrokerWaitsForTheOthers(t *testing.T) {
+// TestTerminatingBrokerWaitsForPeers runs the preStop hook of kafka-2 with a simulated clock and simulated probes.
+func TestTerminatingBrokerWaitsForPeers(t *testing.T) {
 	var set apps.StatefulSet
 	threeBrokers(t, &set)
 	pod := set.Spec.Template.Spec
@@ -93,7 +95,7 @@ sleep() { echo $(( $(date) + $1 )) >"$CLOCK"; }
 timeout() { shift; "$@"; }
 wget() { case "$*" in *//$DOWN.kafka-headless.kafka.svc.cluster.local:8080/readyz) [ "$(date)" -ge "$UNTIL" ] ;; esac; }
 `
-	for _, scene := range []struct{ down, until, stopsAt string }{
+	for _, scenario := range []struct{ down, until, stopsAt string }{
 		{"none", "0", "3"},
 		{"kafka-0", "100", "103"},
 		{"kafka-1", "9999", "603"},
@@ -102,9 +104,9 @@ wget() { case "$*" in *//$DOWN.kafka-headless.kafka.svc.cluster.local:8080/ready
 	} {
 		clock := filepath.Join(t.TempDir(), "clock")
 		command := exec.Command(hook[0], hook[1], `echo 0 >"$CLOCK"`+simulated+hook[2]+"\ndate")
-		command.Env = append(os.Environ(), "POD_NAME=kafka-2", "CLOCK="+clock, "DOWN="+scene.down, "UNTIL="+scene.until)
-		if said, err := command.CombinedOutput(); err != nil || strings.TrimSpace(string(said)) != scene.stopsAt {
-			t.Errorf("%+v: %v %s", scene, err, said)
+		command.Env = append(os.Environ(), "POD_NAME=kafka-2", "CLOCK="+clock, "DOWN="+scenario.down, "UNTIL="+scenario.until)
+		if output, err := command.CombinedOutput(); err != nil || strings.TrimSpace(string(output)) != scenario.stopsAt {
+			t.Errorf("%+v: %v %s", scenario, err, output)
 		}
 	}
 }

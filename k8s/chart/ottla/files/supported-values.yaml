@@ -1,5 +1,5 @@
-# Every value that the chart honours, with its kind: string, number, flag, scalar (any of them), map, list, any.
-# The walk of templates/_validate.tpl compares what was given with this.
+# Every value that the chart supports, with its type: string, number, flag, scalar (any of those), map, list or any.
+# templates/_validate.tpl checks the user's values against this file.
 nameOverride: string
 fullnameOverride: string
 namespaceOverride: string
@@ -59,7 +59,7 @@ tls:
   keyPassword: string
   endpointIdentificationAlgorithm: string
   sslClientAuth: string
-# Of older charts.
+# Legacy names from older charts.
 auth:
   clientProtocol: string
   externalClientProtocol: string

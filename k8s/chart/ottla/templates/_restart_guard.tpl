@@ -6,14 +6,14 @@ StatefulSet controller goes from the highest ordinal to the lowest and waits onl
 It deletes pods instead of evicting them, so the PodDisruptionBudget does not apply either.
 */}}
 
-{{/* Non-empty if the guard is on. An upgrade may bring the values of a chart that did not have it. */}}
-{{- define "ottla.guarded" -}}
-{{- if and (include "ottla.several" .) (dig "enabled" true (.Values.restartGuard | default dict)) }}yes{{ end -}}
+{{/* Non-empty if the guard is enabled. An upgrade may reuse the values of an older chart, which lack restartGuard. */}}
+{{- define "ottla.hasRestartGuard" -}}
+{{- if and (include "ottla.isMultiBroker" .) (dig "enabled" true (.Values.restartGuard | default dict)) }}yes{{ end -}}
 {{- end }}
 
 {{/* How long a terminating broker waits for the others; 0 without the chart's preStop hook. */}}
 {{- define "ottla.guardSeconds" -}}
-{{- if and (include "ottla.guarded" .) (not (hasKey .Values.lifecycleHooks "preStop")) -}}
+{{- if and (include "ottla.hasRestartGuard" .) (not (hasKey .Values.lifecycleHooks "preStop")) -}}
 {{ dig "maxWaitSeconds" 600 (.Values.restartGuard | default dict) | int | max 0 }}
 {{- else -}}
 0
@@ -27,7 +27,7 @@ The image's busybox crashes on wget -T, hence timeout.
 */}}
 {{- define "ottla.guardScript" -}}
 {{- $name := include "ottla.fullname" . -}}
-ready() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.host" (dict "root" . "pod" "$1") }}:{{ int .Values.http.containerPort }}/readyz" 2>/dev/null; }
+ready() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.podHost" (dict "root" . "pod" "$1") }}:{{ int .Values.http.containerPort }}/readyz" 2>/dev/null; }
 all_ready() { for pod in{{ range until (int .Values.replicaCount) }} {{ $name }}-{{ . }}{{ end }}; do ready "$pod" || return 1; done; }
 deadline=$(( $(date +%s) + {{ include "ottla.guardSeconds" . }} ))
 while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
@@ -38,12 +38,12 @@ sleep 3
 A JSON list with a problem if a rollout would now restart a ready broker before it reaches one that is down. The reverse order
 is safe, and is how a rollout that failed on its first pod is repaired.
 */}}
-{{- define "ottla.disagree.rollout" -}}
+{{- define "ottla.problems.rollout" -}}
 {{- $problems := list -}}
 {{- $name := include "ottla.fullname" . -}}
 {{- $namespace := include "ottla.namespace" . -}}
 {{- $count := int .Values.replicaCount -}}
-{{- if and (include "ottla.guarded" .) (ne (toString .Values.updateStrategy.type) "OnDelete") -}}
+{{- if and (include "ottla.hasRestartGuard" .) (ne (toString .Values.updateStrategy.type) "OnDelete") -}}
   {{- $set := lookup "apps/v1" "StatefulSet" $namespace $name -}}
   {{- if $set -}}
     {{- $partition := dig "partition" 0 (.Values.updateStrategy.rollingUpdate | default dict) | int -}}
