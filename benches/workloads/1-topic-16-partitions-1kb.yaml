@@ -1,4 +1,4 @@
-# A workload file as the OpenMessaging Benchmark has them.
+# A workload in the OpenMessaging Benchmark format.
 name: 1 topic, 16 partitions, 1 KB
 topics: 1
 partitionsPerTopic: 16

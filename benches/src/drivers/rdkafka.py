@@ -1,6 +1,6 @@
-"""librdkafka at work, as rdkafka_performance does it; prints what came of it as JSON.
+"""Benchmarks a librdkafka producer or consumer, like rdkafka_performance, and prints the result as JSON.
 
-rdkafka.py produce BOOTSTRAP TOPIC VALUE_BYTES ACKS WARMUP_S SECONDS RATE    (RATE 0: as fast as it goes)
+rdkafka.py produce BOOTSTRAP TOPIC VALUE_BYTES ACKS WARMUP_S SECONDS RATE    (RATE 0: unlimited)
 rdkafka.py consume BOOTSTRAP TOPIC RECORDS
 """
 
@@ -11,15 +11,15 @@ import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-# One record of so many is timed; a callback for each costs more than librdkafka itself.
-SAMPLE = 100
-# Between two looks at the clock and the queue of delivery reports.
-BLOCK = 200
-PATIENCE_S = 60
+# Only one record in this many is timed, because a callback for every record costs more than librdkafka itself.
+SAMPLE_INTERVAL = 100
+# The number of records sent between checks of the clock and the delivery report queue.
+RECORDS_PER_POLL = 200
+TIMEOUT_S = 60
 
 
 def values(size):
-    """Different ones, half of each random."""
+    """Returns distinct record values, each half random so that it is partly compressible."""
     return [os.urandom(size // 2) + b"x" * (size - size // 2) for _ in range(64)]
 
 
@@ -33,15 +33,15 @@ def percentiles(latencies):
 
 def end_offsets(bootstrap, topic):
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "benches"})
-    partitions = consumer.list_topics(topic, PATIENCE_S).topics[topic].partitions
-    ends = {p: consumer.get_watermark_offsets(TopicPartition(topic, p), PATIENCE_S)[1] for p in partitions}
+    partitions = consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions
+    ends = {p: consumer.get_watermark_offsets(TopicPartition(topic, p), TIMEOUT_S)[1] for p in partitions}
     consumer.close()
     return ends
 
 
 def await_leaders(bootstrap, topic):
-    """Kafka says that it has made a topic before it leads the partitions, and librdkafka loses what it sends meanwhile."""
-    deadline = time.perf_counter() + PATIENCE_S
+    """Kafka acknowledges a new topic before its partitions have leaders, and librdkafka loses records sent in between."""
+    deadline = time.perf_counter() + TIMEOUT_S
     while time.perf_counter() < deadline:
         try:
             if end_offsets(bootstrap, topic):
@@ -49,44 +49,44 @@ def await_leaders(bootstrap, topic):
         except KafkaException:
             pass
         time.sleep(0.05)
-    sys.exit(f"{topic} has no leaders after {PATIENCE_S} s")
+    sys.exit(f"{topic} has no leaders after {TIMEOUT_S} s")
 
 
-def flat_out(producer, topic, pool, seconds, latencies):
-    sent, begun = 0, time.perf_counter()
+def produce_unthrottled(producer, topic, pool, seconds, latencies):
+    sent, start = 0, time.perf_counter()
     delivered = lambda error, message: latencies.append(message.latency())
-    while time.perf_counter() - begun < seconds:
-        for number in range(BLOCK):
-            report = delivered if number % SAMPLE == 0 else None
+    while time.perf_counter() - start < seconds:
+        for number in range(RECORDS_PER_POLL):
+            report = delivered if number % SAMPLE_INTERVAL == 0 else None
             while True:
                 try:
                     producer.produce(topic, pool[number % len(pool)], on_delivery=report)
                     break
                 except BufferError:
                     producer.poll(0.01)
-        sent += BLOCK
+        sent += RECORDS_PER_POLL
         producer.poll(0)
     return sent
 
 
-def paced(producer, topic, pool, seconds, rate, latencies):
-    begun = time.perf_counter()
+def produce_at_rate(producer, topic, pool, seconds, rate, latencies):
+    start = time.perf_counter()
     count = int(seconds * rate)
     for number in range(count):
-        due = begun + number / rate
+        due = start + number / rate
         while (wait := due - time.perf_counter()) > 0:
             producer.poll(min(wait, 0.001))
         late = time.perf_counter() - due
-        # From when it was due, also where that is long ago.
+        # Latency is measured from the scheduled send time, to avoid coordinated omission.
         report = lambda error, message, late=late: latencies.append(late + message.latency())
         producer.produce(topic, pool[number % len(pool)], on_delivery=report)
     return count
 
 
 def flush(producer):
-    left = producer.flush(PATIENCE_S)
-    if left:
-        sys.exit(f"{left} records were not acknowledged within {PATIENCE_S} s")
+    pending = producer.flush(TIMEOUT_S)
+    if pending:
+        sys.exit(f"{pending} records were not acknowledged within {TIMEOUT_S} s")
 
 
 def produce(bootstrap, topic, value_bytes, acks, warmup, seconds, rate):
@@ -97,49 +97,49 @@ def produce(bootstrap, topic, value_bytes, acks, warmup, seconds, rate):
 
     def run(length, latencies):
         if rate:
-            count = paced(producer, topic, pool, length, rate, latencies)
+            count = produce_at_rate(producer, topic, pool, length, rate, latencies)
         else:
-            count = flat_out(producer, topic, pool, length, latencies)
+            count = produce_unthrottled(producer, topic, pool, length, latencies)
         flush(producer)
         return count
 
-    warmed = run(warmup, [])
-    latencies, begun = [], time.perf_counter()
+    warmup_records = run(warmup, [])
+    latencies, start = [], time.perf_counter()
     sent = run(seconds, latencies)
-    took = time.perf_counter() - begun
-    # A record that was refused has no callback of its own: what is in the topic tells.
-    there = sum(end_offsets(bootstrap, topic).values())
-    if there != warmed + sent:
-        sys.exit(f"{warmed + sent} records were sent and {there} are there")
-    return {"records": sent, "records_with_warmup": there, "seconds": took, **percentiles(latencies)}
+    elapsed = time.perf_counter() - start
+    # Most records have no delivery callback, so the end offsets are used to detect rejected ones.
+    stored = sum(end_offsets(bootstrap, topic).values())
+    if stored != warmup_records + sent:
+        sys.exit(f"{warmup_records + sent} records were sent, but the topic has {stored}")
+    return {"records": sent, "records_with_warmup": stored, "seconds": elapsed, **percentiles(latencies)}
 
 
 def consume(bootstrap, topic, records):
     records = int(records)
     ends = end_offsets(bootstrap, topic)
     settings = {"bootstrap.servers": bootstrap, "group.id": "benches", "enable.auto.commit": False}
-    # Whenever its queue is full librdkafka would rest for a second, which a faster broker brings about more often.
+    # By default librdkafka backs off for a second when its queue is full, which would penalize a faster broker.
     consumer = Consumer({**settings, "fetch.queue.backoff.ms": 10})
     consumer.assign([TopicPartition(topic, partition, 0) for partition in ends])
-    read, begun, quiet_since = 0, None, time.perf_counter()
+    read, start, last_received = 0, None, time.perf_counter()
     while read < records:
         messages = consumer.consume(10_000, 0.1)
         now = time.perf_counter()
-        if begun is None and messages:
-            # What comes first was fetched before the clock ran.
-            begun, records = now, records - len(messages)
+        if start is None and messages:
+            # The first batch was fetched before timing started, so it is not counted.
+            start, records = now, records - len(messages)
         elif messages:
             read += len(messages)
         if messages:
-            quiet_since = now
+            last_received = now
             for message in messages:
                 if message.error():
                     sys.exit(str(message.error()))
-        elif now - quiet_since > PATIENCE_S:
-            sys.exit(f"{read} of {records} records have come")
-    took = time.perf_counter() - begun
+        elif now - last_received > TIMEOUT_S:
+            sys.exit(f"timed out after receiving {read} of {records} records")
+    elapsed = time.perf_counter() - start
     consumer.close()
-    return {"records": read, "records_with_warmup": sum(ends.values()), "seconds": took}
+    return {"records": read, "records_with_warmup": sum(ends.values()), "seconds": elapsed}
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ UNORDERED = {"field", "extension", "nested_type", "enum_type", "oneof_decl", "de
              "reserved_range", "reserved_name"}
 
 
-def tree(lines, in_options=False):
+def parse_text_format(lines, in_options=False):
     """Reads protoc's text format into sorted (name, value) pairs."""
     pairs = []
     for line in lines:
@@ -23,7 +23,7 @@ def tree(lines, in_options=False):
         if line == "}":
             break
         if line.endswith(" {"):
-            pairs.append((line[:-2], tree(lines, in_options or line == "options {")))
+            pairs.append((line[:-2], parse_text_format(lines, in_options or line == "options {")))
         else:
             pairs.append(tuple(line.split(": ", 1)))
     if in_options:
@@ -48,23 +48,23 @@ def tree(lines, in_options=False):
     return sorted(((name, without_index(name, value)) for name, value in pairs), key=key)
 
 
-def compiled(text):
+def compile_descriptor(text):
     with tempfile.TemporaryDirectory() as directory:
         pathlib.Path(directory, "case.proto").write_bytes(text.encode())
         command = [PROTOC, f"-I{directory}", f"-I{HERE}"]
-        run = lambda *arguments, **more: subprocess.run([*command, *arguments], capture_output=True, check=True, **more)
+        run = lambda *arguments, **options: subprocess.run([*command, *arguments], capture_output=True, check=True, **options)
         run("--retain_options", f"-o{directory}/set", "case.proto")
         descriptor = pathlib.Path(directory, "set").read_bytes()
         files = ["case.proto", "google/protobuf/descriptor.proto"]
         decoded = run("--decode=google.protobuf.FileDescriptorSet", *files, input=descriptor).stdout
-        return tree(iter(decoded.decode(errors="replace").split("\n")[:-1]))
+        return parse_text_format(iter(decoded.decode(errors="replace").split("\n")[:-1]))
 
 
 failures = 0
 for case in map(json.loads, (HERE / "protoc.jsonl").read_text().split("\n")[:-1]):
     for form in ("schema", "text", "normalized"):
         try:
-            descriptor = compiled(case[form])
+            descriptor = compile_descriptor(case[form])
         except subprocess.CalledProcessError as error:
             failures += 1
             print(f"{case['name']}: protoc rejects the {form}: {error.stderr.decode()}{case[form]}")
@@ -73,5 +73,5 @@ for case in map(json.loads, (HERE / "protoc.jsonl").read_text().split("\n")[:-1]
             expected = descriptor
         elif descriptor != expected:
             failures += 1
-            print(f"{case['name']}: the {form} has another meaning:\n{case[form]}")
+            print(f"{case['name']}: the {form} compiles to a different descriptor:\n{case[form]}")
 sys.exit(1 if failures else 0)

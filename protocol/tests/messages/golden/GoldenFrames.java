@@ -28,10 +28,10 @@ import org.apache.kafka.common.protocol.types.TaggedFields;
 import org.apache.kafka.common.protocol.types.Type;
 
 /**
- * Writes every request and response that a client can meet, in every released version, with Kafka's own classes.
+ * Serializes every client-facing request and response, in every released version, with Kafka's own classes.
  *
- * The fields of a version are those of the class's own schema, and are set by reflection. Two releases are needed,
- * since 4.0 dropped versions that 3.9 has; the second run leaves out what the first one wrote:
+ * Each version's fields come from the class's schema and are set by reflection. Two releases are needed, because 4.0
+ * dropped versions that 3.9 supports; the second run skips the versions that the first one wrote:
  *
  *   cargo xtask oracle fetch
  *   cd protocol/tests/messages/golden
@@ -39,13 +39,13 @@ import org.apache.kafka.common.protocol.types.Type;
  *   java -cp '../../../target/oracle/3.9.1/*' GoldenFrames.java frames-4.3.1.txt > frames-3.9.1.txt
  *
  * A line is "key version kind value hex", where kind is request, response, request_header or response_header, and
- * value is full (something in every field), null (null wherever it is allowed, nothing in arrays) or default (what
- * the class starts with), and a body without bytes is "-". Numbers and texts are made of the names of their fields, so the same field has the same
- * value in every version; a body that is the one of the version before is one line with "first..last".
+ * value is full (every field set), null (null wherever allowed, and empty arrays) or default (the class's defaults).
+ * An empty body is "-". Numbers and strings are derived from the field name, so a field has the same value in every
+ * version. Consecutive versions with identical bodies share one line, with the version range "first..last".
  */
 public class GoldenFrames {
-    /** What only brokers and controllers say to each other, without Envelope: any broker hands on by it. */
-    private static final Set<Integer> BETWEEN_BROKERS =
+    /** Inter-broker and controller APIs. Envelope is not listed, because any broker uses it to forward requests. */
+    private static final Set<Integer> INTER_BROKER_APIS =
         Set.of(4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87);
 
     private static final Set<String> written = new HashSet<>();
@@ -55,9 +55,9 @@ public class GoldenFrames {
     public static void main(String[] arguments) throws Exception {
         for (String file : arguments)
             for (String line : Files.readAllLines(Path.of(file)))
-                noteWritten(line);
+                markWritten(line);
         for (ApiMessageType api : ApiMessageType.values()) {
-            if (BETWEEN_BROKERS.contains((int) api.apiKey()))
+            if (INTER_BROKER_APIS.contains((int) api.apiKey()))
                 continue;
             writeHeaders(api);
             for (Kind kind : Kind.values()) {
@@ -67,30 +67,30 @@ public class GoldenFrames {
         }
     }
 
-    private static void noteWritten(String line) {
+    private static void markWritten(String line) {
         String[] words = line.split(" ");
         String[] range = words[1].split("\\.\\.");
         for (int version = Integer.parseInt(range[0]); version <= Integer.parseInt(range[range.length - 1]); version++)
             written.add(words[0] + " " + version);
     }
 
-    private static boolean isWanted(ApiMessageType api, short version) {
+    private static boolean isUnwritten(ApiMessageType api, short version) {
         return !written.contains(api.apiKey() + " " + version);
     }
 
     private static void writeHeaders(ApiMessageType api) {
         for (short version = api.lowestSupportedVersion(); version <= api.highestSupportedVersion(false); version++) {
-            if (!isWanted(api, version))
+            if (!isUnwritten(api, version))
                 continue;
             RequestHeaderData request = new RequestHeaderData()
                 .setRequestApiKey(api.apiKey())
                 .setRequestApiVersion(version)
                 .setCorrelationId(0x01020304)
                 .setClientId("me");
-            String place = api.apiKey() + " " + version + " ";
-            System.out.println(place + "request_header full " + hex(request, api.requestHeaderVersion(version)));
+            String prefix = api.apiKey() + " " + version + " ";
+            System.out.println(prefix + "request_header full " + hex(request, api.requestHeaderVersion(version)));
             ResponseHeaderData response = new ResponseHeaderData().setCorrelationId(0x01020304);
-            System.out.println(place + "response_header full " + hex(response, api.responseHeaderVersion(version)));
+            System.out.println(prefix + "response_header full " + hex(response, api.responseHeaderVersion(version)));
         }
     }
 
@@ -100,7 +100,7 @@ public class GoldenFrames {
         int end = api.highestSupportedVersion(false) + 1;
         for (int version = api.lowestSupportedVersion(); version <= end; version++) {
             String hex = null;
-            if (version < end && isWanted(api, (short) version)) {
+            if (version < end && isUnwritten(api, (short) version)) {
                 ApiMessage message = direction.equals("request") ? api.newRequest() : api.newResponse();
                 if (kind != Kind.DEFAULT)
                     fill(message, version, kind, 2);
@@ -122,7 +122,7 @@ public class GoldenFrames {
         ByteBuffer buffer = ByteBuffer.allocate(message.size(cache, version));
         message.write(new ByteBufferAccessor(buffer), cache, version);
         if (buffer.hasRemaining())
-            throw new IllegalStateException(message + " is shorter than it said");
+            throw new IllegalStateException(message + " is shorter than its computed size");
         return buffer.capacity() == 0 ? "-" : HexFormat.of().formatHex(buffer.array());
     }
 
@@ -142,7 +142,7 @@ public class GoldenFrames {
         }
     }
 
-    /** The accessor came after 3.9. */
+    /** Uses reflection, because Kafka 3.9 has no accessor for the tagged fields. */
     @SuppressWarnings("unchecked")
     private static Collection<org.apache.kafka.common.protocol.types.Field> fieldsOf(TaggedFields tagged)
         throws Exception {
@@ -176,7 +176,7 @@ public class GoldenFrames {
         // An unsigned 16-bit number is an int in Java.
         if (type == int.class)
             return def.type == Type.UINT16 ? seed & 0xffff : seed;
-        // And one of 32 bits is a long.
+        // An unsigned 32-bit number is a long.
         if (type == long.class)
             return def.type == Type.UNSIGNED_INT32 ? seed & 0xffffffffL : 0x100000001L * seed;
         if (type == double.class)
@@ -210,7 +210,7 @@ public class GoldenFrames {
             return collection;
         java.lang.reflect.Type element = generic.getActualTypeArguments()[0];
         for (int item = 0; item < items; item++) {
-            // Only lists of lists of numbers are nested in Kafka's messages without a struct between them.
+            // The only directly nested arrays in Kafka's messages are arrays of numbers.
             if (element instanceof ParameterizedType)
                 collection.add(new ArrayList<>(List.of(item, 7)));
             else
@@ -235,7 +235,7 @@ public class GoldenFrames {
         return type.getDeclaredConstructor().newInstance();
     }
 
-    /** Bytes as records; their class moved between the two releases. */
+    /** Wraps the bytes in MemoryRecords, whose package differs between the two releases. */
     private static Object records(String text) throws Exception {
         Class<?> records;
         try {
@@ -247,7 +247,7 @@ public class GoldenFrames {
         return records.getMethod("readableRecords", ByteBuffer.class).invoke(null, bytes);
     }
 
-    /** Fields are called so in schemas. */
+    /** Converts a Java field name to its name in the schema. */
     private static String snakeCase(String name) {
         StringBuilder snake = new StringBuilder();
         for (char letter : name.toCharArray()) {

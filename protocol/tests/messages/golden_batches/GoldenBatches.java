@@ -28,7 +28,7 @@ import org.apache.kafka.common.utils.Crc32C;
  * Writes record batches with Kafka's own classes, together with what those classes read back from them.
  *
  * Run with the libraries of a Kafka release:  java -cp 'kafka/libs/*' GoldenBatches.java > batches.txt
- * With the argument "read", it instead describes batches given in hex on standard input, one a line.
+ * With the argument "read", it instead describes batches given in hex on standard input, one per line.
  */
 public class GoldenBatches {
     private static final byte V2 = RecordBatch.MAGIC_VALUE_V2;
@@ -45,7 +45,7 @@ public class GoldenBatches {
             Compression codec = Compression.of(type).build();
             write("mixed_" + type.name, builder(codec, TimestampType.CREATE_TIME, -1L, -1L, (short) -1, -1, false),
                 GoldenBatches::appendMixed);
-            // Uncompressed it would only make the file large.
+            // An uncompressed large batch would only inflate the file.
             if (type != CompressionType.NONE)
                 write("large_" + type.name, builder(codec, TimestampType.CREATE_TIME, -1L, -1L, (short) -1, -1, false),
                     GoldenBatches::appendLarge);
@@ -95,7 +95,7 @@ public class GoldenBatches {
         builder.appendWithOffset(1237L, 0L, (byte[]) null, null, new Header[] {new RecordHeader("only", bytes("header"))});
     }
 
-    /** Enough for several blocks of every codec. */
+    /** Appends enough data to span several blocks in every codec. */
     private static void appendLarge(MemoryRecordsBuilder builder) {
         for (int i = 0; i < 150; i++)
             builder.append(1_700_000_000_000L + i * 1000L, bytes("key-" + i), bytes(("record " + i + " ").repeat(100)));
@@ -173,7 +173,7 @@ public class GoldenBatches {
         return String.join("", texts);
     }
 
-    /** "null", or hex between quotes, or for long bytes their length and CRC-32C. */
+    /** Formats bytes as "null", as quoted hex or, above 64 bytes, as length and CRC-32C. */
     private static String text(ByteBuffer buffer) {
         if (buffer == null)
             return "null";
@@ -188,7 +188,7 @@ public class GoldenBatches {
         return text.getBytes(StandardCharsets.UTF_8);
     }
 
-    /** What no codec makes smaller, and the same on every run. */
+    /** Returns deterministic, incompressible bytes. */
     private static byte[] noise(int length) {
         byte[] noise = new byte[length];
         long state = 42;

@@ -15,10 +15,10 @@ import org.apache.kafka.common.record.TimestampType;
 import org.apache.kafka.common.utils.Time;
 
 /**
- * Writes message sets of the formats before record batches with Kafka's own classes, and what those classes make of
- * record batches for old consumers.
+ * Writes legacy message sets (magic 0 and 1) with Kafka's own classes, and the result of down-converting record batches
+ * for old consumers.
  *
- * Run with the libraries of Kafka 3.9, the last that has them:  java -cp 'kafka/libs/*' GoldenMessages.java > messages.txt
+ * Run with the libraries of Kafka 3.9, the last release with down-conversion:  java -cp 'kafka/libs/*' GoldenMessages.java > messages.txt
  */
 public class GoldenMessages {
     private static final HexFormat HEX = HexFormat.of();
@@ -28,15 +28,15 @@ public class GoldenMessages {
     public static void main(String[] arguments) {
         for (byte magic = 0; magic < 2; magic++)
             for (CompressionType codec : CODECS)
-                set("v" + magic + "_" + codec.name, magic, codec, TimestampType.CREATE_TIME);
-        set("v1_none_log_append_time", (byte) 1, CompressionType.NONE, TimestampType.LOG_APPEND_TIME);
-        set("v1_gzip_log_append_time", (byte) 1, CompressionType.GZIP, TimestampType.LOG_APPEND_TIME);
+                writeMessageSet("v" + magic + "_" + codec.name, magic, codec, TimestampType.CREATE_TIME);
+        writeMessageSet("v1_none_log_append_time", (byte) 1, CompressionType.NONE, TimestampType.LOG_APPEND_TIME);
+        writeMessageSet("v1_gzip_log_append_time", (byte) 1, CompressionType.GZIP, TimestampType.LOG_APPEND_TIME);
         for (byte magic = 0; magic < 2; magic++) {
             for (CompressionType codec : CODECS) {
                 String name = "v" + magic + "_" + codec.name;
-                down(name, magic, 1236, codec, TimestampType.CREATE_TIME, GoldenMessages::appendMixed);
-                down(name + "_gaps", magic, 1234, codec, TimestampType.CREATE_TIME, GoldenMessages::appendGaps);
-                down(name + "_stamped", magic, 1234, codec, TimestampType.LOG_APPEND_TIME, GoldenMessages::appendMixed);
+                writeDownConverted(name, magic, 1236, codec, TimestampType.CREATE_TIME, GoldenMessages::appendMixed);
+                writeDownConverted(name + "_gaps", magic, 1234, codec, TimestampType.CREATE_TIME, GoldenMessages::appendGaps);
+                writeDownConverted(name + "_stamped", magic, 1234, codec, TimestampType.LOG_APPEND_TIME, GoldenMessages::appendMixed);
             }
         }
     }
@@ -64,13 +64,13 @@ public class GoldenMessages {
         builder.appendWithOffset(1240L, 5L, bytes("c"), bytes("d"));
     }
 
-    private static void set(String name, byte magic, CompressionType codec, TimestampType type) {
+    private static void writeMessageSet(String name, byte magic, CompressionType codec, TimestampType type) {
         System.out.println("set " + name);
         print(build(magic, codec, type, GoldenMessages::appendMixed));
     }
 
-    private static void down(String name, byte magic, long first, CompressionType codec, TimestampType type,
-                             Consumer<MemoryRecordsBuilder> append) {
+    private static void writeDownConverted(String name, byte magic, long first, CompressionType codec, TimestampType type,
+                                           Consumer<MemoryRecordsBuilder> append) {
         MemoryRecords batch = build(RecordBatch.MAGIC_VALUE_V2, codec, type, append);
         System.out.println("down " + name);
         System.out.println("from " + magic + " " + first + " " + hex(batch));
