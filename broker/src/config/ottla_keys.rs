@@ -72,8 +72,9 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          all interfaces, port 0 selects a free port, and `none` disables the listener. `https://host:port` enables \
          TLS with the certificate of the first TLS listener, one configured by `listener.name.http.ssl.*`, or a \
          generated one. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
-         broker starts without this listener. If `listeners` is not set, a single node binds it to \
-         loopback, even with `ottla.users`; but `advertised.listeners` without `ottla.users` binds all interfaces.",
+         broker starts without this listener. \
+         On a single node without `listeners`, this listener binds to loopback. It binds to all interfaces \
+         instead if `advertised.listeners` is set and `ottla.users` is not.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
@@ -198,8 +199,9 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         String,
         "The address of the Confluent-compatible Schema Registry, in the same format as `ottla.http.listener`; `none` \
          disables it. `ottla.http.login` also applies to it. The default is port 8081 on the host of the first of \
-         `listeners`; if that port is in use, the broker starts without this listener. If `listeners` is not set, a single node binds it to \
-         loopback, even with `ottla.users`; but `advertised.listeners` without `ottla.users` binds all interfaces.",
+         `listeners`; if that port is in use, the broker starts without this listener. \
+         On a single node without `listeners`, this listener binds to loopback. It binds to all interfaces \
+         instead if `advertised.listeners` is set and `ottla.users` is not.",
     )
     .check(Check::Text(http_listener::check, "host:port, https://host:port, or none")),
     Key::unset(
