@@ -8,7 +8,7 @@ import time
 import unittest
 
 import confluent_kafka
-import common
+import harness
 
 
 class Result(unittest.TextTestResult):
@@ -45,14 +45,14 @@ def skip_known(suite):
 
 def warm_up():
     """Waits until Apache Kafka has loaded its producer IDs. It accepts requests earlier, and clients log the retries."""
-    producer = confluent_kafka.Producer({"bootstrap.servers": common.BROKER, "transactional.id": common.unique_name("warm")})
-    producer.init_transactions(common.TIMEOUT_S)
+    producer = confluent_kafka.Producer({"bootstrap.servers": harness.BROKER, "transactional.id": harness.unique_name("warm")})
+    producer.init_transactions(harness.TIMEOUT_S)
 
 
 def main():
     if os.environ.get("TARGET") == "kafka":
         warm_up()
-    logging.getLogger().addHandler(common.client_log)
+    logging.getLogger().addHandler(harness.client_log)
     logging.getLogger().setLevel(logging.INFO)
     suite = unittest.defaultTestLoader.loadTestsFromNames(sys.argv[1:])
     skip_known(suite)

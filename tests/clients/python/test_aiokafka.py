@@ -11,7 +11,7 @@ from aiokafka.coordinator.assignors.range import RangePartitionAssignor
 from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from aiokafka.coordinator.assignors.sticky.sticky_assignor import StickyPartitionAssignor
 from aiokafka.errors import MessageSizeTooLargeError, OffsetOutOfRangeError, ProducerFenced
-from common import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, unique_name, settle
+from harness import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, unique_name, settle
 
 
 async def eventually(condition, description):

@@ -28,7 +28,7 @@ from confluent_kafka.admin import (
     OffsetSpec,
     ResourceType,
 )
-from common import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, eventually, unique_name, settle
+from harness import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, eventually, unique_name, settle
 
 LOGGER = logging.getLogger("librdkafka")
 

@@ -4,7 +4,7 @@ import threading
 import time
 import unittest
 
-from common import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, eventually, unique_name, settle
+from harness import BROKER, CODECS, NODES, TIMEOUT_S, LogCheckMixin, eventually, unique_name, settle
 from kafka import ConsumerRebalanceListener, KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import AlterConfigOp, ConfigResource, ConfigResourceType
 from kafka.coordinator.assignors.cooperative_sticky import CooperativeStickyAssignor
