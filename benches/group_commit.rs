@@ -41,7 +41,8 @@ const WORKLOADS: &[Workload] = &[
 
 fn main() {
     let filter = NameFilter::from_args();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("the runtime starts");
     for workload in WORKLOADS {
         if filter.matches(workload.name) {
             runtime.block_on(measure(workload));
@@ -78,7 +79,8 @@ fn report(workload: &str, name: &str, mut values: Vec<f64>, unit: &str) {
 
 fn batch(bytes: usize) -> Bytes {
     let mut builder = BatchBuilder::new(0);
-    let (now, value) = (std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as i64, vec![b'x'; 1000]);
+    let (now, value) =
+        (std::time::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_millis() as i64, vec![b'x'; 1000]);
     for _ in 0..bytes.div_ceil(1024) {
         builder.append(now, None, Some(&value), &[]);
     }
@@ -88,7 +90,7 @@ fn batch(bytes: usize) -> Bytes {
 /// Runs one round on a new topic and returns the acknowledged throughput in MB/s.
 async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks: Acks) -> f64 {
     const TOPIC: &str = "measured";
-    let admin = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let admin = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     let topic = CreatableTopic {
         name: TOPIC.into(),
         num_partitions: workload.partitions,
@@ -96,12 +98,12 @@ async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks:
         ..Default::default()
     };
     let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = admin.any().await.expect("a broker").send(&create).await.expect("an answer");
+    let response = admin.any().await.expect("a broker connection").send(&create).await.expect("a response");
     assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
     let started = Instant::now();
     let mut tasks = Vec::new();
     for producer in 0..PRODUCERS {
-        let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+        let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
         let partition = producer as i32 % workload.partitions;
         for _ in 0..IN_FLIGHT {
             let (cluster, batch) = (cluster.clone(), batch.clone());
@@ -109,7 +111,7 @@ async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks:
                 let producer = Producer::new(&cluster, acks, Codec::None);
                 let mut sent = 0;
                 while started.elapsed() < ROUND_DURATION {
-                    producer.send_batch(TOPIC, partition, batch.clone()).await.expect("acknowledged");
+                    producer.send_batch(TOPIC, partition, batch.clone()).await.expect("the batch is acknowledged");
                     sent += batch.len();
                 }
                 sent
@@ -118,11 +120,11 @@ async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks:
     }
     let mut sent = 0;
     for task in tasks {
-        sent += task.await.expect("no panic");
+        sent += task.await.expect("the task does not panic");
     }
     let rate = sent as f64 / started.elapsed().as_secs_f64() / 1e6;
     let topic = DeleteTopicState { name: Some(TOPIC.into()), ..Default::default() };
     let delete = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    admin.any().await.expect("a broker").send(&delete).await.expect("an answer");
+    admin.any().await.expect("a broker connection").send(&delete).await.expect("a response");
     rate
 }

@@ -25,7 +25,8 @@ const TOPIC: &str = "measured";
 
 fn main() {
     let filter = NameFilter::from_args();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("the runtime starts");
     runtime.block_on(async {
         if filter.matches("start") {
             start().await;
@@ -55,7 +56,7 @@ fn main() {
 }
 
 fn record(bytes: usize) -> OutgoingRecord {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("the clock is after 1970");
     let value = Some(vec![b'x'; bytes].into());
     OutgoingRecord { value, timestamp_ms: now.as_millis() as i64, ..Default::default() }
 }
@@ -64,7 +65,7 @@ async fn create_topic(cluster: &Cluster, name: &str, partitions: i32) {
     let topic =
         CreatableTopic { name: name.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
     assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
@@ -75,10 +76,10 @@ async fn start() {
     for _ in 0..ROUNDS {
         let started = Instant::now();
         let mut broker = BrokerProcess::start(&[]);
-        let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-        cluster.topic_or_create(TOPIC).await.expect("created on first use");
+        let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
+        cluster.topic_or_create(TOPIC).await.expect("the topic is auto-created");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-        producer.send(TOPIC, 0, &[record(100)]).await.expect("acknowledged");
+        producer.send(TOPIC, 0, &[record(100)]).await.expect("the record is acknowledged");
         first_produce.push(ms(started.elapsed()));
         broker.stop();
         let broker = broker.restart();
@@ -92,8 +93,8 @@ async fn idle() {
     let mut resident = Vec::new();
     for _ in 0..ROUNDS {
         let broker = BrokerProcess::start(&[]);
-        let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
-        cluster.topic_or_create(TOPIC).await.expect("created on first use");
+        let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
+        cluster.topic_or_create(TOPIC).await.expect("the topic is auto-created");
         resident.push(broker.resident_bytes() as f64 / MIB);
     }
     report("idle RSS with one topic", resident, "MiB", "20, goal 16");
@@ -101,7 +102,7 @@ async fn idle() {
 
 async fn partitions() {
     let mut broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     create_topic(&cluster, TOPIC, 1).await;
     let before = broker.resident_bytes();
     for topic in 0..1000 {
@@ -117,14 +118,17 @@ async fn partitions() {
 /// Measures a complete `/metrics` scrape with 1,000 partitions.
 async fn scrape() {
     let broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     for topic in 0..10 {
         create_topic(&cluster, &format!("{TOPIC}-{topic}"), 100).await;
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for topic in 0..10 {
         for partition in 0..100 {
-            producer.send(&format!("{TOPIC}-{topic}"), partition, &[record(100)]).await.expect("acknowledged");
+            producer
+                .send(&format!("{TOPIC}-{topic}"), partition, &[record(100)])
+                .await
+                .expect("the record is acknowledged");
         }
     }
     let address = broker.http_address();
@@ -145,17 +149,17 @@ async fn scrape() {
 async fn connections() {
     const COUNT: usize = 1000;
     let broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     create_topic(&cluster, TOPIC, 1).await;
     let before = broker.resident_bytes();
     let connections: Vec<TcpStream> =
-        (0..COUNT).map(|_| TcpStream::connect(&broker.address).expect("accepted")).collect();
+        (0..COUNT).map(|_| TcpStream::connect(&broker.address).expect("the broker accepts")).collect();
     for mut connection in &connections {
         use std::io::{Read, Write};
-        connection.write_all(b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff").expect("sent");
+        connection.write_all(b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff").expect("the request is sent");
         let mut size = [0; 4];
-        connection.read_exact(&mut size).expect("answered");
-        connection.read_exact(&mut vec![0; u32::from_be_bytes(size) as usize]).expect("answered");
+        connection.read_exact(&mut size).expect("a response");
+        connection.read_exact(&mut vec![0; u32::from_be_bytes(size) as usize]).expect("a response");
     }
     let kib_per_connection = (broker.resident_bytes() as f64 - before as f64) / COUNT as f64 / 1024.0;
     report("RSS of an idle connection, of 1,000", vec![kib_per_connection], "KiB", "16");
@@ -163,7 +167,7 @@ async fn connections() {
 
 async fn topics() {
     let broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     let mut times = Vec::new();
     for round in 0..101 {
         let started = Instant::now();
@@ -176,7 +180,7 @@ async fn topics() {
 /// Measures the time for three members to join a group and receive their assignments.
 async fn groups() {
     let broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     create_topic(&cluster, TOPIC, 3).await;
     let mut times = Vec::new();
     for round in 0..ROUNDS {
@@ -192,7 +196,7 @@ async fn groups() {
                 tokio::spawn(async move {
                     let mut member = GroupConsumer::new(&cluster, config);
                     loop {
-                        let _ = member.next(Duration::from_millis(5)).await.expect("it reads");
+                        let _ = member.next(Duration::from_millis(5)).await.expect("the consumer polls");
                         if sender.send((member.generation_id(), member.assignment().count())).is_err() {
                             return;
                         }
@@ -226,7 +230,7 @@ async fn load() {
     const SECONDS: u64 = 10;
     const BATCH: usize = 64;
     let broker = BrokerProcess::start(&[]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     create_topic(&cluster, TOPIC, 4).await;
     let started = Instant::now();
     let mut tasks = Vec::new();
@@ -237,7 +241,7 @@ async fn load() {
             let records = vec![record(1024); BATCH];
             let mut sent = 0_u64;
             while started.elapsed().as_secs() < SECONDS {
-                producer.send(TOPIC, partition, &records).await.expect("acknowledged");
+                producer.send(TOPIC, partition, &records).await.expect("the record is acknowledged");
                 sent += (BATCH * 1024) as u64;
                 let due = Duration::from_secs_f64(sent as f64 / (50e6 / 4.0));
                 tokio::time::sleep(due.saturating_sub(started.elapsed())).await;
@@ -252,7 +256,7 @@ async fn load() {
     }
     let mut sent = 0;
     for task in tasks {
-        sent += task.await.expect("no panic");
+        sent += task.await.expect("the task does not panic");
     }
     let rate = sent as f64 / started.elapsed().as_secs_f64() / 1e6;
     report("peak RSS under 50 MB/s", vec![peak as f64 / MIB], "MiB", "64");

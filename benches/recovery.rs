@@ -29,7 +29,8 @@ const RECORD_BYTES: usize = 1000;
 
 fn main() {
     let filter = NameFilter::from_args();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("the runtime starts");
     runtime.block_on(async {
         if filter.matches("large") {
             measure("1 GB in 10 partitions", 10, 114, BATCH_RECORDS, "300").await;
@@ -59,12 +60,12 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ta
             let started = Instant::now();
             broker = broker.restart();
             ready.push(ms(broker.ready_after));
-            let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+            let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
             let mut producer = match idempotent {
-                true => Producer::idempotent(&cluster, Codec::None).await.expect("an id"),
+                true => Producer::idempotent(&cluster, Codec::None).await.expect("a producer id"),
                 false => Producer::new(&cluster, Acks::All, Codec::None),
             };
-            producer.send(TOPIC, partitions - 1, &[record(100)]).await.expect("acknowledged");
+            producer.send(TOPIC, partitions - 1, &[record(100)]).await.expect("the record is acknowledged");
             acknowledged.push(ms(started.elapsed()));
             resident.push(status_mib(&broker, "VmHWM:"));
             anonymous.push(status_mib(&broker, "RssAnon:"));
@@ -88,12 +89,12 @@ fn report(name: &str, mut values: Vec<f64>, unit: &str, target: &str) {
 
 /// Flushes the files under `directory` and evicts them from the page cache, so that reads go to disk.
 fn drop_from_cache(directory: &Path) {
-    for entry in fs::read_dir(directory).expect("the directory exists").map(|entry| entry.expect("a name")) {
-        if entry.file_type().expect("a type").is_dir() {
+    for entry in fs::read_dir(directory).expect("the directory exists").map(|entry| entry.expect("a directory entry")) {
+        if entry.file_type().expect("a file type").is_dir() {
             drop_from_cache(&entry.path());
         } else {
-            let file = fs::File::open(entry.path()).expect("it can be read");
-            file.sync_all().expect("the disk works");
+            let file = fs::File::open(entry.path()).expect("the file is readable");
+            file.sync_all().expect("fsync succeeds");
             rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("fadvise succeeds");
         }
     }
@@ -101,29 +102,29 @@ fn drop_from_cache(directory: &Path) {
 
 /// Reads a field of `/proc/PID/status` and converts it from kB to MiB.
 fn status_mib(broker: &BrokerProcess, key: &str) -> f64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("it runs");
+    let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).expect("the broker is running");
     let value = status.lines().find_map(|line| line.strip_prefix(key)).expect("the status file has the field");
     value.trim().trim_end_matches(" kB").parse::<f64>().expect("a number") * 1024.0 / MIB
 }
 
 fn record(bytes: usize) -> OutgoingRecord {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("the clock is after 1970");
     let value = Some(vec![b'x'; bytes].into());
     OutgoingRecord { value, timestamp_ms: now.as_millis() as i64, ..Default::default() }
 }
 
 async fn fill(address: &str, partitions: i32, batches: usize, records: usize) {
-    let cluster = Cluster::connect(address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(address, "bench").await.expect("the broker is listening");
     let topic =
         CreatableTopic { name: TOPIC.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
     assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
     let batch = vec![record(RECORD_BYTES); records];
     let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
     for _ in 0..batches {
         for partition in 0..partitions {
-            producer.send(TOPIC, partition, &batch).await.expect("acknowledged");
+            producer.send(TOPIC, partition, &batch).await.expect("the record is acknowledged");
         }
     }
 }

@@ -51,21 +51,21 @@ struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     fn open(address: &str) -> Connection {
-        let stream = TcpStream::connect(address).expect("it listens");
-        stream.set_nodelay(true).expect("an option of an open socket");
-        stream.set_read_timeout(Some(DEADLINE)).expect("an option of an open socket");
+        let stream = TcpStream::connect(address).expect("the registry is listening");
+        stream.set_nodelay(true).expect("TCP_NODELAY can be set");
+        stream.set_read_timeout(Some(DEADLINE)).expect("TCP_NODELAY can be set");
         Connection(BufReader::new(stream))
     }
 
     /// Sends a request and returns the response body. Panics unless the status is 200.
     fn send(&mut self, request: &[u8]) -> String {
-        self.0.get_mut().write_all(request).expect("it listens");
+        self.0.get_mut().write_all(request).expect("the registry is listening");
         let (mut status, mut length) = (String::new(), 0);
-        self.0.read_line(&mut status).expect("an answer");
+        self.0.read_line(&mut status).expect("a response");
         let mut line = String::new();
         while line != "\r\n" {
             line.clear();
-            assert_ne!(self.0.read_line(&mut line).expect("an answer"), 0, "the connection is kept: {status}");
+            assert_ne!(self.0.read_line(&mut line).expect("a response"), 0, "the connection stays open: {status}");
             if let Some(("content-length", value)) = line.to_ascii_lowercase().split_once(':') {
                 length = value.trim().parse().expect("a length");
             }
@@ -161,17 +161,17 @@ fn fill(broker: &BrokerProcess) {
     tool.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);
     tool.args(["--reader-property", "parse.key=true"]);
     let mut tool = tool.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the producer starts");
-    let mut lines = std::io::BufWriter::new(tool.stdin.take().expect("it is piped"));
+    let mut lines = std::io::BufWriter::new(tool.stdin.take().expect("stdin is piped"));
     for number in 2..=STORED_SCHEMAS {
         let subject = format!("orders-{number}-value");
         let schema = escaped(&schema(number));
         let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
         let value =
             format!(r#"{{"subject":"{subject}","version":1,"id":{number},"schema":"{schema}","deleted":false}}"#);
-        writeln!(lines, "{key}\t{value}").expect("the producer reads");
+        writeln!(lines, "{key}\t{value}").expect("the producer reads stdin");
     }
     drop(lines);
-    assert!(tool.wait().expect("it is our child").success());
+    assert!(tool.wait().expect("waiting for the child succeeds").success());
 }
 
 /// Measures the RSS that an unused registry adds to a broker.

@@ -36,13 +36,14 @@ struct Progress {
 
 fn main() {
     let seconds = std::env::args().skip(1).find_map(|arg| arg.parse().ok()).unwrap_or(600);
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("threads");
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("the runtime starts");
     runtime.block_on(soak(Duration::from_secs(seconds)));
 }
 
 async fn soak(duration: Duration) {
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=1000", "log.retention.check.interval.ms=1000"]);
-    let cluster = Cluster::connect(&broker.address, "bench").await.expect("it listens");
+    let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     let segments = ("segment.bytes", "4194304");
     create_topic(&cluster, COMPACTED, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), segments])
         .await;
@@ -76,7 +77,7 @@ async fn soak(duration: Duration) {
     }
     progress.stopped.store(true, Ordering::Relaxed);
     for task in tasks {
-        task.await.expect("no panic");
+        task.await.expect("the task does not panic");
     }
     report("RSS", samples.iter().map(|sample| sample.0).collect());
     report("anonymous RSS", samples.iter().map(|sample| sample.1).collect());
@@ -106,7 +107,7 @@ async fn create_topic(cluster: &Cluster, name: &str, configs: &[(&str, &str)]) {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker").send(&request).await.expect("an answer");
+    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
     assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
@@ -115,7 +116,7 @@ async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Pr
     let mut random = fastrand::Rng::with_seed(partition as u64);
     let (started, mut sent) = (Instant::now(), 0);
     while !progress.stopped.load(Ordering::Relaxed) {
-        let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as i64;
+        let now = std::time::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_millis() as i64;
         let records: Vec<OutgoingRecord> = (0..BATCH_RECORDS)
             .map(|_| OutgoingRecord {
                 key: Some(random.u64(..KEYS).to_be_bytes().to_vec().into()),
@@ -124,7 +125,7 @@ async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Pr
                 ..Default::default()
             })
             .collect();
-        producer.send(topic, partition, &records).await.expect("acknowledged");
+        producer.send(topic, partition, &records).await.expect("the records are acknowledged");
         sent += BATCH_RECORDS * VALUE_BYTES;
         progress.sent.fetch_add((BATCH_RECORDS * VALUE_BYTES) as u64, Ordering::Relaxed);
         let due = Duration::from_secs_f64(sent as f64 / (RATE / f64::from(2 * PARTITIONS)));
@@ -135,17 +136,17 @@ async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Pr
 async fn consume(cluster: Cluster, progress: Arc<Progress>) {
     let mut consumer = GroupConsumer::new(&cluster, GroupConfig::new("readers", &[COMPACTED, DELETED]));
     while !progress.stopped.load(Ordering::Relaxed) {
-        if consumer.next(Duration::from_millis(100)).await.expect("it reads").is_some() {
+        if consumer.next(Duration::from_millis(100)).await.expect("the consumer polls").is_some() {
             let read = progress.read.fetch_add(1, Ordering::Relaxed);
             if read.is_multiple_of(10_000) {
-                consumer.commit().await.expect("committed");
+                consumer.commit().await.expect("the commit succeeds");
             }
         }
     }
 }
 
 fn anonymous_bytes(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("the status file has RssAnon");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
 }

@@ -220,7 +220,7 @@ async fn stalled_fsync_does_not_delay_reads_or_memory_only_requests() {
     start_disk_load(&broker.address, &mut disk_load);
     let (mut producer, started) = (Producer::new(&cluster, Acks::All, Codec::None), Instant::now());
     producer.send("calm", 0, &[record(1000)]).await.unwrap();
-    assert!(started.elapsed() >= STALL, "the disk is not slow: {:?}", started.elapsed());
+    assert!(started.elapsed() >= STALL, "the fsync was not stalled: {:?}", started.elapsed());
     let stalled = probe(MEASURE_DURATION).await;
     fault.remove();
     disk_load.shutdown().await;

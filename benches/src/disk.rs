@@ -110,7 +110,7 @@ mod tests {
     fn in_flight_batches_are_written_between_two_flushes() {
         let of = |name: &str| {
             let benchmark = workloads::benchmarks(1.0).into_iter().find(|benchmark| benchmark.name == name).unwrap();
-            let Kind::Load(workload) = benchmark.kind else { panic!("{name} is no load") };
+            let Kind::Load(workload) = benchmark.kind else { panic!("{name} is not a load benchmark") };
             (is_disk_bound(&workload), WritePattern::for_workload(&workload).unwrap())
         };
         let batch_bytes = 61 + 63 * 1033;
@@ -124,9 +124,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let benchmark =
             workloads::benchmarks(0.1).into_iter().find(|benchmark| benchmark.name == workloads::DURABLE_1).unwrap();
-        let Kind::Load(workload) = benchmark.kind else { panic!("no load") };
+        let Kind::Load(workload) = benchmark.kind else { panic!("not a load benchmark") };
         let measurements = measure(directory.path(), &workload).await.unwrap();
         assert!(measurements[&Metric::MbPerSecond] > 0.0, "{measurements:?}");
-        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "nothing stays");
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "all files are removed");
     }
 }

@@ -94,11 +94,11 @@ mod tests {
         let mut at = |monotonic_ms: u64, skew_ms: i64| {
             expiry_clock.at(Now { monotonic_ms, wall_ms: real(monotonic_ms) + skew_ms }).wall_ms - real(monotonic_ms)
         };
-        assert_eq!(at(1000, 500), 500, "clocks are set now and then");
+        assert_eq!(at(1000, 500), 500, "a small clock adjustment is trusted");
         assert_eq!((at(2000, DAY_MS), at(3000, 2 * DAY_MS)), (500, 500));
-        assert_eq!(at(4000, 700), 700, "somebody has mended it");
+        assert_eq!(at(4000, 700), 700, "the clock was corrected");
         assert_eq!(at(5000, DAY_MS), 700);
-        assert_eq!(at(5000 + PROBATION_MS, DAY_MS), DAY_MS, "it was wrong before");
-        assert_eq!(at(6000 + PROBATION_MS, 0), 0, "nothing is deleted too early by one that goes back");
+        assert_eq!(at(5000 + PROBATION_MS, DAY_MS), DAY_MS, "the jump is trusted after an hour");
+        assert_eq!(at(6000 + PROBATION_MS, 0), 0, "a backward jump cannot expire data early");
     }
 }

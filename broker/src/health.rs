@@ -193,11 +193,11 @@ mod tests {
     fn replica_outside_isr_is_out_of_sync() {
         let partition = |isr: &[i32], leader| PartitionState::new(vec![1, 2, 3], isr.to_vec(), leader);
         assert!(is_out_of_sync(&partition(&[1, 2], 1), 3));
-        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 2), "it is in sync");
-        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 4), "it has no replica");
-        assert!(!is_out_of_sync(&partition(&[1], NO_LEADER), 3), "there is nobody to get it from");
+        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 2), "broker 2 is in the ISR");
+        assert!(!is_out_of_sync(&partition(&[1, 2], 1), 4), "broker 4 has no replica");
+        assert!(!is_out_of_sync(&partition(&[1], NO_LEADER), 3), "there is no leader to fetch from");
         let added = PartitionState { adding: vec![3], ..partition(&[1, 2], 1) };
-        assert!(!is_out_of_sync(&added, 3), "the others never counted on it");
+        assert!(!is_out_of_sync(&added, 3), "the replica is still being added");
     }
 
     #[test]
@@ -211,6 +211,6 @@ mod tests {
             assert!(health.check_ready().unwrap_err().contains(word), "{phase:?}");
         }
         health.enter(Phase::Running);
-        assert_eq!(health.check_ready(), Err("shutting down".into()), "the broker is gone");
+        assert_eq!(health.check_ready(), Err("shutting down".into()), "the broker was dropped");
     }
 }

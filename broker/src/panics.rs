@@ -127,7 +127,7 @@ mod tests {
 
     async fn panic_later() {
         yield_now().await;
-        panic!("planned");
+        panic!("injected panic");
     }
 
     async fn run(scenario: &str) {
@@ -135,11 +135,14 @@ mod tests {
             "contained" => {
                 assert_eq!(contained(panic_later()).await, Err(Panicked));
                 assert_eq!(
-                    spawn(async { block_in_place(|| panic!("planned")) }).await.unwrap(),
+                    spawn(async { block_in_place(|| panic!("injected panic")) }).await.unwrap(),
                     Err::<(), _>(Panicked)
                 );
-                assert_eq!(contained(spawn_blocking(|| panic!("planned"))).await, Err::<Option<()>, _>(Panicked));
-                assert_eq!(spawn_blocking(|| panic!("planned")).await, None::<()>);
+                assert_eq!(
+                    contained(spawn_blocking(|| panic!("injected panic"))).await,
+                    Err::<Option<()>, _>(Panicked)
+                );
+                assert_eq!(spawn_blocking(|| panic!("injected panic")).await, None::<()>);
             }
             "data plane" => drop(contained(uncontained(panic_later())).await),
             "other task" => drop(contained(async { tokio::spawn(panic_later()).await }).await),

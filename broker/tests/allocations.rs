@@ -132,13 +132,10 @@ fn allocations_per_request_are_bounded_regardless_of_record_count() {
     }
     let bytes = idle_tls_connection_bytes(running.addresses()[1], ca.certificate_pem());
     println!("{bytes} bytes for an idle connection by TLS");
-    assert!(bytes <= IDLE_TLS_MAX_BYTES, "{bytes} bytes are held for a client that says nothing");
+    assert!(bytes <= IDLE_TLS_MAX_BYTES, "{bytes} bytes are held for an idle client");
     runtime.block_on(running.stop()).unwrap();
     let failures = failures.join("\n");
-    assert!(
-        failures.is_empty(),
-        "at most {ALLOCATIONS_MAX} each, however many records are in as many bytes:\n{failures}"
-    );
+    assert!(failures.is_empty(), "at most {ALLOCATIONS_MAX} allocations each, regardless of record count:\n{failures}");
 }
 
 /// Builds the produce requests of a measurement, each with one batch and acks=1.
@@ -251,12 +248,14 @@ impl Client {
     fn allocations_per_request(&mut self, requests: &[Bytes]) -> f64 {
         let (warm_up, measured) = requests.split_at(WARM_UP);
         let size = self.round_trip(&warm_up[0]);
-        warm_up[1..].iter().for_each(|request| assert_eq!(self.round_trip(request), size, "all go the same way"));
+        warm_up[1..]
+            .iter()
+            .for_each(|request| assert_eq!(self.round_trip(request), size, "all responses have the same size"));
         let mut counts = [0.0; ROUNDS];
         for (count, round) in counts.iter_mut().zip(measured.chunks_exact(REQUESTS)) {
             let before = ALLOCATOR.0.load(Ordering::Relaxed);
             for request in round {
-                assert_eq!(self.round_trip(request), size, "all go the same way");
+                assert_eq!(self.round_trip(request), size, "all responses have the same size");
             }
             *count = (ALLOCATOR.0.load(Ordering::Relaxed) - before) as f64 / REQUESTS as f64;
         }
@@ -271,7 +270,7 @@ impl Client {
         let appended = self.read::<ProduceRequest>(size, 13);
         let offset = appended.responses[0].partition_responses[0].base_offset;
         let size = self.round_trip(&fetch(version, id, 0, offset, 0..1)[0]);
-        assert!(size > batch.0 * batch.1, "the answer carries the batch");
+        assert!(size > batch.0 * batch.1, "the response contains the batch");
         let opened = self.read::<FetchRequest>(size, version);
         assert!(opened.session_id > 0);
         let epochs = 1..(1 + WARM_UP + ROUNDS * REQUESTS) as i32;

@@ -197,7 +197,7 @@ impl Simulation {
 
     /// Restarts after a failure, fetches every group's offsets, and drops the lost commits from the model.
     fn verify_recovery(&mut self) {
-        let mut open = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
+        let mut open = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let now = self.now();
         let groups = (0..GROUPS)
             .map(|i| OffsetFetchGroup {

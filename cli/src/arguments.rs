@@ -384,7 +384,7 @@ mod tests {
     fn the_broker_address_comes_from_the_option_then_the_environment() {
         let bootstrap = |args, environment| match parse(args, environment).unwrap() {
             Invocation::Tool(tool) => tool.bootstrap,
-            other => panic!("{args} is a tool: {other:?}"),
+            other => panic!("{args} should parse as a tool: {other:?}"),
         };
         assert_eq!(bootstrap("topic list", None), None);
         assert_eq!(bootstrap("topic list", Some("")), None);

@@ -257,7 +257,10 @@ mod tests {
         let text = outcome.unwrap_err().explain("k:1");
         let reported: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("ottla: topic ")).collect();
         assert!(reported.len() == 3 && reported[2].starts_with("c: NOT_CONTROLLER"), "{text}");
-        assert!(text.contains("ottla topic list") && text.contains("ottla acl check"), "each has its cure: {text}");
+        assert!(
+            text.contains("ottla topic list") && text.contains("ottla acl check"),
+            "each failure has a remedy: {text}"
+        );
     }
 
     #[test]

@@ -93,7 +93,7 @@ async fn buffered_tls_writes_are_flushed_while_polling_for_reads() {
             }
         }
         match socket.try_read(&mut read) {
-            Ok(count) => assert!(count > 0, "it is still open"),
+            Ok(count) => assert!(count > 0, "the connection is still open"),
             Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
         }
     }

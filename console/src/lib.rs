@@ -74,12 +74,12 @@ mod tests {
         for asset in ASSETS {
             let name = asset.path.rsplit('/').next().unwrap_or_default();
             let is_loaded = |other: &&Asset| other.path != asset.path && other.text.contains(name);
-            assert!([PAGE].iter().chain(ASSETS).any(|other| is_loaded(&other)), "nobody loads {}", asset.path);
+            assert!([PAGE].iter().chain(ASSETS).any(|other| is_loaded(&other)), "no asset references {}", asset.path);
         }
         let bytes: usize = [PAGE].iter().chain(ASSETS).map(|asset| asset.text.len()).sum();
         assert!(bytes < MAX_BYTES, "{bytes} bytes");
         for asset in [PAGE].iter().chain(ASSETS) {
-            assert!(!asset.text.contains("innerHTML"), "{}: texts of users are set as texts", asset.path);
+            assert!(!asset.text.contains("innerHTML"), "{}: user input must not be set as HTML", asset.path);
             assert!(!asset.text.contains("src=\"http"), "{}", asset.path);
         }
     }

@@ -136,7 +136,7 @@ mod tests {
     fn settings_are_set_changed_and_removed() {
         let current = existing(&[("change", "1"), ("keep", "1"), ("remove", "1")]);
         let wanted = declared(Some(5), None, &[("add", "2"), ("change", "2"), ("keep", "1")]);
-        let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("it differs") };
+        let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("expected Plan::Change") };
         let formatted: Vec<String> = changes.iter().map(ToString::to_string).collect();
         assert_eq!(formatted, ["partitions 3 -> 5", "add set to 2", "change 1 -> 2", "remove 1 -> default"]);
     }

@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn unsupported_encoding_error_names_the_line() {
         assert_eq!(decode(b"- a\n- n\xe4me\n").unwrap_err(), format!("line 2 is {UNSUPPORTED_ENCODING}"));
-        assert!(decode(b"\xff\xfe\x00\xd8a\x00").is_err(), "half a character");
+        assert!(decode(b"\xff\xfe\x00\xd8a\x00").is_err(), "an unpaired surrogate");
     }
 
     #[test]

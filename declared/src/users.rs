@@ -391,7 +391,7 @@ items:
         assert_eq!(
             read_users(&sources)[0].clone().unwrap().authentication,
             from_secret(Some(plain)),
-            "in another file, and a list"
+            "the secret is in a list in another file"
         );
     }
 

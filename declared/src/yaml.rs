@@ -295,7 +295,7 @@ mod tests {
     fn json_surrogate_pair_is_one_character() {
         let read = documents("{\"a\": \"\\ud83d\\ude00 \\u00e4\",\n\"b\": \"\\\\ud83d\\\\ude00\"}").unwrap();
         assert_eq!((text(entry(&read[0], "a")), text(entry(&read[0], "b"))), ("😀 ä", "\\ud83d\\ude00"));
-        assert_eq!(documents("a: 1\nb: \"\\ud83d\"\n").unwrap_err().line, 2, "half a character");
+        assert_eq!(documents("a: 1\nb: \"\\ud83d\"\n").unwrap_err().line, 2, "an unpaired surrogate");
         assert!(documents("a: \"\\ud83d\\ude00\\ud83d\"\n").is_err());
     }
 
@@ -310,7 +310,7 @@ mod tests {
         }
         let error = documents(&bomb).unwrap_err();
         assert!(error.reason.contains("200000 values"), "{error:?}");
-        assert!(documents("a: &a [*a]\n").is_err(), "a list inside itself");
+        assert!(documents("a: &a [*a]\n").is_err(), "a recursive alias");
     }
 
     #[test]

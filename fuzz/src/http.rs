@@ -53,7 +53,10 @@ fn serve(input: &[u8], read_bytes: usize) -> Vec<String> {
     let mut connection = pin!(http1::Builder::new().half_close(true).serve_connection(transport, service));
     // The transport never blocks, so each poll consumes input or finishes a request.
     let mut polls = 0..2 * input.len() + 16;
-    assert!(polls.any(|_| connection.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()), "it hangs");
+    assert!(
+        polls.any(|_| connection.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()),
+        "the connection hangs"
+    );
     requests.take()
 }
 

@@ -42,7 +42,7 @@ fn round_trips(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, bo
     let mut decoder = Decoder::new([&written[..], &body[..]].concat().into());
     let again = recode(&mut decoder, version).expect("an encoded message decodes");
     assert_eq!(decoder.remaining(), body.len(), "decoding consumes the whole encoded message");
-    assert_eq!(again.into_bytes(), written, "the same message is written in the same bytes");
+    assert_eq!(again.into_bytes(), written, "re-encoding yields the same bytes");
     true
 }
 
@@ -76,7 +76,7 @@ fn with_checksums(bytes: &[u8]) -> Vec<u8> {
 fn is_message_set(bytes: &[u8]) -> bool {
     let limits = UpLimits { max_message_bytes: bytes.len(), max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES };
     let Ok(Some(converted)) = up_convert(bytes, None, limits) else { return false };
-    let batch = Batch::parse(&converted.batch).expect("a built batch is whole");
+    let batch = Batch::parse(&converted.batch).expect("a built batch is complete");
     assert!(batch.is_crc_valid());
     let mut record_count = 0;
     let walked = walk_records(&batch, MAX_UNCOMPRESSED_BYTES, |_| record_count += 1);
@@ -127,7 +127,7 @@ fn check_batch(batch: &Batch<'_>) {
     }
     // The copied records must read back unchanged.
     let copy = copy.build();
-    let copy = Batch::parse(&copy).expect("a built batch is whole");
+    let copy = Batch::parse(&copy).expect("a built batch is complete");
     let again = copy.records(usize::MAX).expect("a built batch decompresses");
     assert_eq!(again.len(), copied.len());
     for (again, record) in again.iter().zip(copied) {
@@ -156,13 +156,13 @@ fn check_walk(batch: &Batch<'_>) {
     }
     for codec in Codec::ALL {
         let rewritten = rewrite(batch, &walked, (codec, None), usize::MAX).expect("a validated batch can be rewritten");
-        let rewritten = Batch::parse(&rewritten).expect("it is a batch");
+        let rewritten = Batch::parse(&rewritten).expect("the rewritten batch parses");
         assert!(rewritten.is_crc_valid() && rewritten.codec() == codec);
-        let again = walk_records(&rewritten, 2 * MAX_UNCOMPRESSED_BYTES, |_| {}).expect("it can be walked");
+        let again = walk_records(&rewritten, 2 * MAX_UNCOMPRESSED_BYTES, |_| {}).expect("the rewritten batch is valid");
         assert!(again.is_in_order && again.is_common && again.max_timestamp == walked.max_timestamp);
-        let set = rewritten.records(2 * MAX_UNCOMPRESSED_BYTES).expect("it can be read");
+        let set = rewritten.records(2 * MAX_UNCOMPRESSED_BYTES).expect("the rewritten batch decompresses");
         for (again, record) in set.iter().zip(&records) {
-            let again = again.expect("its records are well-formed");
+            let again = again.expect("the rewritten records are well-formed");
             assert_eq!((again.key, again.value, again.headers), (record.key, record.value, record.headers));
         }
     }

@@ -107,7 +107,7 @@ fn run_server(mechanism: Mechanism, messages: &[u8]) -> bool {
 
 /// Runs a client exchange. A SCRAM client must never accept a server that does not know the password.
 fn run_client(login: &SaslClient, responses: &[u8]) -> bool {
-    let (mut exchange, _) = login.start(0).expect("a password needs nothing else");
+    let (mut exchange, _) = login.start(0).expect("a password exchange always starts");
     for response in responses.split(|byte| *byte == SEPARATOR) {
         match exchange.next(response) {
             Ok(None) => assert_eq!(login.mechanism(), Mechanism::Plain),

@@ -20,7 +20,7 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
 
 /// Applies the records and handles the requests, applying their writes. Returns the number of 200 responses.
 pub(super) fn check(bytes: &[u8]) -> usize {
-    let compatibility = "backward".parse().expect("a level");
+    let compatibility = "backward".parse().expect("a compatibility level");
     let mut registry = Registry::new(Settings { cluster_id: "fuzz".to_owned(), compatibility });
     let mut count = 0;
     for line in bytes.split(|byte| *byte == b'\n') {

@@ -87,7 +87,7 @@ pub fn check(bytes: &[u8]) -> bool {
             (Err(error), theirs) => {
                 // Ottla rejects a handshake message that cannot become valid before it is complete.
                 let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
-                assert!(theirs.is_err() || is_stricter, "only rustls accepts it: {error}");
+                assert!(theirs.is_err() || is_stricter, "only rustls accepts the input: {error}");
                 check_alert(ours, our_client, &error);
                 return true;
             }
@@ -95,7 +95,10 @@ pub fn check(bytes: &[u8]) -> bool {
                 // rustls tolerates fewer warnings, and parses a renegotiation before it declines it.
                 let is_limit = error == PeerMisbehaved::TooManyWarningAlertsReceived.into();
                 let is_renegotiation = is_handshake && !our_client.is_tls13;
-                assert!(our_data.is_empty() && (is_limit || is_renegotiation), "only rustls refuses it: {error}");
+                assert!(
+                    our_data.is_empty() && (is_limit || is_renegotiation),
+                    "only rustls rejects the input: {error}"
+                );
                 return false;
             }
         }
@@ -105,7 +108,7 @@ pub fn check(bytes: &[u8]) -> bool {
 
 /// After an error, the server must send exactly one fatal alert (unless the client sent one) and nothing else.
 fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
-    session.write(&[b"response"]).expect_err("data after an error");
+    session.write(&[b"response"]).expect_err("a write after an error fails");
     session.close();
     let mut slices = [IoSlice::new(&[]); 8];
     let count = session.outgoing_slices(&mut slices);
@@ -113,7 +116,7 @@ fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
     for record in &slices[..count] {
         let (header, sealed) = (&record[..HEADER_BYTES], &mut record[HEADER_BYTES..].to_vec());
         let opaque = InboundOpaqueMessage::new(header[0].into(), ProtocolVersion::TLSv1_2, sealed);
-        let message = client.opener.decrypt(opaque, client.opened).expect("the client can read it");
+        let message = client.opener.decrypt(opaque, client.opened).expect("the client can decrypt the record");
         client.opened += 1;
         if message.typ == ContentType::Handshake {
             // A key update, which this client cannot follow.
@@ -164,7 +167,7 @@ struct Client {
 impl Client {
     fn new(connection: ClientConnection) -> Client {
         use ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm, Chacha20Poly1305};
-        let suite = connection.negotiated_cipher_suite().expect("the handshake is over");
+        let suite = connection.negotiated_cipher_suite().expect("the handshake is complete");
         let secrets = connection.dangerous_extract_secrets().expect("extraction is enabled");
         let ((sealed, tx), (opened, rx)) = (secrets.tx, secrets.rx);
         let [(tx_key, tx_iv), (rx_key, rx_iv)] = [tx, rx].map(|secrets| match secrets {
@@ -194,7 +197,7 @@ impl Client {
         self.sealed += u64::from(step.corruption == Corruption::SkipSequenceNumber);
         let plain =
             OutboundPlainMessage { typ: step.kind, version: ProtocolVersion::TLSv1_2, payload: payload[..].into() };
-        let mut record = self.sealer.encrypt(plain, self.sealed).expect("it is short enough").encode();
+        let mut record = self.sealer.encrypt(plain, self.sealed).expect("the record fits the size limit").encode();
         self.sealed += 1;
         let body_bytes = record.len() - HEADER_BYTES;
         match step.corruption {
@@ -205,7 +208,7 @@ impl Client {
             Corruption::Truncate => record.truncate(HEADER_BYTES + argument % body_bytes),
             Corruption::None | Corruption::SkipSequenceNumber | Corruption::Lengthen => {}
         }
-        let length = u16::try_from(record.len() - HEADER_BYTES).expect("it is short enough");
+        let length = u16::try_from(record.len() - HEADER_BYTES).expect("the record fits the size limit");
         record[3..HEADER_BYTES].copy_from_slice(&length.to_be_bytes());
         record
     }
@@ -232,18 +235,19 @@ fn configurations() -> &'static [(ServerTls, Arc<ClientConfig>)] {
 }
 
 fn connect(config: &Arc<ClientConfig>) -> ClientConnection {
-    ClientConnection::new(Arc::clone(config), ServerName::try_from("kafka").expect("a name")).expect("a connection")
+    ClientConnection::new(Arc::clone(config), ServerName::try_from("kafka").expect("a valid server name"))
+        .expect("a connection")
 }
 
 /// Gives the client what the server sent, and returns what the client sends next.
 fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
     while !received.is_empty() {
-        client.read_tls(&mut received).expect("it has room");
+        client.read_tls(&mut received).expect("the read buffer has space");
         client.process_new_packets().expect("a valid handshake");
     }
     let mut sent = Vec::new();
     while client.wants_write() {
-        client.write_tls(&mut sent).expect("it is memory");
+        client.write_tls(&mut sent).expect("writing to memory cannot fail");
     }
     sent
 }
@@ -251,13 +255,13 @@ fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
 fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
     let (mut client, mut hello) = (connect(config), ClientHelloReader::default());
     hello.incoming = exchange(&mut client, &[]);
-    let mut handshake = hello.read(tls).ok().flatten().expect("a whole ClientHello");
+    let mut handshake = hello.read(tls).ok().flatten().expect("a complete ClientHello");
     loop {
         let is_complete = handshake.advance().expect("a valid handshake");
         let sent = exchange(&mut client, &std::mem::take(&mut handshake.outgoing));
         handshake.incoming.extend(sent);
         if is_complete {
-            return (handshake.finish().expect("it is over").session, Client::new(client));
+            return (handshake.finish().expect("the handshake is complete").session, Client::new(client));
         }
     }
 }
@@ -267,7 +271,7 @@ fn theirs(tls: &ServerTls, config: &Arc<ClientConfig>) -> (ServerConnection, Cli
     while client.is_handshaking() || server.is_handshaking() {
         let mut sent = Vec::new();
         while server.wants_write() {
-            server.write_tls(&mut sent).expect("it is memory");
+            server.write_tls(&mut sent).expect("writing to memory cannot fail");
         }
         receive(&mut server, &exchange(&mut client, &sent)).expect("a valid handshake");
     }

@@ -82,7 +82,7 @@ impl MockCluster {
             ListOffsetsRequest::KEY => encode::<ListOffsetsRequest>(&header, &list_offsets(&decode(&header, body))),
             ProduceRequest::KEY => encode::<ProduceRequest>(&header, &self.produce(broker, &decode(&header, body))),
             FetchRequest::KEY => encode::<FetchRequest>(&header, &self.fetch(broker, &decode(&header, body))),
-            other => panic!("nobody asks for {other}"),
+            other => panic!("unexpected API key {other}"),
         };
         stream.write_all(&response).ok()
     }

@@ -433,7 +433,7 @@ mod tests {
     #[test]
     fn consumer_fails_when_no_records_arrive() {
         let (little, much) = (CONSUME_IDLE_TIMEOUT / 2, CONSUME_IDLE_TIMEOUT * 2);
-        assert!(!has_consumed(10, None, 50, little).unwrap(), "nothing counts during the warm-up");
+        assert!(!has_consumed(10, None, 50, little).unwrap(), "warm-up records are not counted");
         assert!(!has_consumed(10, Some(5), 14, little).unwrap());
         assert!(has_consumed(10, Some(5), 15, much).unwrap());
         let error = has_consumed(10, Some(5), 14, much).unwrap_err().to_string();
@@ -470,8 +470,8 @@ mod tests {
         let mut report = |_: &Progress| ();
         let stop = async { drop(listener.accept().await.unwrap().0.readable().await) };
         let ran = timeout(Duration::from_secs(20), run(&address, &workload, &mut report, stop)).await;
-        assert!(ran.expect("it does not stop").unwrap().interrupted);
+        assert!(ran.expect("the run did not stop").unwrap().interrupted);
         let waited = timeout(Duration::from_millis(50), run(&address, &workload, &mut report, pending())).await;
-        assert!(waited.is_err(), "it ends although nobody has answered");
+        assert!(waited.is_err(), "the run ended without any response");
     }
 }

@@ -253,8 +253,8 @@ mod tests {
         assert_eq!(schedule.next(1000), due(1000, 1, true));
         assert_eq!(schedule.next(1001), NextAction::WaitUntil(1100));
         target_rate.set(2e8);
-        let NextAction::Send(first) = schedule.next(5000) else { panic!("the first of the new rate") };
-        assert_eq!((first.first_ns, first.count), (5000, 1), "what was due before is not");
+        let NextAction::Send(first) = schedule.next(5000) else { panic!("expected the first send at the new rate") };
+        assert_eq!((first.first_ns, first.count), (5000, 1), "the old backlog is dropped");
         assert_eq!(schedule.next(5001), NextAction::WaitUntil(5050));
     }
 
@@ -292,7 +292,7 @@ mod tests {
                         sent += u64::from(due.count);
                     }
                     NextAction::WaitUntil(time) => {
-                        assert!(time > now, "{interval_ns}: it makes no headway at {now}");
+                        assert!(time > now, "{interval_ns}: the schedule makes no progress at {now}");
                         now = time;
                     }
                     NextAction::Done => break,

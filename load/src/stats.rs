@@ -51,7 +51,7 @@ pub(crate) struct Counts {
 
 impl Default for Counts {
     fn default() -> Counts {
-        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three digits are possible");
+        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three significant digits are supported");
         Counts {
             records: 0,
             bytes: 0,

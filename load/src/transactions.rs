@@ -313,7 +313,7 @@ struct Counts {
 
 impl Counts {
     fn new() -> Counts {
-        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three digits are possible");
+        let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three significant digits are supported");
         Counts { records: 0, unsent: 0, begin_to_commit: empty(), commit: empty() }
     }
 

@@ -43,7 +43,7 @@ fn produce(criterion: &mut Criterion) {
         let frame = frame.slice(4..);
         group.bench_function(BenchmarkId::new("decode the request", name), |bencher| {
             bencher.iter(|| {
-                let (header, body) = RequestHeader::decode(frame.clone()).expect("it was encoded above");
+                let (header, body) = RequestHeader::decode(frame.clone()).expect("the frame was encoded above");
                 ProduceRequest::decode(&mut Decoder::new(body), header.api_version)
             });
         });
@@ -72,7 +72,7 @@ fn records(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("records");
     let bytes = batch(64, 1000);
     group.throughput(Throughput::Bytes(bytes.len() as u64));
-    let parse = || Batch::parse(black_box(&bytes)).expect("it was built above");
+    let parse = || Batch::parse(black_box(&bytes)).expect("the batch was built above");
     group.bench_function("CRC-32C of 64 KB", |bencher| bencher.iter(|| parse().is_crc_valid()));
     group.bench_function("walk 64 records of 1 KB", |bencher| bencher.iter(|| walk_records(&parse(), 1 << 20, |_| {})));
 }
@@ -99,7 +99,7 @@ fn compressed_records(criterion: &mut Criterion) {
             values.iter().for_each(|value| builder.append(1_000, None, Some(value), &[]));
             group.throughput(Throughput::Bytes(builder.size_estimate() as u64));
             let bytes = builder.build();
-            let parse = || Batch::parse(black_box(&bytes)).expect("it was built above");
+            let parse = || Batch::parse(black_box(&bytes)).expect("the batch was built above");
             group.bench_function(codec.name(), |bencher| {
                 bencher.iter_custom(|count| {
                     let start = thread_cpu_time();

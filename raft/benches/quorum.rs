@@ -71,7 +71,7 @@ async fn measure(base_dir: &Path) {
 
 async fn start(dir: &Path) -> (Quorum, Duration) {
     let started = Instant::now();
-    let quorum = Quorum::start(QuorumConfig::new(dir, 1)).await.expect("a start");
+    let quorum = Quorum::start(QuorumConfig::new(dir, 1)).await.expect("the quorum starts");
     (quorum, started.elapsed())
 }
 
@@ -87,7 +87,7 @@ async fn restarts(dir: &Path) -> Vec<Duration> {
 
 async fn timed(quorum: &Quorum, command: Command) -> Duration {
     let started = Instant::now();
-    quorum.propose(command).await.expect("a quorum that works");
+    quorum.propose(command).await.expect("the proposal commits");
     started.elapsed()
 }
 
@@ -102,7 +102,7 @@ async fn register(quorum: &Quorum) -> i64 {
         replaces_epoch: -1,
         lost_records: false,
     });
-    quorum.propose(command).await.expect("a quorum that works").into_broker_epoch().expect("the first registration")
+    quorum.propose(command).await.expect("the proposal commits").into_broker_epoch().expect("the first registration")
 }
 
 fn topic(number: u32) -> Command {

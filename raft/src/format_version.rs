@@ -96,7 +96,7 @@ mod tests {
             assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(VERSION));
         }
         assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), "version=2\n");
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file remains");
     }
 
     #[test]

@@ -308,7 +308,7 @@ mod tests {
         assert_eq!(MetaProperties::open(&OsDisk, dir.path(), 7, Some(&first.cluster_id)).unwrap(), first);
         let text = fs::read_to_string(dir.path().join(FILE_NAME)).unwrap();
         assert!(text.contains("version=1\n") && text.contains("node.id=7\n"), "{text}");
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file remains");
     }
 
     #[test]

@@ -225,12 +225,12 @@ mod tests {
         let newer = dir.join(format!("snapshot-7{SUFFIX}"));
         for header in [r#"{"version":2,"meta":{"of":"another shape"}}"#, r#"{"version":70000,"more":[]}"#] {
             write_header_only(&disk, &newer, header);
-            let error = read_newest(&disk, dir).err().expect("it is not passed over").to_string();
+            let error = read_newest(&disk, dir).err().expect("a newer snapshot is an error").to_string();
             assert!(error.contains("written by a newer release") && error.contains("use that release"), "{error}");
-            assert!(files::read_file(&disk, &newer).unwrap().is_some(), "it is not where it was");
+            assert!(files::read_file(&disk, &newer).unwrap().is_some(), "the snapshot was moved or deleted");
         }
         write_header_only(&disk, &newer, r#"{"version":1,"meta":{"of":"no shape"}}"#);
-        assert!(read_newest(&disk, dir).unwrap().is_some(), "one that is corrupt is passed over");
+        assert!(read_newest(&disk, dir).unwrap().is_some(), "a corrupt snapshot is skipped");
         assert!(files::read_file(&disk, &newer.with_extension("corrupt")).unwrap().is_some());
     }
 }

@@ -120,12 +120,12 @@ async fn acknowledged_commands_survive_clean_shutdown_and_kill() {
         assert_eq!(quorum.image().controller_epoch(), i32::from(run) + 1);
 
         let epoch = register(&quorum, run).await;
-        assert!(epochs.insert(epoch), "a broker epoch came twice");
+        assert!(epochs.insert(epoch), "a broker epoch was reused");
         for i in 0..3 {
             create_topic(&quorum, u32::from(run) * 3 + i).await;
             let command = Command::AllocateProducerIds { broker_id: 1, broker_epoch: epoch, count: 1000 };
             let block = quorum.propose(command).await.unwrap().into_producer_ids().unwrap();
-            assert!(blocks.insert(block.first / 1000), "a block of producer ids came twice");
+            assert!(blocks.insert(block.first / 1000), "a block of producer ids was reused");
         }
         quorum.propose(set_default_retention(run)).await.unwrap();
         expected = contents(&quorum.image());
@@ -161,7 +161,7 @@ async fn snapshot_plus_remaining_log_restore_the_same_image() {
     // A snapshot in progress at shutdown finishes on its own thread, which then deletes the oldest one.
     let started = std::time::Instant::now();
     while files_with(dir.path(), "snapshot") > 2 {
-        assert!(started.elapsed().as_secs() < 30, "snapshots that nobody needs stay");
+        assert!(started.elapsed().as_secs() < 30, "obsolete snapshots were not deleted");
         tokio::task::yield_now().await;
     }
     for data_dir in [dir.path(), killed.path()] {
@@ -198,7 +198,7 @@ async fn concurrent_proposals_are_batched_and_applied_serially() {
     let firsts: BTreeSet<i64> = results.iter().map(|(_, first)| *first).collect();
     assert_eq!(firsts, (0..200).map(|i| i * 10).collect());
     let entries = quorum.status().last_log_index.unwrap() - before;
-    assert!(entries < 200, "400 commands took {entries} entries: what waits does not travel together");
+    assert!(entries < 200, "400 commands took {entries} entries: proposals are not batched");
     quorum.shutdown().await;
 }
 
@@ -269,7 +269,7 @@ async fn corrupt_snapshot_falls_back_to_the_previous_one() {
     while files_with(dir.path(), "snapshot") < 2 {
         create_topic(&quorum, number).await;
         number += 1;
-        assert!(number < 20_000, "no two snapshots were taken: {:?}", quorum.status());
+        assert!(number < 20_000, "fewer than two snapshots were taken: {:?}", quorum.status());
     }
     let expected = contents(&quorum.image());
     quorum.shutdown().await;
@@ -351,7 +351,7 @@ async fn initial_users_are_committed_only_at_the_first_start() {
     );
     raft::write_initial_users(&config(), vec![user("alice", 4096), user("bob", 8192)]).unwrap();
     let is_private = |name| fs::metadata(dir.path().join(name)).unwrap().permissions().mode() & 0o007 == 0;
-    assert!(is_private("ottla-first-users"), "others on the machine could guess the passwords");
+    assert!(is_private("ottla-first-users"), "other local users could brute-force the passwords");
     let quorum = start(dir.path()).await;
     assert!(is_private(METADATA_DIR));
     let iterations = |quorum: &Quorum, user| quorum.image().scram_credential(user, 1).map(|stored| stored.iterations);

@@ -101,7 +101,7 @@ impl Cluster {
 
     fn leader(&self) -> i32 {
         let leader = self.nodes.values().next().unwrap().leader_id();
-        leader.expect("somebody leads")
+        leader.expect("a leader is elected")
     }
 
     /// Waits until all running nodes have the same image, and returns it.
@@ -168,7 +168,7 @@ fn bind(port: u16) -> TcpListener {
 }
 
 async fn with_timeout<T>(work: impl Future<Output = T>, description: &str) -> T {
-    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("{description} does not end"))
+    tokio::time::timeout(TIMEOUT, work).await.unwrap_or_else(|_| panic!("{description} timed out"))
 }
 
 async fn eventually(quorum: &Quorum, holds: impl Fn(&Image) -> bool) {
@@ -198,7 +198,7 @@ fn count(image: &Image) -> usize {
 async fn propose(quorum: &Quorum, key: &str) {
     let applied = with_timeout(quorum.propose(set(key, "1".to_owned())), "a proposal").await;
     assert_eq!(applied, Ok(CommandResult::Items(vec![Ok(())])));
-    assert!(has(&quorum.image(), key), "who was answered does not see it");
+    assert!(has(&quorum.image(), key), "not visible when acknowledged");
 }
 
 async fn register(quorum: &Quorum, broker_id: i32) -> BrokerIncarnation {
@@ -342,7 +342,7 @@ async fn single_node_grows_to_three_and_keeps_its_metadata() {
     while single.status().purged_index.is_none() {
         propose(&single, "often").await;
         proposed += 1;
-        assert!(proposed < 5_000, "the log is never cut: {:?}", single.status());
+        assert!(proposed < 5_000, "the log was never purged: {:?}", single.status());
     }
     let cluster_id = single.cluster_id().to_owned();
     assert!(single.is_single_node());
@@ -420,10 +420,10 @@ async fn garbage_on_the_controller_port_does_not_disturb_the_quorum() {
             let _ = stream.shutdown(std::net::Shutdown::Write);
             let mut response = Vec::new();
             let _ = stream.read_to_end(&mut response);
-            assert_eq!(response, b"", "somebody who did not say who it is was answered");
+            assert_eq!(response, b"", "a peer without a handshake got a response");
         }
         // Five seconds is the handshake timeout of the idle connections.
-        assert!(started.elapsed() < Duration::from_secs(5), "whoever calls waits for those who say nothing");
+        assert!(started.elapsed() < Duration::from_secs(5), "idle connections delayed a new connection");
         drop(idle);
     };
     tokio::task::spawn_blocking(send_garbage).await.unwrap();
@@ -466,7 +466,7 @@ async fn controller_fences_brokers_without_heartbeats_and_unfences_them_on_retur
     eventually(&cluster.nodes[&idle], |image| !image.is_alive(leader)).await;
     println!("its broker was fenced {} ms after the stop began", started.elapsed().as_millis());
     let image = cluster.nodes[&idle].image();
-    assert!((1..=3).filter(|id| *id != leader).all(|id| image.is_alive(id)), "the living were fenced, too");
+    assert!((1..=3).filter(|id| *id != leader).all(|id| image.is_alive(id)), "live brokers were fenced too");
     heartbeat_tasks.values().for_each(tokio::task::JoinHandle::abort);
     cluster.stop_all().await;
 }
@@ -502,7 +502,7 @@ fn directory_is_not_created_before_the_cluster_id_is_known() {
     runtime.block_on(async {
         // The other node never starts.
         let waited = tokio::time::timeout(Duration::from_millis(200), Quorum::start(cluster.config(1))).await;
-        assert!(waited.is_err(), "it founded a cluster by itself");
+        assert!(waited.is_err(), "the node bootstrapped a cluster alone");
     });
     assert!(!Path::exists(&cluster.path(1)));
 }

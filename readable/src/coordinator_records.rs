@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(read(Coordinator::Transaction, b"\0\0\0\x01x", None).unwrap(), expected);
         let expected = r#"{"key":{"type":3,"data":{"groupId":"g"}},"value":{"version":0,"data":{"epoch":7}}}"#;
         assert_eq!(read(Coordinator::Group, b"\0\x03\0\x01g", Some(b"\0\0\0\0\0\x07\0")).unwrap(), expected);
-        assert_eq!(read(Coordinator::Transaction, key, None).unwrap(), "", "a type of another topic");
+        assert_eq!(read(Coordinator::Transaction, key, None).unwrap(), "", "a record type of another topic");
         let unknown = read(Coordinator::Group, key, Some(b"\0\x63")).unwrap_err();
         assert_eq!(unknown, "Found an unknown record version 99 for 1 type");
         assert_eq!(read(Coordinator::Group, b"", None).unwrap_err(), "Could not read version from key's buffer.");

@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn keys_match_as_text_or_json_and_tombstones_as_null() {
         assert!(is_match("key == '17' && key == 17 && $ == null && !$", Some("17"), None));
-        assert!(is_match("key == 'k1'", Some("\"k1\""), None), "as serializers of JSON write it");
+        assert!(is_match("key == 'k1'", Some("\"k1\""), None), "a key in JSON encoding");
         assert!(!is_match("key == null || key == ''", Some("null?"), None));
         assert!(is_match("key == null && !key", None, None));
     }

@@ -30,7 +30,7 @@ fn send_with_limits(registry: &mut Registry, line: &str, body: &str, limits: Mem
             }
             response
         }
-        Outcome::ForwardToLeader => panic!("{line} was not answered by the leader"),
+        Outcome::ForwardToLeader => panic!("{line} was not handled by the leader"),
     }
 }
 

@@ -12,7 +12,7 @@ const BYTES: &[u8] = b"{}[]\"\\:,0-1e.#/ \n;=<>anrsy\x80\xc3\xff";
 fn mutated_schemas_keep_invariants() {
     let seeds = inputs::seeds();
     let schemas = seeds.iter().filter(|seed| inputs::check(seed)).count();
-    assert!(schemas > seeds.len() / 2, "of {} inputs to start from only {schemas} begin with a schema", seeds.len());
+    assert!(schemas > seeds.len() / 2, "of {} seed inputs only {schemas} begin with a schema", seeds.len());
     let mut parsed = 0;
     for seed in 0..COUNT {
         let mut random = fastrand::Rng::with_seed(seed);

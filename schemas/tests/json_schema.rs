@@ -24,7 +24,7 @@ fn printed(differences: &[Difference]) -> Vec<String> {
 }
 
 fn texts(value: &Value) -> Vec<String> {
-    let Value::Array(items) = value else { panic!("{value} is no list") };
+    let Value::Array(items) = value else { panic!("{value} is not an array") };
     items.iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
@@ -40,7 +40,7 @@ fn results_match_confluent() {
             .collect();
         let new = parse(text("new").unwrap(), &imports);
         if case.get("refused").is_some() {
-            assert!(new.is_err(), "taken: {line}");
+            assert!(new.is_err(), "accepted: {line}");
             counts[0] += 1;
             continue;
         }
@@ -137,10 +137,7 @@ fn unevaluated_properties_can_be_forbidden() {
             "anyOf":[{"properties":{"b":{"type":"integer"}},"required":["b"]},true],"unevaluatedProperties":false}"##,
     );
     assert!(schema.encode(&[], r#"{"a":1,"b":2}"#).is_ok());
-    assert!(
-        schema.encode(&[], r#"{"a":1,"b":"2"}"#).is_err(),
-        "the branch with b does not fit, so nothing describes it"
-    );
+    assert!(schema.encode(&[], r#"{"a":1,"b":"2"}"#).is_err(), "the branch with b does not match, so b is unevaluated");
     assert!(schema.encode(&[], r#"{"c":1}"#).is_err());
 }
 
@@ -220,7 +217,7 @@ fn pattern_matching_counts_against_the_step_limit() {
         schema(&format!(r#"{{"type":"object","patternProperties":{{{patterns}}},"properties":{{{properties}}}}}"#))
     };
     let (old, new) = (object(60, 0, "p"), object(60, 60, "p"));
-    assert_eq!(printed(&new.differences(&old)), Vec::<String>::new(), "an expression covers each property");
+    assert_eq!(printed(&new.differences(&old)), Vec::<String>::new(), "a pattern covers each property");
     for expression in ["x.*", r"\\p{L}{0,250}", r"(a|b?)*"] {
         let found = object(2500, 2500, expression).differences(&object(2500, 0, expression));
         assert_eq!(found[0].error_type, "SCHEMAS_TOO_LARGE_TO_COMPARE", "{expression}");

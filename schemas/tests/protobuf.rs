@@ -15,7 +15,7 @@ fn imports(case: &Value) -> Vec<Import> {
     let imports = case.get("imports").and_then(Value::as_array).unwrap_or_default().iter();
     let import = |import: &Value| Import {
         name: text(import, "name").expect("a name").to_owned(),
-        text: text(import, "text").expect("a text").to_owned(),
+        text: text(import, "text").expect("the import has a text").to_owned(),
     };
     imports.map(import).collect()
 }

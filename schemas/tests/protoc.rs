@@ -19,7 +19,7 @@ fn parse(text: &str) -> Schema {
 }
 
 fn cases() -> Vec<Value> {
-    let lines = std::fs::read_to_string(CASES_PATH).expect("the cases");
+    let lines = std::fs::read_to_string(CASES_PATH).expect("the cases file is readable");
     lines.lines().map(|line| Value::parse(line).expect("a line of JSON")).collect()
 }
 
@@ -41,7 +41,8 @@ fn printed_texts_match_those_verified_with_protoc() {
         format!(r#"{{"name":{name},"schema":{source},"text":{text},"normalized":{normalized}}}"#)
     };
     if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(CASES_PATH, cases.iter().map(|case| line(case) + "\n").collect::<String>()).expect("written");
+        std::fs::write(CASES_PATH, cases.iter().map(|case| line(case) + "\n").collect::<String>())
+            .expect("the cases file is writable");
         return;
     }
     for case in &cases {

@@ -11,7 +11,7 @@ const GOLDEN: &str = include_str!("golden/tags.jsonl");
 fn tagged(case: &Value, name: &str) -> Vec<TaggedEntity> {
     let list = case.get(name).and_then(Value::as_array).unwrap_or_default().iter();
     list.map(|entry| {
-        let parts: Vec<&str> = entry.as_str().expect("a text").splitn(3, ' ').collect();
+        let parts: Vec<&str> = entry.as_str().expect("a string").splitn(3, ' ').collect();
         let tags = parts[2].split(',').filter(|tag| !tag.is_empty()).map(str::to_owned).collect();
         TaggedEntity { entity: Entity::from_name(parts[0]).expect("an entity"), path: parts[1].to_owned(), tags }
     })
@@ -45,7 +45,7 @@ fn tag_editing_and_listing_match_confluent() {
         assert_eq!(printed(&schema.tags().unwrap()), printed(&tagged(&case, "tags")), "{line}");
         changed += 1;
     }
-    assert!(changed > 80 && rejected > 25, "{changed} changed, {rejected} refused");
+    assert!(changed > 80 && rejected > 25, "{changed} changed, {rejected} rejected");
 }
 
 /// Applies the maximum number of changes to a message with very many fields, which must not need a linear search per

@@ -198,6 +198,6 @@ mod tests {
         for length in 0..ber.len() - 1 {
             assert_eq!(from_ber(&ber[..length]), None);
         }
-        assert_eq!(from_ber(&[0x30, 0x80].repeat(10_000)), None, "no stack is deep enough for any bytes");
+        assert_eq!(from_ber(&[0x30, 0x80].repeat(10_000)), None, "deep nesting is rejected");
     }
 }

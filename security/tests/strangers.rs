@@ -9,7 +9,7 @@ fn mutated_sasl_messages_and_settings_never_panic() {
     const EDGES: &[u8] = b"\0\x01 \"'\\/*=,;{}$.\n\x80\xff";
     let seeds = login::seeds();
     let good = seeds.iter().filter(|seed| login::check(seed)).count();
-    assert_eq!(good, 6, "the others are logins without a password");
+    assert_eq!(good, 6, "the other seeds have no valid password");
     for seed in 0..100_000 {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut bytes = seeds[random.usize(..seeds.len())].clone();

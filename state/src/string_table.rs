@@ -93,7 +93,7 @@ mod tests {
             assert_eq!(table.get(b""), None);
             assert_eq!(table.iter().count(), count);
             let longest = table.starts.windows(2).map(|pair| pair[1] - pair[0]).max();
-            assert!(longest < Some(12), "{count} texts: {longest:?} of them in one bucket");
+            assert!(longest < Some(12), "{count} keys: {longest:?} in one bucket");
         }
     }
 }

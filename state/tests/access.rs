@@ -161,7 +161,7 @@ fn acl_filters_select_matching_acls() {
     let mut image = Image::default();
     assert!(image.apply(&Command::CreateAcls(acls.clone())).into_items().iter().all(Result::is_ok));
     image.apply(&Command::CreateAcls(acls));
-    assert_eq!(image.acl_count(), 5, "the same ones again are no others");
+    assert_eq!(image.acl_count(), 5, "duplicate ACLs are not added");
     let found = |kind, name: Option<&str>, pattern| {
         let filter = AclFilter { kind, name: name.map(str::to_owned), pattern, ..Default::default() };
         image.matching_acls(&filter).map(|acl| format!("{:?} {}", acl.kind, acl.name)).collect::<Vec<_>>()
@@ -206,7 +206,7 @@ fn acl_deletion_has_a_limit() {
         assert_eq!(image.acl_count(), ACLS_PER_DELETION_MAX + 1);
     }
     let deleted = image.apply(&Command::DeleteAcls(vec![one.clone(), one])).into_deleted_acls().unwrap();
-    assert_eq!(deleted.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1], "each filter says what it means");
+    assert_eq!(deleted.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1], "each filter reports its own matches");
     image.apply(&Command::DeleteAcls(vec![all])).into_deleted_acls().unwrap();
     assert_eq!(image.acl_count(), 0);
 }
@@ -227,13 +227,13 @@ fn credentials_are_set_and_removed_by_mechanism() {
     assert_eq!(alter(user, &[(1, credential(4096)), (2, credential(16384))]), (None, Some(2)));
     assert_eq!(alter(user, &[(1, None)]), (None, Some(1)));
     let unacceptable = Some(ErrorCode::UNACCEPTABLE_CREDENTIAL);
-    assert_eq!(alter(user, &[(1, credential(4095)), (2, None)]), (unacceptable, Some(1)), "all of it or nothing");
+    assert_eq!(alter(user, &[(1, credential(4095)), (2, None)]), (unacceptable, Some(1)), "the change is atomic");
     assert_eq!(alter(user, &[(1, credential(16385))]), (unacceptable, Some(1)));
     assert_eq!(alter("", &[(1, credential(4096))]), (unacceptable, Some(1)));
     assert_eq!(alter("*", &[(1, credential(4096))]), (unacceptable, Some(1)));
     assert_eq!(alter(user, &[(3, credential(4096))]), (Some(ErrorCode::UNSUPPORTED_SASL_MECHANISM), Some(1)));
     assert_eq!(alter(user, &[(1, None)]), (Some(ErrorCode::RESOURCE_NOT_FOUND), Some(1)));
-    assert_eq!(alter(user, &[(2, None)]), (None, None), "who has none left is forgotten");
+    assert_eq!(alter(user, &[(2, None)]), (None, None), "a user without credentials is removed");
 }
 
 fn token() -> DelegationToken {
@@ -258,7 +258,7 @@ fn token_renewal_is_capped_at_its_max_lifetime() {
     let renew = |expiry_timestamp_ms| Command::RenewDelegationToken { id: "id".to_owned(), expiry_timestamp_ms };
     assert_eq!(apply(renew(15)), (Err(ErrorCode::DELEGATION_TOKEN_NOT_FOUND), None));
     assert_eq!(apply(Command::CreateDelegationToken(token())), (Ok(()), Some(10)));
-    assert_eq!(apply(Command::CreateDelegationToken(token())), (Ok(()), Some(10)), "the same proposal again");
+    assert_eq!(apply(Command::CreateDelegationToken(token())), (Ok(()), Some(10)), "a repeated proposal");
     let other = DelegationToken { owner: "User:x".to_owned(), ..token() };
     assert_eq!(apply(Command::CreateDelegationToken(other)), (Err(ErrorCode::UNKNOWN_SERVER_ERROR), Some(10)));
     assert_eq!(apply(renew(15)), (Ok(()), Some(15)));

@@ -141,7 +141,9 @@ impl World {
 
     fn random_subscription(&mut self) -> Subscription {
         if self.random.usize(..4) == 0 {
-            return Subscription::Pattern(self.random.choice(["a", "b", "c"]).expect("there are some").to_owned());
+            return Subscription::Pattern(
+                self.random.choice(["a", "b", "c"]).expect("the list is not empty").to_owned(),
+            );
         }
         Subscription::Names(TOPICS.iter().filter(|_| self.random.bool()).map(|name| (*name).to_owned()).collect())
     }
@@ -157,7 +159,7 @@ impl World {
 
     fn add_partition(&mut self) {
         let topic = self.random.usize(..TOPICS.len());
-        let count = self.image.topic(TOPICS[topic]).expect("nobody deletes it").partition_count() + 1;
+        let count = self.image.topic(TOPICS[topic]).expect("the topic is never deleted").partition_count() + 1;
         let new_partitions = NewPartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
         self.image.apply(&Command::CreatePartitions(vec![new_partitions]));
         self.topics = Topics::new(Arc::new(self.image.clone()));
@@ -212,7 +214,7 @@ impl World {
 
     fn members(&mut self) -> BTreeSet<String> {
         let described = self.call(GroupRequest::ConsumerDescribe(vec!["g".into()])).1;
-        let Some(GroupResponse::ConsumerDescribe(groups)) = described else { panic!("not described") };
+        let Some(GroupResponse::ConsumerDescribe(groups)) = described else { panic!("expected ConsumerDescribe") };
         groups.into_iter().flatten().flat_map(|group| group.members).map(|member| member.member_id).collect()
     }
 
@@ -277,7 +279,7 @@ impl World {
         for client in &self.clients {
             for partition in &client.owned_partitions {
                 let other = read.insert(partition, &client.member_id);
-                assert_eq!(other, None, "{partition:?} is read by {} too", client.member_id);
+                assert_eq!(other, None, "{partition:?} is also owned by {}", client.member_id);
             }
         }
     }
@@ -298,8 +300,8 @@ impl World {
             return;
         }
         let (_, described) = self.call(GroupRequest::ConsumerDescribe(vec!["g".into()]));
-        let Some(GroupResponse::ConsumerDescribe(mut groups)) = described else { panic!("not described") };
-        let group = groups.remove(0).expect("it has members");
+        let Some(GroupResponse::ConsumerDescribe(mut groups)) = described else { panic!("expected ConsumerDescribe") };
+        let group = groups.remove(0).expect("the group exists");
         assert_eq!(group.state, ConsumerGroupState::Stable, "{group:?}");
         assert_eq!(group.members.len(), self.clients.len());
         let mut read = BTreeSet::new();
@@ -308,7 +310,7 @@ impl World {
             read.extend(client.owned_partitions.iter().copied());
             let topics = client.topics();
             for &topic in &topics {
-                let partitions = self.image.topic(TOPICS[topic]).expect("nobody deletes it").partition_count();
+                let partitions = self.image.topic(TOPICS[topic]).expect("the topic is never deleted").partition_count();
                 subscribed.extend((0..partitions).map(|partition| (id(topic), partition)));
             }
             for other in self.clients.iter().filter(|other| other.topics() == topics) {
@@ -320,7 +322,7 @@ impl World {
                 );
             }
         }
-        assert_eq!(read, subscribed, "all that somebody wants is read");
+        assert_eq!(read, subscribed, "every subscribed partition is assigned");
     }
 
     fn check_no_state_remains(&mut self) {
@@ -330,7 +332,7 @@ impl World {
         self.apply_output(&out, false);
         assert_eq!(self.machine.counts(), Default::default());
         self.crash(0);
-        assert_eq!(self.machine.counts(), Default::default(), "the log has nothing either");
+        assert_eq!(self.machine.counts(), Default::default(), "no state remains after a reload");
     }
 }
 

@@ -115,12 +115,12 @@ fn fencing_removes_a_broker_from_the_isr_and_elects_a_new_leader() {
     assert_eq!(cluster.state(), (1, &[1, 2][..], &[][..]));
     assert_eq!((cluster.partition().leader_epoch, cluster.partition().partition_epoch), (1, 1));
     cluster.fence(2);
-    assert_eq!(cluster.state(), (1, &[1][..], &[2][..]), "nothing is committed without broker 2 from now on");
-    assert_eq!(cluster.partition().leader_epoch, 1, "the leader stays");
+    assert_eq!(cluster.state(), (1, &[1][..], &[2][..]), "the high watermark cannot advance without broker 2");
+    assert_eq!(cluster.partition().leader_epoch, 1, "the leader is unchanged");
     cluster.fence(1);
     assert_eq!(cluster.state(), (NO_LEADER, &[][..], &[2, 1][..]));
     cluster.unfence(0);
-    assert_eq!(cluster.state().0, NO_LEADER, "broker 0 lacks what was committed without it");
+    assert_eq!(cluster.state().0, NO_LEADER, "broker 0 is missing committed records");
     cluster.unfence(2);
     assert_eq!(cluster.state(), (2, &[2][..], &[1][..]));
     assert!(!cluster.partition().is_recovering);
@@ -129,7 +129,7 @@ fn fencing_removes_a_broker_from_the_isr_and_elects_a_new_leader() {
     assert_eq!(cluster.state(), (2, &[0, 1, 2][..], &[][..]));
     let before = cluster.image.clone();
     cluster.unfence(1);
-    assert_eq!(cluster.image, before, "once more changes nothing");
+    assert_eq!(cluster.image, before, "fencing is idempotent");
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn controlled_shutdown_moves_leadership_and_blocks_isr_rejoin() {
     assert_eq!(cluster.state(), (1, &[1, 2][..], &[][..]));
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::INELIGIBLE_REPLICA);
     cluster.register(0, |_| {});
-    assert_eq!(cluster.apply(&Command::StopBroker(incarnation)), ErrorCode::STALE_BROKER_EPOCH, "that run is over");
+    assert_eq!(cluster.apply(&Command::StopBroker(incarnation)), ErrorCode::STALE_BROKER_EPOCH, "a stale incarnation");
     cluster.unfence(0);
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
 }
@@ -156,7 +156,7 @@ fn replica_that_lost_records_leads_only_as_last_known_leader() {
     cluster.unfence(0);
     assert_eq!(cluster.state().0, NO_LEADER);
     cluster.unfence(1);
-    assert_eq!(cluster.state().0, 1, "the last leader");
+    assert_eq!(cluster.state().0, 1, "the last known leader");
     assert!(cluster.partition().is_recovering && cluster.partition().last_known_elr.is_empty());
     assert_eq!(cluster.alter_isr(&[1]), ErrorCode::NONE);
     assert!(!cluster.partition().is_recovering);
@@ -167,7 +167,7 @@ fn replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     let mut cluster = Cluster::new(&[0, 1], "1");
     cluster.fence(1);
     cluster.register(0, |new| (new.directory_id, new.fenced) = (Uuid([50; 16]), false));
-    assert_eq!(cluster.state(), (NO_LEADER, &[][..], &[][..]), "an empty log would be all that is left");
+    assert_eq!(cluster.state(), (NO_LEADER, &[][..], &[][..]), "electing an empty replica would lose all records");
     cluster.unfence(1);
     assert_eq!(cluster.state().0, NO_LEADER);
     assert_eq!(cluster.elect(ElectionKind::Preferred), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
@@ -193,7 +193,7 @@ fn sole_replica_always_leads_after_a_restart() {
         assert_eq!((cluster.partition().leader_epoch, cluster.partition().is_recovering), (leader_epoch, false));
     }
     cluster.register(0, |new| new.lost_records = true);
-    assert_eq!(cluster.state().0, NO_LEADER, "it is not open yet");
+    assert_eq!(cluster.state().0, NO_LEADER, "the broker is still fenced");
     cluster.unfence(0);
     assert_eq!((cluster.state().0, cluster.partition().is_recovering), (0, false));
 }
@@ -242,7 +242,7 @@ fn topic_override_beats_the_static_unclean_election_setting() {
     assert_eq!(cluster.state().0, NO_LEADER);
     cluster.configure(ConfigResource::Topic("t".to_owned()), "unclean.leader.election.enable", "false");
     cluster.image.apply(&elected(true));
-    assert_eq!(cluster.state().0, NO_LEADER, "the topic has its own");
+    assert_eq!(cluster.state().0, NO_LEADER, "the topic override applies");
     cluster.configure(ConfigResource::Topic("t".to_owned()), "unclean.leader.election.enable", "true");
     assert_eq!(cluster.state().0, 1);
 }
@@ -264,9 +264,9 @@ fn the_elr_follows_min_insync_replicas() {
     cluster.fence(2);
     assert_eq!(cluster.state(), (0, &[0, 1][..], &[2][..]));
     cluster.configure(ConfigResource::Topic("t".to_owned()), "min.insync.replicas", "2");
-    assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]), "the two go on without broker 2");
+    assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]), "two replicas meet min ISR, so the ELR is cleared");
     cluster.configure(ConfigResource::Topic("t".to_owned()), "min.insync.replicas", "3");
-    assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]), "what they committed meanwhile it lacks");
+    assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]), "broker 2 may lack records committed meanwhile");
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn isr_changes_are_applied_or_rejected_with_specific_errors() {
     let (leader, proposal) = (cluster.incarnation(0), cluster.isr_change(&[0, 1]));
     assert_eq!(cluster.alter(leader, proposal.clone()), ErrorCode::NONE);
     assert_eq!(cluster.state(), (0, &[0, 1][..], &[][..]));
-    assert_eq!(cluster.alter(leader, proposal), ErrorCode::INVALID_UPDATE_VERSION, "it came twice");
+    assert_eq!(cluster.alter(leader, proposal), ErrorCode::INVALID_UPDATE_VERSION, "a duplicate request");
     // Proposing the same ISR bumps the partition epoch, which fences earlier proposals.
     let (before, same) = (cluster.isr_change(&[0, 1, 2]), cluster.isr_change(&[0, 1]));
     assert_eq!(cluster.alter(leader, same), ErrorCode::NONE);
@@ -293,7 +293,7 @@ fn isr_changes_are_applied_or_rejected_with_specific_errors() {
     }
     let mut restarted = cluster.isr_change(&[0, 1, 2]);
     restarted.isr[2].broker_epoch -= 1;
-    assert_eq!(cluster.alter(leader, restarted), ErrorCode::INELIGIBLE_REPLICA, "another run of broker 2");
+    assert_eq!(cluster.alter(leader, restarted), ErrorCode::INELIGIBLE_REPLICA, "another incarnation of broker 2");
     let other_incarnation = BrokerIncarnation { broker_epoch: 99, ..leader };
     assert_eq!(cluster.alter(other_incarnation, cluster.isr_change(&[0])), ErrorCode::STALE_BROKER_EPOCH);
     let late = cluster.isr_change(&[0]);
@@ -317,7 +317,7 @@ fn preferred_leader_is_elected_on_request() {
     cluster.unfence(0);
     assert_eq!(cluster.elect(ElectionKind::Preferred), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, "not in sync");
     assert_eq!(cluster.alter_isr(&[0, 1]), ErrorCode::NONE);
-    assert_eq!(cluster.state().0, 1, "not by itself");
+    assert_eq!(cluster.state().0, 1, "no automatic election");
     assert_eq!(cluster.elect(ElectionKind::Preferred), ErrorCode::NONE);
     assert_eq!((cluster.state().0, cluster.partition().leader_epoch), (0, 2));
 }
@@ -338,10 +338,10 @@ fn give_up_partitions_succeeds_only_with_a_fallback_replica() {
     );
     cluster.fence(2);
     assert_eq!(cluster.state(), (1, &[1][..], &[2][..]));
-    assert_eq!(give_up(&mut cluster, 1), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "nobody else is there");
+    assert_eq!(give_up(&mut cluster, 1), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, "no other replica is eligible");
     cluster.unfence(2);
     assert_eq!(give_up(&mut cluster, 1), ErrorCode::NONE);
-    assert_eq!(cluster.state(), (2, &[2][..], &[][..]), "nothing was committed without it");
+    assert_eq!(cluster.state(), (2, &[2][..], &[][..]), "the ELR replica is elected");
 }
 
 #[test]
@@ -351,9 +351,9 @@ fn leader_imbalance_is_reported_when_the_preferred_replica_can_lead() {
         |cluster: &Cluster, leader, percent| cluster.image.non_preferred_leaderships(leader, percent).len();
     assert_eq!(non_preferred_count(&cluster, 1, 0), 0);
     cluster.fence(1);
-    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "it is away");
+    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "the preferred replica is fenced");
     cluster.unfence(1);
-    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "it is not in sync");
+    assert_eq!(non_preferred_count(&cluster, 2, 0), 0, "the preferred replica is out of sync");
     assert_eq!(cluster.alter_isr(&[1, 2, 3]), ErrorCode::NONE);
     assert_eq!(cluster.image.non_preferred_leaderships(2, 99), [PARTITION]);
     assert_eq!((non_preferred_count(&cluster, 2, 100), non_preferred_count(&cluster, 3, 0)), (0, 0));
@@ -374,7 +374,7 @@ fn reassignment_completes_when_new_replicas_are_in_sync() {
     assert_eq!((&partition.removing[..], partition.leader, partition.leader_epoch), (&[0, 1][..], 0, 0));
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
     assert!(cluster.partition().is_reassigning());
-    assert_eq!(cluster.alter_isr(&[0, 1, 2, 3]), ErrorCode::NEW_LEADER_ELECTED, "and it is done");
+    assert_eq!(cluster.alter_isr(&[0, 1, 2, 3]), ErrorCode::NEW_LEADER_ELECTED, "the reassignment completes");
     assert_eq!(cluster.state(), (2, &[2, 3][..], &[][..]));
     assert_eq!((&cluster.partition().replicas[..], cluster.partition().leader_epoch), (&[2, 3][..], 1));
     assert!(!cluster.partition().is_reassigning());
@@ -386,8 +386,12 @@ fn reassignment_can_be_cancelled_or_retargeted() {
     assert_eq!(cluster.reassign(Some(&[2, 0])), ErrorCode::NONE);
     assert_eq!(cluster.reassign(Some(&[3, 0])), ErrorCode::NONE);
     let partition = cluster.partition();
-    assert_eq!((&partition.replicas[..], &partition.adding[..]), (&[3, 0, 1][..], &[3][..]), "broker 2 goes at once");
-    assert_eq!(partition.leader_epoch, 1, "who follows must not go on as if nothing had happened");
+    assert_eq!(
+        (&partition.replicas[..], &partition.adding[..]),
+        (&[3, 0, 1][..], &[3][..]),
+        "broker 2 is removed immediately"
+    );
+    assert_eq!(partition.leader_epoch, 1, "removing a replica bumps the leader epoch");
     assert_eq!(cluster.reassign(None), ErrorCode::NONE);
     assert_eq!(cluster.partition().replicas, [0, 1]);
     assert!(!cluster.partition().is_reassigning());
@@ -396,7 +400,7 @@ fn reassignment_can_be_cancelled_or_retargeted() {
     assert_eq!(cluster.alter_isr(&[0, 2]), ErrorCode::NONE);
     cluster.fence(0);
     assert_eq!(cluster.state(), (2, &[2][..], &[][..]));
-    assert_eq!(cluster.reassign(None), ErrorCode::INVALID_REPLICA_ASSIGNMENT, "broker 2 has all there is");
+    assert_eq!(cluster.reassign(None), ErrorCode::INVALID_REPLICA_ASSIGNMENT, "only broker 2 has all records");
 }
 
 #[test]
@@ -406,10 +410,10 @@ fn reassignment_never_drops_complete_replicas_below_min_isr() {
     cluster.fence(1);
     cluster.fence(2);
     assert_eq!(cluster.alter_isr(&[0, 3]), ErrorCode::NONE);
-    assert!(cluster.partition().is_reassigning(), "broker 3 alone would have everything");
-    assert_eq!(cluster.reassign(None), ErrorCode::INVALID_REPLICA_ASSIGNMENT, "broker 0 alone too");
+    assert!(cluster.partition().is_reassigning(), "only broker 3 would have all records");
+    assert_eq!(cluster.reassign(None), ErrorCode::INVALID_REPLICA_ASSIGNMENT, "only broker 0 would be in sync");
     cluster.fence(0);
-    assert_eq!(cluster.state(), (3, &[3][..], &[0][..]), "broker 0 is away, and still one of two that have it");
+    assert_eq!(cluster.state(), (3, &[3][..], &[0][..]), "broker 0 is fenced but still a complete replica");
     assert!(cluster.partition().is_reassigning());
     cluster.unfence(1);
     assert_eq!(cluster.alter_isr(&[1, 3]), ErrorCode::NONE);
@@ -422,7 +426,7 @@ fn adding_replicas_raises_min_isr_only_after_they_catch_up() {
     let min_isr = |cluster: &Cluster| cluster.partition().min_isr(cluster.image.min_insync_replicas("t"));
     assert_eq!(min_isr(&cluster), 1);
     assert_eq!(cluster.reassign(Some(&[0, 1, 2])), ErrorCode::NONE);
-    assert_eq!(min_isr(&cluster), 1, "the new ones are empty yet");
+    assert_eq!(min_isr(&cluster), 1, "the new replicas are still empty");
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
     assert_eq!((min_isr(&cluster), cluster.state()), (2, (0, &[0, 1, 2][..], &[][..])));
 }
@@ -431,14 +435,14 @@ fn adding_replicas_raises_min_isr_only_after_they_catch_up() {
 fn unregistering_a_fenced_broker_removes_it_from_the_elr() {
     let mut cluster = Cluster::new(&[0, 1, 2], "3");
     let unregister = |cluster: &mut Cluster, id| cluster.apply(&Command::UnregisterBroker(id));
-    assert_eq!(unregister(&mut cluster, 1), ErrorCode::INVALID_REQUEST, "it is alive");
+    assert_eq!(unregister(&mut cluster, 1), ErrorCode::INVALID_REQUEST, "the broker is not fenced");
     assert_eq!(unregister(&mut cluster, 7), ErrorCode::BROKER_ID_NOT_REGISTERED);
     cluster.fence(1);
     assert_eq!(cluster.state(), (0, &[0, 2][..], &[1][..]));
     assert_eq!(unregister(&mut cluster, 1), ErrorCode::NONE);
     assert_eq!(cluster.state(), (0, &[0, 2][..], &[][..]));
     assert!(cluster.image.broker(1).is_none());
-    assert_eq!(cluster.partition().replicas, [0, 1, 2], "until somebody moves them");
+    assert_eq!(cluster.partition().replicas, [0, 1, 2], "replicas stay until reassigned");
     assert_eq!(unregister(&mut cluster, 1), ErrorCode::BROKER_ID_NOT_REGISTERED);
     // The broker returns after all and has to catch up like a new replica.
     cluster.register(1, |_| {});

@@ -94,11 +94,11 @@ fn unresponsive_follower_is_fenced() {
     assert_eq!(cluster.advance_ms(450, &[0, 1]), []);
     assert_eq!(cluster.advance_ms(100, &[0, 1]), [fence]);
     assert!(cluster.image.topic("t").unwrap().partitions.iter().all(|partition| !partition.isr.contains(&2)));
-    assert_eq!(cluster.advance_ms(2_000, &[0, 1]), [], "once");
+    assert_eq!(cluster.advance_ms(2_000, &[0, 1]), [], "fenced only once");
     let heartbeat_ages = cluster.sessions.heartbeat_ages_ms();
     assert_eq!((heartbeat_ages[&0], heartbeat_ages[&2]), (50, 2_550));
     let next = Sessions::new(0, CONFIG, cluster.index, &cluster.image, None);
-    assert!(!next.heartbeat_ages_ms().contains_key(&2), "it was gone before");
+    assert!(!next.heartbeat_ages_ms().contains_key(&2), "broker 2 was already fenced");
 }
 
 #[test]
@@ -113,11 +113,11 @@ fn disconnect_shortens_the_timeout_and_connection_refused_fences_immediately() {
     let mut cluster = Cluster::new();
     let (zero, one) = (cluster.incarnation(0), cluster.incarnation(1));
     cluster.sessions.on_disconnected(cluster.now_ms, zero);
-    assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), [], "it is there");
+    assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), [], "the broker is heartbeating");
     cluster.sessions.on_disconnected(cluster.now_ms, zero);
     assert_eq!(cluster.advance_ms(200, &[1, 2]), [Command::FenceBroker(zero)]);
     cluster.sessions.on_connection_refused(cluster.now_ms, BrokerIncarnation { broker_epoch: 99, ..one });
-    assert_eq!(cluster.poll_commands(), [], "that was another run");
+    assert_eq!(cluster.poll_commands(), [], "a stale incarnation is ignored");
     cluster.sessions.on_connection_refused(cluster.now_ms, one);
     assert_eq!(cluster.poll_commands(), [Command::FenceBroker(one)]);
 }
@@ -142,7 +142,7 @@ fn new_controller_grants_full_sessions_except_to_its_predecessor() {
     let fences = [0, 1].map(|id| Command::FenceBroker(cluster.incarnation(id)));
     assert_eq!(cluster.advance_ms(200, &[2]), fences[..1]);
     assert_eq!(cluster.advance_ms(200, &[2]), []);
-    assert_eq!(cluster.advance_ms(200, &[2]), fences[1..], "who was dead before is fenced too");
+    assert_eq!(cluster.advance_ms(200, &[2]), fences[1..], "a broker that was already down is fenced too");
 }
 
 #[test]
@@ -170,7 +170,11 @@ fn broker_is_unfenced_after_applying_its_own_registration() {
     }
     assert!(!cluster.heartbeat(0, TargetState::Active).is_fenced);
     cluster.heartbeat(0, TargetState::Fenced);
-    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(cluster.incarnation(0))], "its disk failed, perhaps");
+    assert_eq!(
+        cluster.poll_commands(),
+        [Command::FenceBroker(cluster.incarnation(0))],
+        "a broker can request to be fenced"
+    );
 }
 
 #[test]
@@ -179,7 +183,7 @@ fn controlled_shutdown_waits_until_all_brokers_apply_the_new_leaders() {
     assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down);
     assert_eq!(cluster.poll_commands(), [Command::StopBroker(cluster.incarnation(0))]);
     assert_eq!(cluster.leaders(), [1, 1]);
-    assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down, "the others have not heard of it");
+    assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down, "other brokers have not applied the change");
     let stopped_index = cluster.index;
     // The other brokers need not have applied later entries.
     cluster.apply(&Command::ControllerElected {
@@ -220,7 +224,7 @@ fn min_applied_index_covers_only_responsive_brokers() {
         cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap();
         cluster.sessions.min_applied_index()
     };
-    assert_eq!(report_applied(&mut cluster, 0, 12), 0, "the others have said nothing yet");
+    assert_eq!(report_applied(&mut cluster, 0, 12), 0, "the other brokers have not reported yet");
     assert_eq!(report_applied(&mut cluster, 1, 11), 0);
     assert_eq!(report_applied(&mut cluster, 2, 12), 11);
     assert_eq!(report_applied(&mut cluster, 1, 13), 12);
@@ -259,8 +263,8 @@ fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
     let partitions = vec![PartitionId { topic_id: Uuid([1; 16]), partition: 0 }];
     cluster.apply(&Command::GiveUpPartitions { replica: cluster.incarnation(0), partitions });
     assert_eq!(cluster.leaders(), [1, 1]);
-    assert!(!stale(&mut cluster, 0).renews_lease(), "its image says that it still leads");
-    assert!(stale(&mut cluster, 2).renews_lease(), "broker 2 has lost nothing");
+    assert!(!stale(&mut cluster, 0).renews_lease(), "the stale image still shows it as leader");
+    assert!(stale(&mut cluster, 2).renews_lease(), "broker 2 lost no leadership");
     assert!(cluster.heartbeat(0, TargetState::Active).renews_lease());
 }
 

@@ -136,7 +136,7 @@ fn a_restarted_leader_that_was_rolled_back_loses_the_comparison() {
     assert_eq!(
         cluster.leaderless_reason(),
         Some(LeaderlessReason::Collecting),
-        "broker 2 is in service and has not reported"
+        "broker 2 is active and has not reported"
     );
     cluster.report(2, records(100));
     assert_eq!(cluster.outcome(), (2, false));
@@ -285,5 +285,5 @@ fn a_leader_that_has_committed_other_records_stays_and_the_election_becomes_uncl
     cluster.report(2, log(&[(0, 0)], 100, 100));
     assert_eq!(cluster.outcome(), (1, false));
     cluster.dispute(2);
-    assert_eq!(cluster.outcome(), (1, true), "the dispute ends");
+    assert_eq!(cluster.outcome(), (1, true), "the election is marked unclean");
 }

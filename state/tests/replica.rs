@@ -62,7 +62,7 @@ fn new_leader_commits_nothing_until_the_whole_isr_has_fetched() {
     leader.on_log_changed(3, LogRange { acked_end: 10, ..log(12) });
     send_fetch(&mut leader, 4, 2, 12);
     send_fetch(&mut leader, 4, 3, 12);
-    assert_eq!(leader.high_watermark(), 10, "the leader's own disk is not so far");
+    assert_eq!(leader.high_watermark(), 10, "the leader has not flushed that far");
     leader.on_log_changed(5, log(12));
     assert_eq!(leader.high_watermark(), 12);
 }
@@ -74,7 +74,7 @@ fn follower_offset_may_decrease_but_the_high_watermark_does_not() {
     send_fetch(&mut leader, 2, 2, 3);
     assert_eq!(leader.high_watermark(), 10);
     leader.on_log_changed(3, log(20));
-    assert_eq!(leader.high_watermark(), 10, "it has 3, not 10, and not 20");
+    assert_eq!(leader.high_watermark(), 10, "the follower is at 3, so the watermark stays");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn below_min_isr_nothing_is_committed_and_acks_all_is_rejected() {
     assert_eq!((leader.check_acks_all(), leader.acks_all_result(EPOCH, 10)), (Ok(()), Some(Ok(()))));
     leader.update_assignment(2, assignment(1, &[1]));
     leader.on_log_changed(3, log(11));
-    assert_eq!(leader.high_watermark(), 10, "broker 2 may lead next");
+    assert_eq!(leader.high_watermark(), 10, "broker 2 may be the next leader");
     assert_eq!(leader.check_acks_all(), Err(ErrorCode::NOT_ENOUGH_REPLICAS));
     assert_eq!(leader.acks_all_result(EPOCH, 10), Some(Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND)));
     assert_eq!(leader.acks_all_result(EPOCH, 11), None);
@@ -94,7 +94,7 @@ fn below_min_isr_nothing_is_committed_and_acks_all_is_rejected() {
 fn isr_shrink_completes_pending_writes_without_other_traffic() {
     let mut leader = leader(&[1, 2, 3]);
     send_fetch(&mut leader, 1, 2, 10);
-    assert_eq!(leader.acks_all_result(EPOCH, 10), None, "broker 3 is dead");
+    assert_eq!(leader.acks_all_result(EPOCH, 10), None, "broker 3 is down");
     leader.update_assignment(2, assignment(1, &[1, 2]));
     assert_eq!(leader.acks_all_result(EPOCH, 10), Some(Ok(())));
 }
@@ -113,14 +113,14 @@ fn pending_isr_shrink_does_not_advance_the_high_watermark() {
     send_fetch(&mut leader, MAX_LAG_MS, 2, 10);
     let change = leader.next_isr_change(MAX_LAG_MS + 1);
     assert_eq!(members(change.clone()), [1, 2]);
-    assert_eq!(leader.high_watermark(), 4, "the controller may refuse, and elect broker 3");
-    assert_eq!(leader.next_isr_change(MAX_LAG_MS + 2), None, "one at a time");
+    assert_eq!(leader.high_watermark(), 4, "the controller may reject the shrink and elect broker 3");
+    assert_eq!(leader.next_isr_change(MAX_LAG_MS + 2), None, "one proposal at a time");
     // After a timeout, the same proposal is resent.
     leader.on_isr_response(MAX_LAG_MS + 300, 0, Err(ErrorCode::REQUEST_TIMED_OUT));
-    assert_eq!(leader.next_isr_change(MAX_LAG_MS + 301), None, "after a pause");
+    assert_eq!(leader.next_isr_change(MAX_LAG_MS + 301), None, "the retry waits for a backoff");
     assert_eq!(leader.next_isr_change(MAX_LAG_MS + 400), change);
     leader.on_isr_response(MAX_LAG_MS + 401, 0, Ok(()));
-    assert_eq!(leader.high_watermark(), 4, "the metadata settles it, in its order");
+    assert_eq!(leader.high_watermark(), 4, "the change applies only through the metadata");
     leader.update_assignment(MAX_LAG_MS + 402, assignment(1, &[1, 2]));
     assert_eq!(leader.high_watermark(), 10);
 }
@@ -142,7 +142,7 @@ fn isr_expansion_with_unknown_outcome_holds_back_the_high_watermark() {
     leader.on_isr_response(now_ms, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
     // The first attempt may still arrive when broker 3 is eligible again.
     assert_eq!(leader.high_watermark(), 10);
-    assert_eq!(propose(&mut leader, now_ms + 100), [1, 2], "a change of the epoch alone makes it void");
+    assert_eq!(propose(&mut leader, now_ms + 100), [1, 2], "an epoch bump invalidates the earlier proposal");
     leader.update_assignment(now_ms + 101, assignment(1, &[1, 2]));
     assert_eq!(leader.high_watermark(), 11);
 }
@@ -154,7 +154,7 @@ fn definitive_rejection_clears_the_isr_proposal() {
     send_fetch(&mut leader, 1, 3, 10);
     assert_eq!(members(leader.next_isr_change(2)), [1, 2, 3]);
     leader.on_isr_response(3, 7, Err(ErrorCode::INELIGIBLE_REPLICA));
-    assert_eq!(leader.next_isr_change(100), None, "that was the answer to something else");
+    assert_eq!(leader.next_isr_change(100), None, "the response was for another proposal");
     leader.on_isr_response(4, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
     let fenced = |mut assignment: Assignment| {
         assignment.replicas[2].is_active = false;
@@ -185,9 +185,9 @@ fn only_the_registered_incarnation_joins_the_isr() {
         leader.on_fetch(1, &FollowerFetch { replica, ..fetch(3, offset) }, |epoch| EpochEnd { epoch, end: 10 })
     };
     assert_eq!(decision(&mut leader, next_incarnation, 10), FetchDecision::Read);
-    assert_eq!(leader.next_isr_change(2), None, "the metadata does not know this run yet");
+    assert_eq!(leader.next_isr_change(2), None, "this incarnation is not registered yet");
     let late = decision(&mut leader, incarnation(3), 10);
-    assert_eq!(late, FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER), "a run that is over");
+    assert_eq!(late, FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER), "a stale incarnation");
     let mut assignment = assignment(0, &[1, 2]);
     assignment.replicas[2].incarnation = next_incarnation;
     leader.update_assignment(3, assignment.clone());
@@ -207,7 +207,7 @@ fn metadata_updates_keep_follower_progress() {
         leader.update_assignment(2, assignment(partition_epoch, &[1, 2]));
     }
     leader.update_assignment(3, assignment(0, &[1]));
-    assert_eq!(members(leader.next_isr_change(4)), [1, 2, 3], "and what is older is passed over");
+    assert_eq!(members(leader.next_isr_change(4)), [1, 2, 3], "older metadata is ignored");
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn repeated_fetch_is_detected_only_when_records_were_available() {
     let mut leader = leader(&[1, 2, 3]);
     send_fetch(&mut leader, 1, 2, 10);
     send_fetch(&mut leader, 1, 3, 7);
-    assert!(!leader.is_repeated_fetch(&fetch(2, 10)), "there was nothing to take");
+    assert!(!leader.is_repeated_fetch(&fetch(2, 10)), "no records were available");
     assert!(leader.is_repeated_fetch(&fetch(3, 7)) && !leader.is_repeated_fetch(&fetch(3, 8)));
 }
 
@@ -261,7 +261,7 @@ fn diverging_fetch_does_not_count_as_progress() {
     for epoch_end in [EpochEnd { epoch: EPOCH - 1, end: 8 }, EpochEnd { epoch: EPOCH - 2, end: 10 }] {
         assert_eq!(leader.on_fetch(1, &follower_fetch, |_| epoch_end), FetchDecision::Diverging(epoch_end));
     }
-    assert_eq!(leader.next_isr_change(2), None, "what it has is not what the leader has");
+    assert_eq!(leader.next_isr_change(2), None, "the follower's log diverges from the leader's");
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn fetches_with_a_wrong_epoch_replica_or_offset_are_rejected() {
     assert_eq!(decision(older), rejected(ErrorCode::FENCED_LEADER_EPOCH));
     let newer = FollowerFetch { leader_epoch: EPOCH + 1, ..fetch(2, 10) };
     assert_eq!(decision(newer), rejected(ErrorCode::UNKNOWN_LEADER_EPOCH));
-    assert_eq!(decision(fetch(9, 10)), rejected(ErrorCode::UNKNOWN_LEADER_EPOCH), "no replica that it knows");
+    assert_eq!(decision(fetch(9, 10)), rejected(ErrorCode::UNKNOWN_LEADER_EPOCH), "an unknown replica");
     let empty = FollowerFetch { last_epoch: -1, ..fetch(2, 11) };
     assert_eq!(decision(empty), rejected(ErrorCode::OFFSET_OUT_OF_RANGE));
     leader.on_log_changed(2, LogRange { start: 4, ..log(10) });
@@ -328,10 +328,10 @@ fn follower_truncates_where_leader_epochs_diverge() {
     ] {
         let (mut follower, diverging) = (follower, LeaderResponse::Diverging(EpochEnd { epoch, end }));
         assert_eq!(handle_response(&mut follower, log, log, diverging), FollowerStep::TruncateTo(expected), "{reason}");
-        assert_eq!(follower.high_watermark(log), expected, "what replaces the truncated records is not committed");
+        assert_eq!(follower.high_watermark(log), expected, "records that replace the truncated ones are not committed");
     }
-    assert_eq!(follower.high_watermark(log), 9, "it says nothing of what is committed");
-    assert_eq!(follower.high_watermark(LogRange { end: 6, ..log }), 6, "what was shown is cut off all the same");
+    assert_eq!(follower.high_watermark(log), 9, "the response carries no high watermark");
+    assert_eq!(follower.high_watermark(LogRange { end: 6, ..log }), 6, "the high watermark is capped at the log end");
 }
 
 #[test]
@@ -388,12 +388,12 @@ fn stale_fetch_responses_are_ignored() {
     assert_eq!(
         handle_response(&mut follower, log, rewritten, diverging),
         FollowerStep::Nothing,
-        "as long, and another"
+        "same length, different epoch"
     );
     let request = follower.fetch(incarnation(2), log);
     let mut next = PartitionFollower::new(EPOCH + 1, 9);
     let step = next.on_response(&request, diverging, log, |epoch| EpochEnd { epoch, end: 0 });
-    assert_eq!(step, FollowerStep::Nothing, "of another leader");
+    assert_eq!(step, FollowerStep::Nothing, "a response from another leader");
 }
 
 #[test]
@@ -401,7 +401,11 @@ fn a_followers_high_watermark_and_start_stay_within_its_log() {
     let mut follower = PartitionFollower::new(EPOCH, 0);
     let records = LeaderResponse::Records { log_start: 7, high_watermark: 20 };
     let step = handle_response(&mut follower, log(5), log(5), records);
-    assert_eq!(step, FollowerStep::Append { max_epoch: EPOCH }, "a batch of a later epoch is of a log that is no more");
+    assert_eq!(
+        step,
+        FollowerStep::Append { max_epoch: EPOCH },
+        "a batch with a later epoch belongs to a truncated log"
+    );
     assert_eq!((follower.high_watermark(log(6)), follower.log_start(log(6))), (6, 6));
     assert_eq!((follower.high_watermark(log(25)), follower.log_start(log(25))), (20, 7));
     let emptied = LogRange { start: 30, ..log(30) };
@@ -437,7 +441,7 @@ fn follower_that_gave_up_rejoins_the_isr_by_fetching() {
     assert_eq!(leader.next_isr_change(3), None);
     leader.on_log_changed(3, log(12));
     send_fetch(&mut leader, 4, 2, 12);
-    assert_eq!(leader.high_watermark(), 12, "nobody waits for it");
+    assert_eq!(leader.high_watermark(), 12, "the leader does not wait for it");
     assert_eq!(leader.next_isr_change(4), None);
     send_fetch(&mut leader, 5, 3, 12);
     assert_eq!(members(leader.next_isr_change(5)), [1, 2, 3]);

@@ -110,7 +110,7 @@ fn idle_transactional_ids_take_at_most_300_bytes_each() {
     (0..IDS).for_each(|number| transact(&mut machine, now, number));
     let allocated = ALLOCATED.load(Ordering::Relaxed) - before;
     let idle = TransactionCounts { transactional_ids: IDS as usize, ongoing: 0, prepared: 0 };
-    assert_eq!(machine.counts(), idle, "the last transaction of each is over");
+    assert_eq!(machine.counts(), idle, "every transaction has completed");
     println!("{IDS} ids take {allocated} bytes, {} each", allocated / IDS as usize);
     assert!(allocated <= MAX_BYTES, "{allocated} bytes");
 }

@@ -59,7 +59,7 @@ mod tests {
         for part in [0..1 << 20, 5..6, 4095..4097, 70_000..140_001, 9..9] {
             assert!(is_cached(file.as_fd(), &part), "{part:?}");
         }
-        assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "nothing is there");
+        assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "the range is past the file end");
         file.sync_all().unwrap();
         fadvise(file, 0, None, Advice::DontNeed).unwrap();
         // An in-memory file system cannot evict the pages.

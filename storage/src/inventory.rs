@@ -148,7 +148,7 @@ mod tests {
         };
         assert!(is_marked_after_restart());
         checkpoints.remove(&partition);
-        assert!(is_marked_after_restart(), "the file still has the row");
+        assert!(is_marked_after_restart(), "the checkpoint still has the row");
         checkpoints.remove_durably(&OsDisk, &partition).unwrap();
         assert!(!is_marked_after_restart());
     }

@@ -214,7 +214,7 @@ mod tests {
         epochs.begin_epoch(3, 5);
         epochs.mark_unsaved();
         assert!(epochs.take_unsaved().is_some());
-        assert!(epochs.truncate_from_end(5) && epochs.take_unsaved().is_some(), "the file has it");
+        assert!(epochs.truncate_from_end(5) && epochs.take_unsaved().is_some(), "the epoch was persisted");
     }
 
     #[test]

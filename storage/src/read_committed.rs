@@ -120,7 +120,7 @@ mod tests {
     fn readers_continue_after_a_replacement_panics() {
         let replacements = SegmentSeqlock::default();
         let panicked =
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| replacements.write(|| panic!("planned"))));
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| replacements.write(|| panic!("injected panic"))));
         assert!(panicked.is_err());
         assert_eq!(replacements.read(|| 7), 7);
     }

@@ -179,7 +179,7 @@ mod tests {
             tail.record_read();
             push(offset);
         }
-        assert!(tail.covers(20), "what was forgotten does not push out what came later");
+        assert!(tail.covers(20), "evicted entries do not displace newer ones");
         push(26);
         assert!(!tail.covers(20) && tail.covers(21));
     }

@@ -314,8 +314,8 @@ mod tests {
         let opened = TxnIndex::open(&OsDisk, path.clone(), 0..40_000).unwrap().unwrap();
         assert_eq!(from(&opened, 25_001), (2_500..3_000).collect::<Vec<_>>());
 
-        assert!(TxnIndex::open(&OsDisk, path.clone(), 0..20_000).unwrap().is_none(), "of another segment");
-        assert!(TxnIndex::open(&OsDisk, path.clone(), 10..40_000).unwrap().is_none(), "of an earlier segment");
+        assert!(TxnIndex::open(&OsDisk, path.clone(), 0..20_000).unwrap().is_none(), "an index of another segment");
+        assert!(TxnIndex::open(&OsDisk, path.clone(), 10..40_000).unwrap().is_none(), "an index of an earlier segment");
         let intact = std::fs::read(&path).unwrap();
         for damage in [1, 34 * 2_000 + 10, 34 * 1_500 + 20, 34 * 700 + 2] {
             let mut damaged = intact.clone();

@@ -270,7 +270,7 @@ mod tests {
 
     fn mapping(slot: &MappingSlot, path: &std::path::Path, size: u64) -> Arc<SendMapping> {
         let open = || Ok::<_, Infallible>(OsDisk.open(path, true).unwrap());
-        slot.get(size, open).unwrap().expect("a file of this system can be shown")
+        slot.get(size, open).unwrap().expect("the file can be mapped")
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
         drop(window);
         slot.release();
         assert_eq!(file_location(&part).unwrap().position, 1010);
-        assert!(part[..] == content[1010..1020], "it is readable as long as somebody has a part of it");
+        assert!(part[..] == content[1010..1020], "the data stays readable while a slice is held");
         assert!(file_location(&[1, 2, 3]).is_none());
         let address = part.as_ptr() as usize;
         drop(part);
@@ -309,7 +309,7 @@ mod tests {
         std::fs::write(&path, [2; 9000]).unwrap();
         assert!(Arc::ptr_eq(&first, &mapping(&slot, &path, 9000)));
         assert_eq!(first.window(5000..9000, 9000).unwrap().unwrap()[..], [2; 4000]);
-        assert!(first.window(5000..9001, 9001).unwrap().is_none(), "nothing is there");
+        assert!(first.window(5000..9001, 9001).unwrap().is_none(), "the range is past the file end");
         assert!(!Arc::ptr_eq(&first, &mapping(&slot, &path, MAPPING_STEP_BYTES + 1)));
     }
 

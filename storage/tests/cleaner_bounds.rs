@@ -117,11 +117,11 @@ fn keys_beyond_the_offset_map_take_several_passes_in_bounded_memory() {
     assert_eq!(end, 2 * KEYS as i64, "all but the active segment");
 
     let found = read(&log);
-    assert_eq!(found.len(), KEYS + 1, "each key once");
+    assert_eq!(found.len(), KEYS + 1, "each key appears once");
     let values: BTreeMap<_, _> = found.values().map(|record| (record.key.clone(), record.value.clone())).collect();
     assert_eq!(values.len(), KEYS + 1);
-    assert!(found.range(..KEYS as i64).next().is_none(), "the first round is gone");
-    assert!(found.keys().eq(&(KEYS as i64..=2 * KEYS as i64).collect::<Vec<_>>()), "and nobody has moved");
+    assert!(found.range(..KEYS as i64).next().is_none(), "the first round is removed");
+    assert!(found.keys().eq(&(KEYS as i64..=2 * KEYS as i64).collect::<Vec<_>>()), "offsets are unchanged");
 }
 
 /// Sums the bytes reported to the throttle.
@@ -151,7 +151,11 @@ fn all_compaction_io_is_reported_to_the_throttle_in_small_steps() {
     // Read once for the map and once to rewrite.
     assert!(reported >= 2 * stats.before_bytes + stats.after_bytes, "{reported} for {stats:?}");
     // The tolerance covers indexes, checkpoints and block ends that are read twice.
-    assert!(moved.abs_diff(reported) <= reported / 20, "{moved} bytes were moved, {reported} paid for");
+    assert!(moved.abs_diff(reported) <= reported / 20, "{moved} bytes of I/O, {reported} reported");
     let batch_bytes = log.size_bytes() / (KEYS / RECORDS_PER_BATCH) as u64;
-    assert!(counter.largest.get() <= 3 * batch_bytes, "{} at once, of batches of {batch_bytes}", counter.largest.get());
+    assert!(
+        counter.largest.get() <= 3 * batch_bytes,
+        "{} bytes in one step, with batches of {batch_bytes}",
+        counter.largest.get()
+    );
 }

@@ -130,6 +130,6 @@ fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
         }
         let grown = live_bytes() - before;
         println!("batches of {batch_bytes} bytes: {grown} bytes more");
-        assert!(grown < 2 * limit as isize, "{grown} bytes stay for a cache of {limit}");
+        assert!(grown < 2 * limit as isize, "{grown} bytes retained for a cache of {limit}");
     }
 }

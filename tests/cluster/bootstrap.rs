@@ -27,7 +27,7 @@ async fn three_brokers_form_one_cluster() {
         let response = broker.send(&DescribeClusterRequest::default()).await.unwrap();
         let mut brokers: Vec<i32> = response.brokers.iter().map(|broker| broker.broker_id).collect();
         brokers.sort_unstable();
-        assert_eq!(brokers, [1, 2, 3], "{} sees others", broker.address());
+        assert_eq!(brokers, [1, 2, 3], "{} lists the wrong brokers", broker.address());
         ids.push(response.cluster_id);
     }
     assert!(ids.len() == 3 && ids.iter().all(|id| *id == ids[0]), "{ids:?}");

@@ -37,7 +37,7 @@ const UNKNOWN: u64 = u64::MAX;
 
 /// Parses a numeric environment variable.
 pub(crate) fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,13 +153,13 @@ impl Ledger {
     /// Checks the numbers that each partition's consumer received, in order.
     fn check(&self, all: &[Vec<u64>]) {
         for (partition, seen) in all.iter().enumerate() {
-            assert!(seen.is_sorted_by(|a, b| a < b), "partition {partition}: something came twice: {seen:?}");
-            assert_eq!(*seen, all[0], "partition {partition} has other transactions than partition 0");
+            assert!(seen.is_sorted_by(|a, b| a < b), "partition {partition}: duplicate or reordered: {seen:?}");
+            assert_eq!(*seen, all[0], "partition {partition} and partition 0 have different transactions");
         }
         let lost: Vec<_> = self.committed.iter().filter(|number| all[0].binary_search(number).is_err()).collect();
-        assert!(lost.is_empty(), "committed, and not there: {lost:?}");
+        assert!(lost.is_empty(), "committed but missing: {lost:?}");
         let visible_aborted: Vec<_> = all[0].iter().filter(|number| self.aborted.contains(number)).collect();
-        assert!(visible_aborted.is_empty(), "aborted, and there: {visible_aborted:?}");
+        assert!(visible_aborted.is_empty(), "aborted but visible: {visible_aborted:?}");
     }
 }
 
@@ -174,7 +174,7 @@ async fn write_transactions_until_stopped(
     let mut ended = Instant::now();
     for number in 0.. {
         let is_last = stop.load(Ordering::Acquire);
-        assert!(ended.elapsed() < DEADLINE, "no transaction ends any more");
+        assert!(ended.elapsed() < DEADLINE, "transactions no longer complete");
         let commits = is_last || rng.u8(0..4) > 0;
         let has_all = write_number(&mut writer, number).await;
         let has_ended = has_all && writer.end(commits).await.is_ok();
@@ -237,7 +237,7 @@ async fn consume_committed(cluster: Cluster, partition: i32, last: Arc<AtomicU64
                 sleep(Duration::from_millis(50)).await; // retry backoff
             }
         }
-        assert!(last_received.elapsed() < DEADLINE, "{topic_partition}: nothing comes after {:?}", numbers.last());
+        assert!(last_received.elapsed() < DEADLINE, "{topic_partition}: no records after {:?}", numbers.last());
     }
     numbers
 }

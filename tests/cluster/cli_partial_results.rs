@@ -141,7 +141,7 @@ async fn a_lost_quorum_is_named_as_the_cause() {
 
     let started = Instant::now();
     let rejected = run(&nodes, "topic create late");
-    assert!(started.elapsed() < Duration::from_secs(19), "it did not wait for the request to time out");
+    assert!(started.elapsed() < Duration::from_secs(19), "the command fails before the request times out");
     assert!(rejected.code == Some(1) && rejected.stderr.contains("controller quorum is unavailable"), "{rejected:?}");
     assert!(!rejected.stderr.contains("TLS"), "{rejected:?}");
 

@@ -57,7 +57,7 @@ async fn console_on_any_broker_shows_group_lag_and_resets_offsets() {
     assert_eq!(
         (lags[0], lags[lags.len() - 1]),
         (&serde_json::Value::Null, &6.into()),
-        "an hour ago there was no group"
+        "the group did not exist an hour ago"
     );
     assert_eq!(api(&nodes, 2, "DELETE", "groups/g", "").status, 200);
     assert_eq!(api(&nodes, 3, "GET", "groups/g", "").status, 404);

@@ -138,7 +138,7 @@ async fn an_export_is_aborted_when_a_partition_is_lost_midway() {
     let mut rest = Vec::new();
     // The connection may be reset.
     let _ = export.read_to_end(&mut rest);
-    assert!(!rest.ends_with(b"\r\n0\r\n\r\n"), "it ended normally: {}", String::from_utf8_lossy(&rest));
+    assert!(!rest.ends_with(b"\r\n0\r\n\r\n"), "the export ended normally: {}", String::from_utf8_lossy(&rest));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -49,7 +49,7 @@ impl GroupProgress {
         let (started, wanted) = (Instant::now(), self.committed.values().sum::<i64>() + records);
         let mut uncommitted = 0;
         while self.committed.values().sum::<i64>() < wanted {
-            assert!(started.elapsed() < DEADLINE, "the group does not get on: {self:?}");
+            assert!(started.elapsed() < DEADLINE, "the group makes no progress: {self:?}");
             match consumer.next_event(Duration::from_secs(1)).await {
                 Ok(Some(GroupEvent::Record(record))) => {
                     self.record_offset(record.partition, record.offset);
@@ -78,7 +78,7 @@ impl GroupProgress {
         // After reassignment, the consumer resumes from the committed offset, whose acknowledgement may have been
         // lost.
         let first = if self.newly_assigned.remove(&partition) { offset_in(&self.committed) } else { next };
-        assert!((first..=next).contains(&offset), "{offset} of partition {partition} comes where {self:?}");
+        assert!((first..=next).contains(&offset), "unexpected offset {offset} of partition {partition}: {self:?}");
         self.next.insert(partition, offset + 1);
     }
 }
@@ -184,7 +184,7 @@ async fn transactions_stay_atomic_when_any_broker_is_killed() {
     let await_progress = async || {
         let (started, wanted) = (Instant::now(), written.load(Ordering::Acquire) + 20);
         while written.load(Ordering::Acquire) < wanted {
-            assert!(started.elapsed() < DEADLINE, "no transaction ends any more");
+            assert!(started.elapsed() < DEADLINE, "transactions no longer complete");
             sleep(Duration::from_millis(5)).await; // poll interval
         }
     };
@@ -201,9 +201,9 @@ async fn transactions_stay_atomic_when_any_broker_is_killed() {
     let acknowledged = writer.await.unwrap();
     let last = *acknowledged.last().unwrap();
     let first = committed(&cluster, 0, last).await;
-    assert!(first.is_sorted_by(|a, b| a < b), "a transaction is there twice: {first:?}");
+    assert!(first.is_sorted_by(|a, b| a < b), "a transaction is duplicated: {first:?}");
     let lost: Vec<_> = acknowledged.iter().filter(|number| first.binary_search(number).is_err()).collect();
-    assert!(lost.is_empty(), "acknowledged, and not there: {lost:?}");
+    assert!(lost.is_empty(), "acknowledged but missing: {lost:?}");
     for partition in 1..PARTITIONS {
         assert_eq!(committed(&cluster, partition, last).await, first, "partition {partition}");
     }

@@ -106,7 +106,7 @@ async fn consumer_fetches_from_replica_in_its_rack() {
     nodes.kill(leader);
     let started = Instant::now();
     while reader.error(0, leader_epoch).await != ErrorCode::FENCED_LEADER_EPOCH {
-        assert!(started.elapsed() < DEADLINE, "[timeout] the reader is not told that there is another leader");
+        assert!(started.elapsed() < DEADLINE, "[timeout] the consumer was not notified of the new leader");
         sleep(Duration::from_millis(20)).await; // retry backoff
     }
 }

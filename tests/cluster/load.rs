@@ -95,7 +95,7 @@ impl Load {
             // The next batch may already be in flight.
             let wanted = *receiver.borrow() + 2 * BATCH_RECORDS;
             let more = timeout(DEADLINE, receiver.wait_for(|acknowledged| *acknowledged >= wanted)).await;
-            more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: nothing is acknowledged")).unwrap();
+            more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: no write was acknowledged")).unwrap();
         }
     }
 

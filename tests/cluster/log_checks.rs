@@ -22,9 +22,9 @@ pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, all: &[Pr
 pub(crate) fn check_contents(partition: &str, contents: &PartitionContents, acknowledged: u64) {
     let values = contents.records.iter().map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap());
     let wrong = values.zip(0u64..).find(|(value, expected)| value.parse() != Ok(*expected));
-    assert!(wrong.is_none(), "{partition}: {wrong:?} is not the record that belongs there");
+    assert!(wrong.is_none(), "{partition}: unexpected record {wrong:?}");
     let stored = contents.records.len() as u64;
-    assert!(stored >= acknowledged, "{partition}: {acknowledged} records were acknowledged, {stored} are there");
+    assert!(stored >= acknowledged, "{partition}: {acknowledged} records were acknowledged, {stored} are stored");
 }
 
 /// Compares the bytes of every replica's log. All brokers must be stopped.
@@ -42,7 +42,7 @@ pub(crate) fn check_replicas(nodes: &TestCluster, topic: &str, partitions: i32) 
             let sizes = (bytes.len(), other.len());
             assert!(
                 differs.is_none() && sizes.0 == sizes.1,
-                "{topic}-{partition}: brokers {first} and {id} differ from byte {differs:?} on, of {sizes:?}"
+                "{topic}-{partition}: brokers {first} and {id} differ at byte {differs:?}, sizes {sizes:?}"
             );
         }
     }

@@ -51,7 +51,7 @@ async fn reassignment_respects_replication_throttle() {
     reassign(&nodes, &plan, &["--execute", "--additional", "--throttle", "100000000"]);
     let started = Instant::now();
     while !reassign(&nodes, &plan, &["--verify", "--preserve-throttles"]).contains("is completed") {
-        assert!(started.elapsed() < DEADLINE, "[timeout] the partition does not arrive");
+        assert!(started.elapsed() < DEADLINE, "[timeout] the reassignment did not complete");
         sleep(Duration::from_millis(50)).await;
     }
     let output = reassign(&nodes, &plan, &["--verify"]);

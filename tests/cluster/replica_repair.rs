@@ -117,7 +117,7 @@ async fn damaged_replicas_are_fetched_again() {
         nodes.up[&id].await_line(&["replica repaired"]);
         let (started, address) = (Instant::now(), nodes.up[&id].http_address());
         while !get(&address, "/metrics").body.contains("\nottla_replicas_repaired_total 1\n") {
-            assert!(started.elapsed() < DEADLINE, "broker {id} does not count its repair");
+            assert!(started.elapsed() < DEADLINE, "broker {id} did not count its repair");
             sleep(Duration::from_millis(20)).await;
         }
     }

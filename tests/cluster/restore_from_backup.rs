@@ -13,7 +13,7 @@ const METADATA: &str = "ottla-metadata";
 
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status().unwrap();
-    assert!(copied.success(), "{} is not copied: {copied}", from.display());
+    assert!(copied.success(), "failed to copy {}: {copied}", from.display());
 }
 
 /// After a full shutdown, broker 2 starts with older partition data. It keeps its current metadata log: if it lost

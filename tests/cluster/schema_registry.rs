@@ -46,7 +46,7 @@ async fn schemas_are_visible_on_all_brokers_and_survive_failover() {
     for round in 0..9 {
         let broker = round % 3 + 1;
         let id = register(&nodes, broker as i32, &format!("s{round}"), round);
-        assert!(ids.insert(id), "{id} was given twice");
+        assert!(ids.insert(id), "id {id} was assigned twice");
         for other in 1..=3 {
             let found = get(&registry_address(&nodes, other), &format!("/schemas/ids/{id}"));
             assert!(found.body.contains(&format!("F{round}")), "broker {other} lacks {id}: {}", found.body);
@@ -59,7 +59,7 @@ async fn schemas_are_visible_on_all_brokers_and_survive_failover() {
         let other = dead % 3 + 1;
         let number = 100 + dead as usize;
         let id = register(&nodes, other, &format!("after{dead}"), number);
-        assert!(ids.insert(id), "{id} was given twice");
+        assert!(ids.insert(id), "id {id} was assigned twice");
         // Registering the same schema again returns the same ID.
         assert_eq!(register(&nodes, other, &format!("after{dead}"), number), id);
         assert_eq!(get(&registry_address(&nodes, other), "/subjects").body.matches("\"s").count(), 9);

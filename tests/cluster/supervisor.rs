@@ -117,7 +117,7 @@ impl Node {
                 self.annotate_log(&format!("ended with {status}"));
                 return status;
             }
-            assert!(started.elapsed() < HEAL_TIMEOUT, "node {} does not stop", self.id);
+            assert!(started.elapsed() < HEAL_TIMEOUT, "node {} did not stop", self.id);
             std::thread::sleep(Duration::from_millis(5));
         }
     }

@@ -182,7 +182,7 @@ impl TestCluster {
     pub(crate) fn stop(&mut self, id: i32) {
         let mut node = self.up.remove(&id).unwrap();
         let status = node.stop();
-        assert!(status.success(), "broker {id} ended with {status}:\n{}", node.log());
+        assert!(status.success(), "broker {id} exited with {status}:\n{}", node.log());
         self.down.insert(id, node);
     }
 

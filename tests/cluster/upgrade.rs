@@ -46,7 +46,7 @@ async fn a_rolling_upgrade_keeps_the_cluster_secret() {
 }
 
 fn previous_binary() -> PathBuf {
-    std::env::var_os("OTTLA_PREVIOUS_BIN").expect("OTTLA_PREVIOUS_BIN names the program").into()
+    std::env::var_os("OTTLA_PREVIOUS_BIN").expect("OTTLA_PREVIOUS_BIN is set to the binary").into()
 }
 
 async fn upgrade(order: Order) {

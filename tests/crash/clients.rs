@@ -83,7 +83,7 @@ impl Writer {
             match written {
                 Ok(written) => context.with_ledger(|ledger| ledger.acknowledged(partition, id, written.base_offset)),
                 Err(error) if self.retry_mode == RetryMode::NoRetry && is_connection_error(&error) => backoff().await,
-                Err(error) => panic!("writer {} ({:?}) was refused {id:?}: {error}", self.id, self.retry_mode),
+                Err(error) => panic!("writer {} ({:?}): {id:?} was rejected: {error}", self.id, self.retry_mode),
             }
         }
         self

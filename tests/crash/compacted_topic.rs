@@ -96,7 +96,7 @@ impl KeyedWriter {
             let records: Vec<OutgoingRecord> = batch.iter().map(|(key, number)| self.record(*key, *number)).collect();
             let written = match self.producer.send(COMPACTED_TOPIC, 0, &records).await {
                 Ok(written) => written,
-                Err(error) => panic!("keeper {} was refused {batch:?}: {error}", self.id),
+                Err(error) => panic!("writer {}: {batch:?} was rejected: {error}", self.id),
             };
             self.acknowledged += 1;
             for ((key, number), offset) in batch.into_iter().zip(written.base_offset..) {
@@ -126,7 +126,7 @@ impl KeyedWriter {
 
     fn assert_stable_at(&mut self, offset: i64, record: (u32, u32)) {
         let before = self.records_by_offset.insert(offset, record);
-        assert!(before.is_none_or(|before| before == record), "at {offset} stood {before:?}, and now {record:?}");
+        assert!(before.is_none_or(|before| before == record), "offset {offset} changed from {before:?} to {record:?}");
     }
 
     /// Checks the surviving records of this producer's keys against its acknowledgements.
@@ -150,13 +150,13 @@ impl KeyedWriter {
         for (key, state) in &mut self.keys {
             match found.get(key) {
                 Some(number) => {
-                    assert!(*number >= state.acknowledged, "{id}/{key} is {number}, and {state:?}");
+                    assert!(*number >= state.acknowledged, "{id}/{key} is {number}, older than {state:?}");
                     (state.acknowledged, state.sent) = (*number, *number);
                 }
                 None => {
                     let mut candidates = state.acknowledged..=state.sent;
                     let deleted = expire && candidates.any(|number| number.is_multiple_of(TOMBSTONE_EVERY));
-                    assert!(state.acknowledged == 0 || deleted, "{id}/{key} is nowhere, and {state:?}");
+                    assert!(state.acknowledged == 0 || deleted, "{id}/{key} is missing despite {state:?}");
                 }
             }
         }
@@ -169,11 +169,11 @@ pub(crate) async fn check_compacted(cluster: &Cluster, writers: &mut [KeyedWrite
     let mut producer = Producer::new(cluster, client::Acks::All, Codec::None);
     let written = producer.send(COMPACTED_TOPIC, 0, &[sentinel]).await.unwrap();
     let contents = read_until_stable(cluster).await;
-    assert_eq!(contents.end, written.base_offset + 1, "{COMPACTED_TOPIC}: what was written last is not the end");
+    assert_eq!(contents.end, written.base_offset + 1, "{COMPACTED_TOPIC}: the last write is not at the log end");
     let records = &contents.records;
     assert!(records.is_sorted_by(|one, other| one.offset < other.offset), "{COMPACTED_TOPIC}: offsets do not ascend");
     for record in records.iter().filter(|record| parse_key(record).is_none()) {
-        assert_eq!(record.key.as_deref(), Some(SENTINEL_KEY.as_bytes()), "nobody wrote {record:?}");
+        assert_eq!(record.key.as_deref(), Some(SENTINEL_KEY.as_bytes()), "{record:?} was never produced");
     }
     writers.iter_mut().for_each(|writer| writer.check(records));
     records.len() as u64
@@ -190,7 +190,7 @@ async fn read_until_stable(cluster: &Cluster) -> PartitionContents {
         }
         before = contents;
     }
-    panic!("{COMPACTED_TOPIC} changes at each of {READ_PASSES_MAX} readings, and nobody writes");
+    panic!("{COMPACTED_TOPIC} changed in each of {READ_PASSES_MAX} reads without any writer");
 }
 
 /// Parses a record's key into the producer ID and key number.

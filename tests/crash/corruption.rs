@@ -70,7 +70,10 @@ async fn assert_corruption_takes_partition_offline(mut broker: BrokerProcess, se
     send_once(&cluster, "spared", b"more").await.unwrap();
     // A graceful stop must not mark the directory clean, because the next start would skip recovery.
     broker.stop();
-    assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists(), "a damaged log is no clean directory");
+    assert!(
+        !broker.data_dir().join(".kafka_cleanshutdown").exists(),
+        "a damaged log prevents the clean shutdown marker"
+    );
     assert!(fs::read(&path).unwrap() == corrupted, "the damaged file was changed");
 
     flip_middle(&path);
@@ -106,7 +109,7 @@ async fn corruption_found_by_fetch_returns_storage_error() {
     let rejected = fetch_code(&cluster, "struck", 1).await;
     assert_eq!(rejected, ErrorCode::KAFKA_STORAGE_ERROR);
     broker.await_line(&["ERROR", "struck-0", "is damaged at byte"]);
-    assert_eq!(fetch_code(&cluster, "struck", 0).await, ErrorCode::NONE, "other records of it can be read");
+    assert_eq!(fetch_code(&cluster, "struck", 0).await, ErrorCode::NONE, "the other records stay readable");
     assert_eq!(fetch_code(&cluster, "spared", 1).await, ErrorCode::NONE);
     assert!(fs::read(&path).unwrap() == corrupted, "the damaged file was changed");
 }

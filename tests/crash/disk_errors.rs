@@ -52,7 +52,7 @@ async fn assert_recovers_from_write_errors(error: &str, message: &str) {
     }
     broker.await_line(&["ERROR", "sick-0", message]);
     send_once(&cluster, "well", b"meanwhile").await.unwrap();
-    assert_eq!(values(&cluster, "sick").await.len() as i64, INITIAL_RECORDS, "what is there can be read");
+    assert_eq!(values(&cluster, "sick").await.len() as i64, INITIAL_RECORDS, "existing records stay readable");
     fault.remove();
     assert_eq!(send_once(&cluster, "sick", b"after").await.unwrap().base_offset, INITIAL_RECORDS);
     assert_eq!(values(&cluster, "sick").await, expected("after"));
@@ -101,7 +101,7 @@ async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
     assert_eq!(rejected.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{rejected}");
     assert_eq!(values(&cluster, "sick").await[..INITIAL_RECORDS as usize], expected("")[..INITIAL_RECORDS as usize]);
     broker.stop();
-    assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists(), "nobody knows what is on the disk");
+    assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists(), "a failed flush prevents a clean shutdown");
     let broker = broker.restart();
     assert_eq!(get(&broker.http_address(), "/readyz").status, 200);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

@@ -52,13 +52,13 @@ async fn failed_flush_rejects_writes_in_whole_log_directory() {
         let rejected = send_once(&cluster, topic, b"refused").await.unwrap_err();
         assert_eq!(rejected.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{rejected}");
         let found = read_partition(&cluster, topic, 0).await.unwrap();
-        assert_eq!(found.records[0].value.as_deref(), Some(&b"before"[..]), "what is there can be read");
+        assert_eq!(found.records[0].value.as_deref(), Some(&b"before"[..]), "existing records stay readable");
     }
     assert_eq!(log_dir_error(&cluster).await, ErrorCode::KAFKA_STORAGE_ERROR);
     broker.await_line(&["ERROR", "hit-0", "flush failed", "check the disk (dmesg), then restart"]);
     let log = broker.log();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
-    assert_eq!(errors.len(), 1, "it is said once: {errors:#?}");
+    assert_eq!(errors.len(), 1, "the error is logged once: {errors:#?}");
 
     broker.crash();
     let broker = broker.restart();
@@ -86,11 +86,11 @@ async fn failed_metadata_log_flush_stops_the_broker() {
         CreatableTopic { name: "refused".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
     let response = cluster.any().await.unwrap().send(&request).await;
-    assert!(response.is_err() || response.unwrap().topics[0].error_code.is_error(), "nothing was decided");
+    assert!(response.is_err() || response.unwrap().topics[0].error_code.is_error(), "the change was not committed");
     broker.await_line(&["ERROR", "failed to write the metadata log", "check the disk (dmesg)"]);
     broker.await_line(&["ERROR", "the metadata log stopped"]);
     // The broker exits by itself, and strace exits with it.
-    assert_eq!(broker.stop().code(), Some(1), "whoever watches over it must see that it failed");
+    assert_eq!(broker.stop().code(), Some(1), "the exit code reports the failure to the supervisor");
     fault.remove();
     assert!(!broker.data_dir().join(".kafka_cleanshutdown").exists());
 

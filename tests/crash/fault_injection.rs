@@ -31,7 +31,7 @@ impl InjectedFault {
 
     /// Like `inject`, for the process `pid`.
     pub(crate) fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
-        let (calls, _) = injection.split_once(':').expect("calls, and what becomes of them");
+        let (calls, _) = injection.split_once(':').expect("the format is syscalls:fault");
         let mut command = Command::new("strace");
         command.args(["-f", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
         command.args(["-e", &format!("inject={injection}"), "-p", &pid.to_string()]);
@@ -40,7 +40,7 @@ impl InjectedFault {
         }
         let attached = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().and_then(|mut strace| {
             let mut first_line = String::new();
-            let mut lines = BufReader::new(strace.stderr.take().expect("it is piped"));
+            let mut lines = BufReader::new(strace.stderr.take().expect("stderr is piped"));
             lines.read_line(&mut first_line)?;
             // Drain strace's messages about threads, so that it never blocks on the pipe.
             std::thread::spawn(move || for _ in lines.lines() {});

@@ -131,7 +131,7 @@ impl Ledger {
             Some(bytes) if start > attempted => check_retained(partition, contents, bytes),
             _ => assert!(
                 (confirmed..=attempted).contains(&start),
-                "{partition}: begins at {start}, deleted {confirmed} to {attempted}"
+                "{partition}: starts at {start}, expected {confirmed} to {attempted}"
             ),
         }
         let attempted = attempted.max(start);
@@ -143,7 +143,7 @@ impl Ledger {
         }
         check_order(partition, &copies);
         let lost = ledger.seen.range(start..).find(|(offset, _)| **offset >= end);
-        assert!(lost.is_none(), "{partition}: {lost:?} was there and is not, the end is {end}");
+        assert!(lost.is_none(), "{partition}: {lost:?} was lost, the log ends at {end}");
         // A member that has consumed nothing from a partition commits its log start offset.
         let (acknowledged_commit, attempted_commit) = (ledger.committed.0, ledger.committed.1.max(attempted));
         let committed = committed.unwrap_or(0);
@@ -151,7 +151,7 @@ impl Ledger {
             (acknowledged_commit..=attempted_commit).contains(&committed),
             "{partition}: {committed} is committed, not {acknowledged_commit} to {attempted_commit}"
         );
-        assert!(committed <= end, "{partition}: {committed} is committed, and the end is {end}");
+        assert!(committed <= end, "{partition}: committed offset {committed} is past the log end {end}");
         ledger.committed.0 = committed;
     }
 }
@@ -166,24 +166,24 @@ impl PartitionLedger {
             assert_eq!(offset, expected, "{partition}: offsets have a gap");
             let bytes = record.value.as_deref().unwrap_or_default();
             let Some((id, count, index)) = record_value::parse(bytes) else {
-                panic!("{partition}: nobody sent what stands at {offset}: {:?}", String::from_utf8_lossy(bytes));
+                panic!("{partition}: the record at {offset} was never sent: {:?}", String::from_utf8_lossy(bytes));
             };
             let sent = self.sent.get(&id).unwrap_or_else(|| panic!("{partition}: {id:?} at {offset} was never sent"));
             assert_eq!(sent.count, count, "{partition}: {id:?} at {offset}");
             let is_batch_start = index == 0 || offset == contents.start;
             assert!(
                 open == Some((id, index)) || (open.is_none() && is_batch_start),
-                "{partition}: at {offset} stands {index} of {count} of {id:?}, and {open:?} was to follow"
+                "{partition}: offset {offset} has record {index} of {count} of {id:?}, expected {open:?}"
             );
             open = (index + 1 < count).then_some((id, index + 1));
             copies.entry(id).or_default().push(offset - i64::from(index));
             let before = self.seen.insert(offset, (id, index));
             assert!(
                 before.is_none_or(|before| before == (id, index)),
-                "{partition}: at {offset} stood {before:?}, and now {id:?} {index}"
+                "{partition}: offset {offset} changed from {before:?} to {id:?} {index}"
             );
         }
-        assert!(open.is_none(), "{partition}: half a batch at the end; {open:?} is missing");
+        assert!(open.is_none(), "{partition}: partial batch at the end; {open:?} is missing");
         copies.values_mut().for_each(Vec::dedup);
         copies
     }
@@ -194,7 +194,7 @@ fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     let mut last: Option<(BatchId, i64)> = None;
     for (id, offsets) in copies {
         if let Some((before, offset)) = last.filter(|(before, _)| before.writer == id.writer) {
-            assert!(offset < offsets[0], "{partition}: {before:?} stands at {offset} and {id:?} at {offsets:?}");
+            assert!(offset < offsets[0], "{partition}: out of order: {before:?} at {offset}, {id:?} at {offsets:?}");
         }
         last = Some((*id, offsets[0]));
     }
@@ -204,20 +204,24 @@ fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
 /// log.
 fn check_retained(partition: i32, contents: &PartitionContents, retention_bytes: usize) {
     let bytes: usize = contents.records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len())).sum();
-    assert!(bytes > retention_bytes * 8 / 10, "{partition}: only {bytes} bytes are left from {} on", contents.start);
+    assert!(
+        bytes > retention_bytes * 8 / 10,
+        "{partition}: only {bytes} bytes are retained from offset {}",
+        contents.start
+    );
 }
 
 fn check_batch(partition: i32, id: BatchId, sent: &mut SentBatch, offsets: &[i64], start: i64) {
     let at_most_once = sent.retry_mode != RetryMode::Retrying;
-    assert!(!at_most_once || offsets.len() <= 1, "{partition}: {id:?} stands at {offsets:?}");
+    assert!(!at_most_once || offsets.len() <= 1, "{partition}: {id:?} is duplicated at {offsets:?}");
     let last = |offset: i64| offset + i64::from(sent.count);
     match sent.outcome {
         SendOutcome::Acknowledged(Some(offset)) => assert!(
             offsets.contains(&offset) || last(offset) <= start,
-            "{partition}: {id:?} was acknowledged at {offset}, and stands at {offsets:?}"
+            "{partition}: {id:?} was acknowledged at {offset}, but found at {offsets:?}"
         ),
         SendOutcome::Acknowledged(None) => {
-            assert!(!offsets.is_empty() || start > 0, "{partition}: {id:?} was acknowledged, and is nowhere");
+            assert!(!offsets.is_empty() || start > 0, "{partition}: {id:?} was acknowledged but is missing");
             sent.outcome = SendOutcome::Acknowledged(offsets.first().copied());
         }
         // A batch that has been read once counts as acknowledged and must not disappear.

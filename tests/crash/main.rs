@@ -47,7 +47,7 @@ const PARALLEL_SEEDS: usize = 8;
 const FIRST_SEED: u64 = 1;
 
 fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number: {text}")))
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
 }
 
 #[test]

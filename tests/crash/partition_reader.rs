@@ -40,7 +40,7 @@ async fn read_once(cluster: &Cluster, topic: &str, partition: i32) -> Result<Par
     while records.last().map_or(start, |record: &FetchedRecord| record.offset + 1) < end {
         match consumer.next(READ_TIMEOUT).await? {
             Some(record) => records.push(record),
-            None => panic!("{topic}-{partition} has records {start}..{end}, and none after {:?}", records.last()),
+            None => panic!("{topic}-{partition} has offsets {start}..{end}, but no record after {:?}", records.last()),
         }
     }
     Ok(PartitionContents { start, end, records })

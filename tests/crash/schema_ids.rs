@@ -69,7 +69,7 @@ fn schema_id_is_never_reused_across_kills() {
     });
     let registered = registered.into_inner().unwrap();
     eprintln!("{registered} ids in {seed_count} worlds");
-    assert!(registered > 50 * seed_count as usize, "too few for anything to go wrong");
+    assert!(registered > 50 * seed_count as usize, "too few registrations for a meaningful test");
 }
 
 /// Runs one seed and returns the number of IDs assigned.
@@ -139,7 +139,7 @@ impl SeedRun {
         }
         ledger.registered.retain(|(subject, _), _| !ledger.deleted.contains(subject));
         for (key, id) in &ledger.registered {
-            assert_eq!(present.get(key), Some(id), "{key:?} was answered; OTTLA_SEED={seed}");
+            assert_eq!(present.get(key), Some(id), "{key:?} was acknowledged; OTTLA_SEED={seed}");
         }
         let mut to_reregister: Vec<_> = ledger.registered.iter().collect();
         self.random.shuffle(&mut to_reregister);

@@ -58,7 +58,7 @@ impl RunStats {
     pub(crate) fn assert_sufficient_coverage(&self, seed_count: u64) {
         let enough =
             [self.commits, self.deletions, self.changes, self.compactions].iter().all(|count| *count >= seed_count);
-        assert!(enough && self.acknowledged > 50 * seed_count, "in {seed_count} worlds only {self:?}");
+        assert!(enough && self.acknowledged > 50 * seed_count, "low coverage in {seed_count} seeds: {self:?}");
     }
 }
 
@@ -156,7 +156,7 @@ impl SeedRun {
     }
 
     async fn join<T>(&self, task: tokio::task::JoinHandle<T>) -> T {
-        tokio::time::timeout(RECOVERY_TIMEOUT, task).await.expect("an answer after the restart").unwrap()
+        tokio::time::timeout(RECOVERY_TIMEOUT, task).await.expect("a response after the restart").unwrap()
     }
 
     fn crash_and_restart(&mut self, stop: &AtomicBool) {
@@ -254,7 +254,7 @@ impl Drop for SeedRun {
 /// Asserts that the broker logged no error or panic. Neither a crash nor the damage it leaves may cause one.
 pub(crate) fn assert_no_errors_logged(log: &str) {
     let error_line = log.lines().find(|line| line.contains(" ERROR ") || line.contains("panicked at"));
-    assert!(error_line.is_none(), "the broker says {error_line:?}:\n{log}");
+    assert!(error_line.is_none(), "the broker logged {error_line:?}:\n{log}");
 }
 
 /// Creates the load topic, with optional size-based retention and either size-based or time-based segment rolls.

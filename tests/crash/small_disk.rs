@@ -48,7 +48,7 @@ impl SmallDisk {
             Err(error) => return skip(&format!("unshare: {error}")),
         };
         let mut first_line = String::new();
-        BufReader::new(holder.stdout.take().expect("it is piped")).read_line(&mut first_line).unwrap();
+        BufReader::new(holder.stdout.take().expect("stdout is piped")).read_line(&mut first_line).unwrap();
         if first_line.trim() == "mounted" {
             return Some(SmallDisk { holder, directory, _image: image });
         }
@@ -101,7 +101,7 @@ async fn assert_acknowledged_records_present(cluster: &Cluster, acknowledged: us
     assert!((acknowledged..=acknowledged + 1).contains(&found.len()), "{} of {acknowledged}", found.len());
     for (index, record) in found.iter().enumerate() {
         assert_eq!(record.offset, index as i64);
-        assert!(record.value.as_deref() == Some(value(index).as_slice()), "{index} is not what was sent");
+        assert!(record.value.as_deref() == Some(value(index).as_slice()), "record {index} differs from the one sent");
     }
 }
 
@@ -131,7 +131,7 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
             // The broker checks for free space only periodically.
             Err(error) => assert_eq!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{error}"),
         }
-        assert!(started.elapsed() < DEADLINE, "there is space and it is not used:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "writes still fail after space was freed:\n{}", broker.log());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(read_partition(&cluster, "kept", 0).await.unwrap().records.len(), 2);

@@ -70,7 +70,7 @@ impl BrokerPair {
                 Outcome::Response(outcome) => {
                     outcome.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect()
                 }
-                other => panic!("no answer to ApiVersions: {other:?}"),
+                other => panic!("no ApiVersions response: {other:?}"),
             }
         };
         let (kafka, ottla) = (ranges(&mut self.kafka), ranges(&mut self.ottla));
@@ -91,7 +91,7 @@ impl BrokerPair {
 
     /// The versions of an API that both brokers support.
     pub(crate) fn versions<R: Request>(&self) -> RangeInclusive<i16> {
-        self.versions.get(&R::KEY).cloned().expect("both serve the API")
+        self.versions.get(&R::KEY).cloned().expect("both brokers support the API")
     }
 
     pub(crate) fn latest<R: Request>(&self) -> i16 {

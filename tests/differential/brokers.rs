@@ -82,9 +82,9 @@ struct Ottla {
 
 impl Ottla {
     fn start(dir: &Path) -> Ottla {
-        std::fs::create_dir_all(dir).expect("a directory under a temporary one");
+        std::fs::create_dir_all(dir).expect("the directory can be created");
         let address = free_address().expect("a free port");
-        let log = File::create(dir.join("out.log")).expect("a file in a directory of ours");
+        let log = File::create(dir.join("out.log")).expect("the log file can be created");
         let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
         let listeners = format!("listeners=PLAINTEXT://{address}");
         let data = format!("log.dirs={}", dir.join("data").display());
@@ -94,12 +94,12 @@ impl Ottla {
         for setting in SETTINGS {
             command.args(["--set", setting]);
         }
-        let errors = log.try_clone().expect("a second handle of an open file");
+        let errors = log.try_clone().expect("the file handle can be cloned");
         let process = command.stdout(log).stderr(errors).spawn().expect("the binary was just built");
         let mut ottla = Ottla { address, log: dir.join("out.log"), process };
         let deadline = Instant::now() + START_TIMEOUT;
         while TcpStream::connect(address).is_err() {
-            let ended = ottla.process.try_wait().expect("a child of ours");
+            let ended = ottla.process.try_wait().expect("try_wait succeeds");
             let log = || std::fs::read_to_string(dir.join("out.log")).unwrap_or_default();
             assert!(ended.is_none() && Instant::now() < deadline, "Ottla did not start: {}", log());
             sleep(Duration::from_millis(10));

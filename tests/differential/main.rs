@@ -43,5 +43,5 @@ fn ottla_and_kafka_responses_match() {
     }));
     let is_match = pair.report();
     result.unwrap_or_else(|panic| resume_unwind(panic));
-    assert!(is_match, "Ottla answers differently; see above");
+    assert!(is_match, "Ottla's responses differ; see above");
 }

@@ -24,7 +24,7 @@ impl Tree {
     pub(crate) fn parse(debug: &str) -> Tree {
         let mut parser = Parser { rest: debug };
         let tree = parser.value();
-        assert!(parser.rest.is_empty(), "not understood: {}", parser.rest);
+        assert!(parser.rest.is_empty(), "unparsed input: {}", parser.rest);
         tree
     }
 
@@ -103,7 +103,7 @@ impl Parser<'_> {
             }));
         }
         if word == "Records" {
-            let end = self.rest.find(')').expect("records close") + 1;
+            let end = self.rest.find(')').expect("a closing parenthesis") + 1;
             self.rest = &self.rest[end..];
             return Tree::Atom(word);
         }
@@ -131,7 +131,7 @@ impl Parser<'_> {
             escaped = byte == b'\\' && !escaped;
             closes
         });
-        let end = end.expect("a text ends");
+        let end = end.expect("a closing quote");
         let text = self.rest[..end].to_string();
         self.rest = &self.rest[end + 1..];
         Tree::Text(text)

@@ -63,7 +63,7 @@ impl ApacheTools {
     }
 
     pub(crate) fn run(&mut self, tool: &str, arguments: &[String], input: &str) -> ToolOutput {
-        self.try_run(tool, arguments, input).unwrap_or_else(|| panic!("the JVM died of {tool} {arguments:?}"))
+        self.try_run(tool, arguments, input).unwrap_or_else(|| panic!("the JVM crashed running {tool} {arguments:?}"))
     }
 
     fn try_run(&mut self, tool: &str, arguments: &[String], input: &str) -> Option<ToolOutput> {

@@ -81,7 +81,7 @@ fn copy_corrupted(from: &Path, to: &Path) {
 #[test]
 fn dump_log_output_matches_kafka() {
     let Ok(mut real) = apache_tools::ApacheTools::start() else {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools do not run");
+        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
@@ -124,7 +124,7 @@ fn dump_log_output_matches_kafka() {
             eprintln!("--- {line}, line {position}\nKafka's: {:#?}\nours:    {:#?}", shown(&kafka), shown(&ottla));
         }
     }
-    assert_eq!(different, 0, "command lines that answer differently; see above");
+    assert_eq!(different, 0, "commands whose output differs; see above");
     let epochs =
         run_tool("kafka-dump-log", &["--files".into(), format!("{}/d-0/leader-epoch-checkpoint", dir.display())], "");
     assert!(epochs.stdout.ends_with("leader-epoch-checkpoint\nepoch: 0 startOffset: 0\n"), "{epochs:?}");

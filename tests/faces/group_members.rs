@@ -94,7 +94,7 @@ fn await_stable(address: &str, group: &str, members: usize) {
     let state = script::split_args(&format!("--describe --group {group} --state @"), address);
     while count(address, group) != members || !run_tool("kafka-consumer-groups", &state, "").stdout.contains(" Stable ")
     {
-        assert!(started.elapsed() < DEADLINE, "{group} does not settle");
+        assert!(started.elapsed() < DEADLINE, "{group} did not stabilize");
     }
 }
 

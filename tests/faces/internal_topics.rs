@@ -14,7 +14,7 @@ const BROKEN: &str = "\0\0\0\x01x\t\0\x01\0\n";
 #[test]
 fn internal_topic_formatters_match_kafka() {
     let Ok(mut real) = apache_tools::ApacheTools::start() else {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools do not run");
+        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
@@ -60,5 +60,5 @@ fn internal_topic_formatters_match_kafka() {
     compare("--topic t --isolation-level read_committed");
     compare("--topic t --isolation-level nonsense");
     compare("--topic t --formatter com.example.OffsetsMessageFormatter");
-    assert_eq!(different, 0, "command lines that answer differently; see above");
+    assert_eq!(different, 0, "commands whose output differs; see above");
 }

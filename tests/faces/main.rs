@@ -180,7 +180,7 @@ fn tools_print_same_output_as_apache_kafka_tools() {
             eprintln!("=== {line}\nKafka's: {kafka:?}\nours:    {ottla_output:?}");
         }
     }
-    assert_eq!(different, 0, "command lines that answer differently; see above");
+    assert_eq!(different, 0, "commands whose output differs; see above");
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn every_tool_starts_fast_and_prints_help() {
             }
             (best, baseline) = (best.min(start()), baseline.min(baseline_startup()));
         }
-        assert!(best <= STARTUP_MAX.max(baseline * 2), "{name}: {best:?}, and {baseline:?} for nothing");
+        assert!(best <= STARTUP_MAX.max(baseline * 2), "{name}: {best:?}, baseline {baseline:?}");
         took.push(best);
     }
     took.sort_unstable();
@@ -234,7 +234,7 @@ fn kafka_server_start_and_cub_kafka_ready_work_together() {
         format!("listeners=PLAINTEXT://{address}\nlog.dirs={}\nnum.partitions=2\n", directory.path().display());
     std::fs::write(&file, settings).unwrap();
     let not_ready = run_tool("cub", &script::split_args(&format!("kafka-ready -b {address} 1 0"), &address), "");
-    assert_eq!(not_ready.code, 1, "nobody is there yet: {not_ready:?}");
+    assert_eq!(not_ready.code, 1, "the broker is not running yet: {not_ready:?}");
     let mut command = ottla();
     command.arg("kafka-server-start.sh").arg(&file).args(["--override", "num.partitions=3"]);
     let broker = KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap());
@@ -294,7 +294,7 @@ fn perf_tools_report_their_results() {
     assert_eq!(stdout.lines().count(), 1, "{stdout}");
     for tool in ["kafka-producer-perf-test", "kafka-verifiable-consumer", "kafka-verifiable-producer"] {
         let stdout = run(tool, "");
-        assert!(stdout.starts_with(tool), "as Kafka's, it explains itself: {stdout}");
+        assert!(stdout.starts_with(tool), "the tool prints its usage, like Kafka's: {stdout}");
     }
     let latency =
         "--topic new --num-records 3 --producer-acks all --record-size 10 --num-headers 1 --record-key-size 5";

@@ -141,7 +141,7 @@ fn format_uses_directory_id_from_initial_controllers() {
     let rejected = format(directory, &arguments);
     assert!(
         rejected.code == 1 && rejected.stderr.contains("List all of them in"),
-        "one server is no cluster: {rejected:?}"
+        "an incomplete controller list is rejected: {rejected:?}"
     );
     let file = directory.join("server.properties");
     let settings = std::fs::read_to_string(&file).unwrap();

@@ -51,7 +51,7 @@ fn abort_ends_open_transaction_by_producer_id_and_epoch() {
     let open = table(&broker, "describe-producers --topic t --partition 0");
     let open = open.iter().find(|producer| producer[5] != "None").unwrap();
     let (producer_id, epoch) = (&open[0], open[1].parse::<i32>().unwrap());
-    assert_eq!(read_committed(&broker), "", "what is open holds readers up");
+    assert_eq!(read_committed(&broker), "", "an open transaction blocks read_committed");
     let abort = format!("abort --topic t --partition 0 --coordinator-epoch {} --producer-id {producer_id}", open[2]);
     let rejected = run_transactions_tool(&broker, &format!("{abort} --producer-epoch {}", epoch - 1));
     assert_eq!(rejected.code, 1);

@@ -74,7 +74,7 @@ fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
 #[test]
 fn verifiable_producer_and_consumer_output_matches_kafka() {
     if apache_tools::ApacheTools::start().is_err() {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools do not run");
+        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     }
@@ -88,5 +88,5 @@ fn verifiable_producer_and_consumer_output_matches_kafka() {
             eprintln!("--- {line}\nKafka's: {kafka:#?}\nours:    {ottla:#?}");
         }
     }
-    assert_eq!(different, 0, "command lines that answer differently; see above");
+    assert_eq!(different, 0, "commands whose output differs; see above");
 }

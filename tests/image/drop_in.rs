@@ -47,7 +47,7 @@ fn apache_kafka_environment_works() {
     let meta = container.sh("cat /var/lib/kafka/data/meta.properties");
     assert!(meta.contains("cluster.id=5L6g3nShT-eMCtK--X86sw") && meta.contains("node.id=7"), "{meta}");
     let topic = container.sh("ottla topic describe there-and-back -o json");
-    assert_eq!(topic.matches("\"leader\"").count(), 5, "what run is given holds: {topic}");
+    assert_eq!(topic.matches("\"leader\"").count(), 5, "the container's settings apply: {topic}");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn bitnami_kafka_environment_works() {
     let Some(container) = start_ready(&["--volume", &volume], &environment, &command) else { return };
     container.round_trip("localhost:9092");
     container.round_trip("localhost:9094");
-    assert!(directory.path().join("kafka/data/meta.properties").is_file(), "where the volume of that image is");
+    assert!(directory.path().join("kafka/data/meta.properties").is_file(), "the data is on Bitnami's volume path");
 }
 
 #[test]

@@ -121,7 +121,7 @@ fn typical_single_node_compose_variables_are_accepted() {
     assert_eq!(
         container.exec(&["sh", "-c", "echo x | ottla produce not-there"]).0,
         Some(1),
-        "topics are not made on use"
+        "topics are not auto-created"
     );
 }
 

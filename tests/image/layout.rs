@@ -57,7 +57,7 @@ fn every_kafka_tool_is_linked_in_usr_bin() {
     let Some(image) = image() else { return };
     let container = Container::run(image, &ContainerSpec { command: &["sleep", "1000"], ..ContainerSpec::default() });
     let (code, tools, _) = container.exec(&["ottla", "--list-faces"]);
-    assert_eq!(code, Some(0), "the program says under which names it answers");
+    assert_eq!(code, Some(0), "the binary lists its tool names");
     for tool in tools.split_whitespace() {
         assert_eq!(container.sh(&format!("readlink -f /usr/bin/{tool}")), "/usr/bin/ottla\n", "{tool}");
     }

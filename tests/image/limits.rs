@@ -36,7 +36,7 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     }
     let cpu_ms = cpu_ms(container.pid());
     println!("processor time until ready: {cpu_ms} ms");
-    assert!(cpu_ms <= 100, "{cpu_ms} ms, which at a tenth of a processor is more than a second");
+    assert!(cpu_ms <= 100, "{cpu_ms} ms of CPU exceeds one second at 0.1 CPU");
     let rss_kib = status_kib(container.pid(), "VmRSS:");
     println!("resident when idle: {rss_kib} KiB");
     assert!(rss_kib <= 16 << 10, "{rss_kib} KiB when idle");

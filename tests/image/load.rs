@@ -37,9 +37,9 @@ fn peak_bytes(cgroup: &Path) -> u64 {
 
 fn oom_kills(cgroup: &Path) -> u64 {
     let read = |name| std::fs::read_to_string(cgroup.join(name)).ok();
-    let text = read("memory.events").or_else(|| read("memory.oom_control")).expect("the kernel counts them");
+    let text = read("memory.events").or_else(|| read("memory.oom_control")).expect("the cgroup reports OOM kills");
     let line = text.lines().find_map(|line| line.strip_prefix("oom_kill "));
-    line.expect("the kernel counts them").parse().unwrap()
+    line.expect("the cgroup reports OOM kills").parse().unwrap()
 }
 
 /// Parses MB/s from the last line of `kafka-producer-perf-test`.
@@ -102,7 +102,7 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
     assert_eq!(oom_kills(&cgroup), 0);
     assert!(broker.is_running() && broker.inspect("{{.State.OOMKilled}}") == "false");
     let achieved = (rate * f64::from(1 << 20)) as u64;
-    assert!(achieved >= BYTES_PER_SECOND * MIN_LOAD_PERCENT / 100, "{rate:.1} MiB/s were taken");
+    assert!(achieved >= BYTES_PER_SECOND * MIN_LOAD_PERCENT / 100, "only {rate:.1} MiB/s were achieved");
     broker.round_trip("localhost:9092");
     assert_eq!(broker.stop().0, 0);
 }

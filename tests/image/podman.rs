@@ -49,7 +49,7 @@ fn load(path: &str) -> Result<String, String> {
         }
     }
     let loaded = podman(&["load", "--input", path]);
-    assert!(loaded.status.success(), "podman takes the image: {}", text(&loaded.stderr));
+    assert!(loaded.status.success(), "podman loads the image: {}", text(&loaded.stderr));
     Ok(name)
 }
 
@@ -126,7 +126,7 @@ impl Container {
                 return out;
             }
             assert!(Instant::now() < deadline, "[timeout] no {awaited:?} within {DEADLINE:?}:\n{out}\n{err}");
-            assert!(self.is_running() || self.logs().0.contains(awaited), "it ended:\n{out}\n{err}");
+            assert!(self.is_running() || self.logs().0.contains(awaited), "the container exited:\n{out}\n{err}");
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -138,7 +138,7 @@ impl Container {
             assert!(Instant::now() < deadline, "[timeout] still running after {DEADLINE:?}: {:?}", self.logs());
             std::thread::sleep(POLL_INTERVAL);
         }
-        self.inspect("{{.State.ExitCode}}").parse().expect("podman says a number")
+        self.inspect("{{.State.ExitCode}}").parse().expect("the exit code is a number")
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -147,7 +147,7 @@ impl Container {
 
     /// The PID of the container's main process.
     pub(crate) fn pid(&self) -> u32 {
-        self.inspect("{{.State.Pid}}").parse().expect("podman says a number")
+        self.inspect("{{.State.Pid}}").parse().expect("the exit code is a number")
     }
 
     pub(crate) fn inspect(&self, format: &str) -> String {
@@ -268,9 +268,10 @@ pub(crate) struct Sidecar<'c> {
 impl Sidecar<'_> {
     /// Waits for a successful exit and returns stdout.
     pub(crate) fn wait(mut self, timeout: Duration) -> String {
-        let mut process = self.process.take().expect("it is waited for once");
+        let mut process = self.process.take().expect("wait is called only once");
         let id = process.id();
-        let (out, err) = (process.stdout.take().expect("it is a pipe"), process.stderr.take().expect("it is a pipe"));
+        let (out, err) =
+            (process.stdout.take().expect("the output is piped"), process.stderr.take().expect("the output is piped"));
         let [out, err] = [Box::new(out) as Box<dyn Read + Send>, Box::new(err)].map(|mut pipe| {
             std::thread::spawn(move || {
                 let mut text = String::new();
@@ -280,16 +281,17 @@ impl Sidecar<'_> {
         });
         let deadline = Instant::now() + timeout;
         let status = loop {
-            if let Some(status) = process.try_wait().expect("it is our process") {
+            if let Some(status) = process.try_wait().expect("try_wait succeeds") {
                 break status;
             }
             if Instant::now() >= deadline {
                 let _ = process.kill();
-                panic!("process {id} beside the broker is not done after {timeout:?}: {:?}", self.broker.logs());
+                panic!("sidecar process {id} did not exit within {timeout:?}: {:?}", self.broker.logs());
             }
             std::thread::sleep(POLL_INTERVAL);
         };
-        let (out, err) = (out.join().expect("it reads"), err.join().expect("it reads"));
+        let (out, err) =
+            (out.join().expect("the reader does not panic"), err.join().expect("the reader does not panic"));
         assert!(status.success(), "{status}\n{out}\n{err}\n{:?}", self.broker.logs());
         out
     }

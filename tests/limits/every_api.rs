@@ -159,6 +159,6 @@ fn every_api_stays_within_the_limit_with_amplified_input() {
         }
         assert_eq!(client.send(&ApiVersionsRequest::default(), 0).api_keys[0].api_key, 0, "after {}", api.name);
     }
-    assert!(responded > 100 && rejected > 0, "{responded} answered, {rejected} refused");
+    assert!(responded > 100 && rejected > 0, "{responded} responded, {rejected} rejected");
     broker.process.await_line(&["lists more items than fit in memory", "ottla.memory.limit"]);
 }

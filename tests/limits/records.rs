@@ -119,7 +119,7 @@ fn compaction_rewrites_a_large_batch_within_the_limit() {
         if messages(&broker, "from=oldest&limit=1").contains(r#""offset":1,"#) {
             break;
         }
-        assert!(std::time::Instant::now() < deadline, "[timeout] the log is not compacted");
+        assert!(std::time::Instant::now() < deadline, "[timeout] the log was not compacted");
     }
     assert_eq!(messages(&broker, "from=oldest&limit=100").matches(&format!(r#""bytes":{MIB},"#)).count(), 59);
     broker.assert_within_limit("compaction");

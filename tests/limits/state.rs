@@ -23,7 +23,7 @@ fn fill_until_rejected(
     mut add: impl FnMut(usize) -> Vec<ErrorCode>,
 ) -> usize {
     let rejected = (0..5000).find_map(|round| Some((round, add(round).into_iter().find(|code| code.is_error())?)));
-    let (accepted, rejection) = rejected.expect("nothing was refused");
+    let (accepted, rejection) = rejected.expect("no request was rejected");
     assert_eq!(rejection, code, "{kind}");
     broker.process.await_line(&["no memory for more", kind, "ottla.memory.limit"]);
     broker.assert_within_limit(&format!("{accepted} rounds of {kind}"));
@@ -73,7 +73,7 @@ fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
     let groups = fill_until_rejected(&broker, "offsets", ErrorCode::POLICY_VIOLATION, commit) / 5;
     assert!(groups >= 10, "{groups} groups");
     assert!(all_ok(&client.commit("g0", "t", 0..200, &metadata)), "existing offsets can be replaced");
-    assert_eq!(client.create_topic("other", 10, &[]), ErrorCode::NONE, "other kinds of state have room");
+    assert_eq!(client.create_topic("other", 10, &[]), ErrorCode::NONE, "other kinds of state have capacity");
 
     let group = |index| OffsetFetchRequestGroup { group_id: format!("g{index}"), topics: None, ..Default::default() };
     let fetch_all = OffsetFetchRequest { groups: (0..groups).map(group).collect(), ..Default::default() };
@@ -91,7 +91,7 @@ fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
     assert_eq!(client.commit("new", "t", 0..1, ""), [ErrorCode::POLICY_VIOLATION]);
     let groups_names = (1..groups).map(|index| format!("g{index}")).collect();
     client.send(&DeleteGroupsRequest { groups_names }, 2);
-    assert!(all_ok(&client.commit("new", "t", 0..1, "")), "deleting makes room");
+    assert!(all_ok(&client.commit("new", "t", 0..1, "")), "deleting frees capacity");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn partitions_are_limited_so_that_all_of_them_can_be_used() {
         },
         5,
     );
-    assert_eq!(client.create_topic("new", 500, &[]), ErrorCode::NONE, "deleting makes room");
+    assert_eq!(client.create_topic("new", 500, &[]), ErrorCode::NONE, "deleting frees capacity");
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &Clie
         log.close().unwrap();
     }
     for (index, content) in &kafka_indexes {
-        assert!(fs::read(index).unwrap() == *content, "{} is not as Kafka wrote it", index.display());
+        assert!(fs::read(index).unwrap() == *content, "{} differs from Kafka's file", index.display());
     }
     // Also read Kafka's internal topics.
     for stored in found.iter().filter(|found| !KAFKA_TOPICS.contains(&&*found.partition.topic)) {
@@ -104,10 +104,10 @@ fn assert_log(topic: &str, log: &PartitionLog, expected: &ClientOutput) {
     if topic == "k-transactions" {
         assert_eq!(ends, [ControlType::Commit, ControlType::Abort].repeat(4));
         let committed = expected.lines_for("record", topic).len() - lines.len();
-        assert_eq!(committed * 2, lines.len(), "half of it was committed");
+        assert_eq!(committed * 2, lines.len(), "half of the records were committed");
     }
     if topic == "k-compacted" {
-        assert!(all.windows(2).any(|pair| pair[0].next_offset() < pair[1].base_offset()), "Kafka compacted it");
+        assert!(all.windows(2).any(|pair| pair[0].next_offset() < pair[1].base_offset()), "Kafka compacted the log");
         assert!(all.iter().any(Batch::has_delete_horizon) && !ends.is_empty());
     }
     assert_producer_state_restored(log, &all);

@@ -57,7 +57,7 @@ fn properties(kafka: &str, ottla: &str) -> String {
         ("ottla->kafka.enabled = false", back),
         ("seconds = 5", "seconds = 1"),
     ] {
-        assert!(text.contains(from), "docs/migration.md no longer says {from}");
+        assert!(text.contains(from), "docs/migration.md no longer contains {from}");
         text = text.replace(from, to);
     }
     text

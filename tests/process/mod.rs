@@ -30,7 +30,7 @@ impl Broker {
     /// Stops the broker with SIGINT and restarts it with the same directory and port.
     pub(crate) fn restart(&mut self) {
         interrupt(&self.process);
-        assert_eq!(self.process.wait().unwrap().code(), Some(0), "it stops cleanly when asked");
+        assert_eq!(self.process.wait().unwrap().code(), Some(0), "the broker shuts down cleanly");
         (self.process, [self.address, self.registry]) = start_process(&self.directory, &self.address, &[]);
     }
 }
@@ -46,8 +46,7 @@ fn start_process(directory: &TempDir, listen: &str, args: &[&str]) -> (Child, [S
         .spawn()
         .unwrap();
     let log = BufReader::new(process.stderr.take().unwrap());
-    let addresses =
-        parse_addresses(log).unwrap_or_else(|log| panic!("the broker does not say where it listens:\n{log}"));
+    let addresses = parse_addresses(log).unwrap_or_else(|log| panic!("the broker did not log its listeners:\n{log}"));
     (process, addresses)
 }
 

@@ -118,7 +118,7 @@ async fn assert_clients_continue(cluster: &Cluster) {
     let committed = fetch_committed(cluster, CLASSIC_GROUP, None).await.unwrap()[&topic_partition].offset;
     let group = GroupConfig { start: StartOffset::Latest, ..GroupConfig::new(CLASSIC_GROUP, &[IDEMPOTENT_TOPIC]) };
     let mut member = GroupConsumer::new(cluster, group);
-    assert_eq!(member.next(DEADLINE).await.unwrap().expect("there is more").offset, committed);
+    assert_eq!(member.next(DEADLINE).await.unwrap().expect("another record").offset, committed);
     member.leave().await.unwrap();
 }
 
@@ -133,7 +133,7 @@ async fn assert_idempotent_producer_continues(cluster: &Cluster) {
     let mut again = BytesMut::from(&last[..]);
     patch::set_base_offset(&mut again, 0);
     let again = sender.send_batch(IDEMPOTENT_TOPIC, 0, again.freeze()).await.unwrap();
-    assert_eq!(again.base_offset, Batch::parse(last).unwrap().base_offset(), "it is there already");
+    assert_eq!(again.base_offset, Batch::parse(last).unwrap().base_offset(), "the retry is deduplicated");
     let epoch = i16::try_from(producer.producer_epoch).unwrap();
     for (skipped, expected) in [(1, None), (0, Some(end))] {
         let sequence = producer.last_sequence + 1 + skipped;

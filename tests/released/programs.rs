@@ -94,7 +94,7 @@ async fn released_interfaces_are_still_present() {
     }
     let report: String =
         broken.iter().map(|(name, change)| format!("  {}\n  {change}\n", released.line(name))).collect();
-    assert!(broken.is_empty(), "the last release promised what this tree does not keep:\n{report}");
+    assert!(broken.is_empty(), "breaking changes since the last release:\n{report}");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn additions_are_compatible_and_removals_are_breaking() {
         ("a: one-of=x,y", "a: one-of=y,z,x"),
         ("a: needs=x default-only", "a:"),
     ] {
-        assert!(check(released, current), "{current} has all of {released}");
+        assert!(check(released, current), "{current} is compatible with {released}");
     }
     for (released, current) in [
         ("a:", "b:"),
@@ -121,6 +121,6 @@ fn additions_are_compatible_and_removals_are_breaking() {
         ("a: needs=x", "a: needs=x needs=y"),
         ("a:", "a: default-only"),
     ] {
-        assert!(!check(released, current), "{current} lacks something of {released}");
+        assert!(!check(released, current), "{current} is incompatible with {released}");
     }
 }

@@ -34,7 +34,7 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
         rules.lines().filter(|line| line.trim_start().starts_with("expr:")).flat_map(metric_names).collect();
     assert!(wanted.len() >= 15, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
-    assert!(missing.is_empty(), "alerts ask for {missing:?}");
+    assert!(missing.is_empty(), "alerts use missing metrics {missing:?}");
 
     let dashboard: serde_json::Value = serde_json::from_str(&read("dashboard.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
@@ -42,7 +42,7 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     let wanted: BTreeSet<String> = targets.flat_map(|target| metric_names(target["expr"].as_str().unwrap())).collect();
     assert!(wanted.len() >= 25, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
-    assert!(missing.is_empty(), "the dashboard asks for {missing:?}");
+    assert!(missing.is_empty(), "the dashboard uses missing metrics {missing:?}");
 }
 
 /// Metric names that users' existing rules and dashboards rely on.

@@ -126,7 +126,7 @@ async fn scram_salted_password_is_never_stored_or_logged() {
     for secret in [&salted[..], hexadecimal.as_bytes()] {
         assert!(!contains_bytes(secret, broker.log().as_bytes()) && !any_file_contains(secret, &broker.data_dir()));
     }
-    assert!(any_file_contains(b"73616c74", &broker.data_dir()), "the salt is there, so the search finds things");
+    assert!(any_file_contains(b"73616c74", &broker.data_dir()), "the salt is found, so the search works");
 }
 
 fn contains_bytes(needle: &[u8], haystack: &[u8]) -> bool {

@@ -97,7 +97,7 @@ fn unsupported_api_versions_request_gets_v0_response() {
     stream.write_all(&frame(b"\0\x12\x7f\0\0\0\0\x07\xff\xff\0\0\0\0")).unwrap();
     let mut head = [0; 10];
     stream.read_exact(&mut head).unwrap();
-    assert_eq!(head[4..], [0, 0, 0, 7, 0, 35], "UNSUPPORTED_VERSION behind the correlation id");
+    assert_eq!(head[4..], [0, 0, 0, 7, 0, 35], "UNSUPPORTED_VERSION follows the correlation id");
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn announced_frame_size_is_not_preallocated() {
         .collect();
     assert_serves(&broker);
     let grown = broker.resident_bytes().saturating_sub(before);
-    assert!(grown < 8 << 20, "{grown} bytes more for 200 announcements");
+    assert!(grown < 8 << 20, "grew by {grown} bytes for 200 size prefixes");
     drop(connections);
     assert_serves(&broker);
 }

@@ -71,7 +71,7 @@ impl BrokerProcess {
         }
         let mut process = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().expect("the broker starts");
         let log = Arc::<Mutex<String>>::default();
-        let (ready, log_reader) = spawn_log_reader(process.stderr.take().expect("it is piped"), Arc::clone(&log));
+        let (ready, log_reader) = spawn_log_reader(process.stderr.take().expect("stderr is piped"), Arc::clone(&log));
         match ready.recv_timeout(DEADLINE) {
             Ok(address) => {
                 let (log_reader, ready_after) = (Some(log_reader), started.elapsed());
@@ -83,7 +83,7 @@ impl BrokerProcess {
                     RecvTimeoutError::Timeout => "[timeout] the broker does not say where it listens",
                     RecvTimeoutError::Disconnected => "the broker exited before it was ready",
                 };
-                let log = log.lock().expect("nobody panicked").clone();
+                let log = log.lock().expect("the lock is not poisoned").clone();
                 panic!("{cause}:\n{log}")
             }
         }
@@ -112,7 +112,7 @@ impl BrokerProcess {
 
     /// Returns the log output so far.
     pub(crate) fn log(&self) -> String {
-        self.log.lock().expect("nobody panicked").clone()
+        self.log.lock().expect("the lock is not poisoned").clone()
     }
 
     /// Waits for a log line that contains all of `fragments`, and returns it.
@@ -131,7 +131,7 @@ impl BrokerProcess {
     /// The address of the health and metrics listener.
     pub(crate) fn http_address(&self) -> String {
         let line = self.await_line(&["over HTTP", "address="]);
-        let (_, address) = line.split_once("address=").expect("it was looked for");
+        let (_, address) = line.split_once("address=").expect("the line has an address");
         address.trim().to_string()
     }
 
@@ -151,8 +151,8 @@ impl BrokerProcess {
     }
 
     fn status_bytes(&self, key: &str) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("it runs");
-        let line = status.lines().find_map(|line| line.strip_prefix(key)).expect("Linux says so");
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the broker is running");
+        let line = status.lines().find_map(|line| line.strip_prefix(key)).expect("the status file has the field");
         let kib: u64 = line.trim().trim_end_matches(" kB").parse().expect("a number");
         kib * 1024
     }
@@ -162,10 +162,10 @@ impl BrokerProcess {
         self.signal(Signal::TERM);
         let started = Instant::now();
         loop {
-            if let Some(status) = self.process.try_wait().expect("it is our child") {
+            if let Some(status) = self.process.try_wait().expect("try_wait succeeds") {
                 return status;
             }
-            assert!(started.elapsed() < DEADLINE, "[timeout] it does not stop:\n{}", self.log());
+            assert!(started.elapsed() < DEADLINE, "[timeout] the broker did not stop:\n{}", self.log());
             std::thread::yield_now();
         }
     }
@@ -173,7 +173,7 @@ impl BrokerProcess {
     /// Sends SIGKILL and waits until the log has been read completely.
     pub(crate) fn crash(&mut self) {
         self.signal(Signal::KILL);
-        self.process.wait().expect("it is our child");
+        self.process.wait().expect("try_wait succeeds");
         self.finish_log();
     }
 
@@ -191,13 +191,13 @@ impl BrokerProcess {
 
     fn finish_log(&mut self) {
         if let Some(log_reader) = self.log_reader.take() {
-            log_reader.join().expect("it only reads");
+            log_reader.join().expect("the log reader does not panic");
         }
     }
 
     fn signal(&self, signal: Signal) {
         let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw).expect("a process id");
-        kill_process(pid, signal).expect("it runs");
+        kill_process(pid, signal).expect("the broker is running");
     }
 }
 
@@ -229,7 +229,7 @@ fn spawn_log_reader(
                 // Send the first listener's address. The receiver may already be gone.
                 let _ = sender.send(address.to_string());
             }
-            let mut log = log.lock().expect("nobody panicked");
+            let mut log = log.lock().expect("the lock is not poisoned");
             log.push_str(&line);
             log.push('\n');
         }

@@ -109,6 +109,6 @@ async fn members_sharing_a_cluster_handle_rebalance_without_timeout() {
         for member in members {
             member.leave().await;
         }
-        assert!(started.elapsed() < config(None).session_timeout, "somebody waited for a session to end");
+        assert!(started.elapsed() < config(None).session_timeout, "the rebalance waited for a session timeout");
     }
 }

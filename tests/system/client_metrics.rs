@@ -122,7 +122,7 @@ async fn get_subscriptions_unthrottled(connection: &Connection, id: Uuid) -> Get
         if subscription.error_code != ErrorCode::THROTTLING_QUOTA_EXCEEDED {
             return subscription;
         }
-        assert!(started.elapsed() < DEADLINE, "[timeout] still too early");
+        assert!(started.elapsed() < DEADLINE, "[timeout] still throttled");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -175,10 +175,7 @@ async fn pushed_client_metrics_are_exported_while_client_is_connected() {
 
     let started = Instant::now();
     while scrape(&broker).value("kafka_server_client_metrics_instance_count") != 1.0 {
-        assert!(
-            started.elapsed() < DEADLINE,
-            "[timeout] the others' connection is gone, and so should be what is known of them"
-        );
+        assert!(started.elapsed() < DEADLINE, "[timeout] instances of disconnected clients were not removed");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 
@@ -186,7 +183,7 @@ async fn pushed_client_metrics_are_exported_while_client_is_connected() {
         PushTelemetryRequest { terminating: true, ..push_request(&subscription, Codec::Zstd, &payload(COUNTER, 1.0)) };
     assert_eq!(push(&connection, &terminating).await, ErrorCode::NONE);
     assert_eq!(push(&connection, &terminating).await, ErrorCode::INVALID_REQUEST);
-    assert_eq!(scrape(&broker).value(&sample), expected + 1.0, "the last push is still told");
+    assert_eq!(scrape(&broker).value(&sample), expected + 1.0, "the last push is still exported");
 
     broker.crash();
     let broker = broker.restart();
@@ -215,7 +212,7 @@ async fn telemetry_apis_are_advertised_only_with_a_subscription() {
     let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
     assert!(is_advertised(&broker).await);
     assert_eq!(alter(&cluster, "one", &[("metrics", None)]).await, ErrorCode::NONE);
-    assert!(is_advertised(&broker).await, "the other one is left");
+    assert!(is_advertised(&broker).await, "one subscription remains");
     assert_eq!(alter(&cluster, "two", &[("interval.ms", None)]).await, ErrorCode::NONE);
     assert!(!is_advertised(&broker).await);
 }

@@ -65,12 +65,12 @@ async fn read(cluster: &Cluster) -> usize {
     let (mut count, mut next_offset) = (0, 0);
     while latest.len() < KEYS as usize || latest.values().any(|round| *round < ROUNDS - 1) {
         let FetchedRecord { offset, key, value, .. } =
-            consumer.next(DEADLINE).await.unwrap().expect("the last rounds stay");
+            consumer.next(DEADLINE).await.unwrap().expect("the last rounds are retained");
         let round: i64 = text(value.as_deref()).parse().unwrap();
         assert!(offset >= next_offset, "{offset} after {next_offset}");
-        assert_eq!(offset, round * KEYS + offset % KEYS, "a record is not where it was written");
+        assert_eq!(offset, round * KEYS + offset % KEYS, "a record's offset changed");
         let before = latest.insert(text(key.as_deref()), round);
-        assert!(before.is_none_or(|before| before < round), "a value came after a later one");
+        assert!(before.is_none_or(|before| before < round), "values are out of order");
         (count, next_offset) = (count + 1, offset + 1);
     }
     count
@@ -88,7 +88,7 @@ async fn compaction_removes_old_values_while_a_consumer_reads() {
     let started = Instant::now();
     // The last round may be in the active segment, and an earlier one in its own segment.
     while read(&cluster).await as i64 > 2 * KEYS {
-        assert!(started.elapsed() < DEADLINE, "old values are still there:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "old values were not removed:\n{}", broker.log());
     }
     broker.crash();
     let broker = broker.restart();
@@ -150,7 +150,7 @@ async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
         producer.send(TOPIC, 0, &chunk.iter().map(record).collect::<Vec<_>>()).await.unwrap();
     }
     broker.stop();
-    assert_eq!(cleaner_pass_key_counts(&broker), Vec::<usize>::new(), "it is disabled");
+    assert_eq!(cleaner_pass_key_counts(&broker), Vec::<usize>::new(), "the cleaner is disabled");
     drop(broker);
 
     let memory_bytes = 1 << 20;
@@ -167,7 +167,7 @@ async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
         cleaner_pass_key_counts(&broker)
     );
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(consume_offsets(&cluster, TOPIC, 0, MANY as i64).await.len(), MANY, "they are all different");
+    assert_eq!(consume_offsets(&cluster, TOPIC, 0, MANY as i64).await.len(), MANY, "all keys are distinct");
 }
 
 /// Appends one record.
@@ -183,7 +183,7 @@ async fn read_key_values(cluster: &Cluster, topic: &str, end: i64) -> Vec<(Strin
     consumer.assign(&[TopicPartition::new(topic.to_owned(), 0)], StartOffset::Earliest).await.unwrap();
     let mut pairs = Vec::new();
     loop {
-        let record = consumer.next(DEADLINE).await.unwrap().expect("the last record stays");
+        let record = consumer.next(DEADLINE).await.unwrap().expect("the last record is retained");
         let value = record.value.map(|value| text(Some(&value)));
         pairs.push((text(record.key.as_deref()), value));
         if record.offset == end - 1 {
@@ -222,11 +222,11 @@ async fn min_and_max_compaction_lag_and_delete_retention_apply() {
         if of_a.is_empty() && of_b.len() == 1 {
             break;
         }
-        assert!(started.elapsed() < DEADLINE, "{left:?} is left:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "{left:?} was not removed:\n{}", broker.log());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let all = written.map(|(key, value)| (key.to_owned(), value.map(str::to_owned)));
-    assert_eq!(read_key_values(&cluster, "young", 4).await, all, "it must not be compacted yet");
+    assert_eq!(read_key_values(&cluster, "young", 4).await, all, "the topic must not be compacted yet");
 }
 
 #[tokio::test]
@@ -249,7 +249,7 @@ async fn coordinator_loads_offsets_from_compacted_log() {
             consumed += 1;
         }
         member.commit().await.unwrap();
-        assert!(started.elapsed() < DEADLINE, "nothing is compacted:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "the log was not compacted:\n{}", broker.log());
     }
     let before = fetch_committed(&cluster, "readers", None).await.unwrap();
     assert_eq!(before[&topic_partition()].offset, consumed);

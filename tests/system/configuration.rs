@@ -54,7 +54,10 @@ async fn alter(cluster: &Cluster, broker: &str, name: &str, value: &str) -> Erro
 #[test]
 fn misspelled_or_ineffective_security_settings_fail_startup() {
     let log = failed_start_log(&["--set", "ssl.client.auths=required", "--set", "num.partitions=none"]);
-    assert!(log.contains("ssl.client.auth?") && log.contains("num.partitions"), "all problems at once: {log}");
+    assert!(
+        log.contains("ssl.client.auth?") && log.contains("num.partitions"),
+        "all problems are reported together: {log}"
+    );
     let log = failed_start_log(&["--set", "ottla.memory.limits=64MiB"]);
     assert!(log.contains("did you mean ottla.memory.limit?"), "{log}");
     let log = failed_start_log(&["--set", "listeners=SSL://127.0.0.1:0"]);
@@ -84,7 +87,7 @@ async fn dynamic_setting_applies_once_acknowledged() {
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"), "it is kept");
+    assert_eq!(value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"), "the setting is persisted");
 }
 
 #[tokio::test]
@@ -124,7 +127,7 @@ async fn ignored_setting_can_be_altered_dynamically_with_a_warning() {
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(value(&cluster, "num.io.threads").await.as_deref(), Some("16"), "it is kept");
+    assert_eq!(value(&cluster, "num.io.threads").await.as_deref(), Some("16"), "the setting is persisted");
 }
 
 #[tokio::test]
@@ -148,7 +151,7 @@ async fn replication_factor_three_settings_work_on_single_broker() {
 
     let group = GroupConfig { start: StartOffset::Earliest, ..GroupConfig::new("group", &["made.on.first.use"]) };
     let mut consumer = GroupConsumer::new(&cluster, group);
-    let found = consumer.next(DEADLINE).await.unwrap().expect("the group has the record");
+    let found = consumer.next(DEADLINE).await.unwrap().expect("the group consumes the record");
     assert_eq!(found.value.as_deref(), Some(&b"a"[..]));
     consumer.commit().await.unwrap();
     consumer.leave().await.unwrap();

@@ -66,7 +66,11 @@ fn console_alters_and_purges_a_topic() {
     assert_eq!(setting(&changed, "cleanup.policy"), json!(["compact,delete", "delete", "topic"]));
     let rejected = change("PATCH", "topics/t/settings", json!({ "cleanup.policy": null, "retention.ms": "soon" }));
     assert_eq!(rejected["error"], "INVALID_CONFIG");
-    assert_eq!(setting(&api_json(&broker, "GET", "topics/t", ""), "cleanup.policy")[2], "topic", "all or none");
+    assert_eq!(
+        setting(&api_json(&broker, "GET", "topics/t", ""), "cleanup.policy")[2],
+        "topic",
+        "the change is atomic"
+    );
 
     assert_eq!(change("POST", "topics/t/partitions", json!({ "count": 2 }))["partitions"], 2);
     assert_eq!(change("POST", "topics/t/partitions", json!({ "count": 1 }))["error"], "INVALID_PARTITIONS");

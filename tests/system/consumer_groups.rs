@@ -93,7 +93,7 @@ impl Member {
 }
 
 fn assigned(response: &ConsumerGroupHeartbeatResponse) -> Vec<i32> {
-    let topics = &response.assignment.as_ref().expect("it is told").topic_partitions;
+    let topics = &response.assignment.as_ref().expect("an assignment").topic_partitions;
     topics.iter().flat_map(|topic| topic.partitions.clone()).collect()
 }
 
@@ -117,7 +117,7 @@ async fn members_reconcile_assignments_and_survive_broker_crash() {
     assert_eq!(assigned(&second.join("work").await), Vec::<i32>::new());
     assert_eq!(describe_group(&first.connection).await.group_state, "Reconciling");
     let kept = assigned(&first.heartbeat(None).await);
-    assert_eq!((first.epoch, kept.len()), (2, 2), "it gives back before it moves on");
+    assert_eq!((first.epoch, kept.len()), (2, 2), "revocation precedes the epoch bump");
     first.heartbeat(Some((topic_id, &kept))).await;
     assert_eq!(first.epoch, 3);
     assert_eq!(assigned(&second.heartbeat(None).await).len(), 2);
@@ -147,7 +147,7 @@ async fn members_reconcile_assignments_and_survive_broker_crash() {
     }
     for member in [&mut first, &mut second] {
         let response = member.heartbeat(None).await;
-        assert_eq!((response.member_epoch, response.assignment), (3, None), "nothing has happened");
+        assert_eq!((response.member_epoch, response.assignment), (3, None), "the assignment is unchanged");
     }
     assert_eq!(first.fetch(3).await, Ok(7));
 

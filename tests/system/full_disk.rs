@@ -50,7 +50,7 @@ pub(crate) async fn fill(connection: &Connection, topic: &str, bytes: usize) -> 
             other => panic!("{other}"),
         }
     }
-    panic!("8 MB hold no more than that")
+    panic!("the 8 MB disk did not fill up")
 }
 
 #[tokio::test]
@@ -66,7 +66,7 @@ async fn produce_is_rejected_near_full_disk_and_resumes_after_cleanup() {
     // Small batches fill the remaining space down to the reserve.
     fill(&connection, "full", 4096).await;
     broker.await_line(&["ERROR", "nearly full", "delete topics"]);
-    assert_eq!(read_values(&cluster, "kept", 0).await, ["a"], "reading goes on");
+    assert_eq!(read_values(&cluster, "kept", 0).await, ["a"], "reads still succeed");
     // The reserve leaves space for many metadata changes.
     for number in 0..50 {
         create_topic(&cluster, &format!("more-{number}"), 1, &[]).await;
@@ -75,8 +75,8 @@ async fn produce_is_rejected_near_full_disk_and_resumes_after_cleanup() {
     let topic = DeleteTopicState { name: Some("full".into()), ..Default::default() };
     let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() };
     let response = connection.send(&request).await.unwrap();
-    assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "deleting goes on");
-    producer.send("kept", 0, &[record("b")]).await.expect("there is space again");
+    assert_eq!(response.responses[0].error_code, ErrorCode::NONE, "deletes still succeed");
+    producer.send("kept", 0, &[record("b")]).await.expect("space is available again");
     broker.await_line(&["INFO", "disk space recovered"]);
     assert_eq!(read_values(&cluster, "kept", 0).await, ["a", "b"]);
 }
@@ -88,5 +88,5 @@ async fn full_disk_without_reserve_returns_storage_error() {
     let connection = cluster.any().await.unwrap();
     create_topic(&cluster, "full", 1, &[]).await;
     let written = fill(&connection, "full", MIB / 2).await;
-    assert_eq!(read_values(&cluster, "full", 0).await.len(), written, "what was acknowledged can be read");
+    assert_eq!(read_values(&cluster, "full", 0).await.len(), written, "acknowledged records stay readable");
 }

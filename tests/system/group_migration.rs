@@ -110,14 +110,14 @@ async fn group_migrates_from_classic_to_consumer_and_back_across_crashes() {
 
     let joined = old.connection.send(&heartbeat(0)).await.unwrap();
     assert_eq!((joined.error_code, joined.member_epoch), (ErrorCode::NONE, 2));
-    assert_eq!(joined.assignment.unwrap().topic_partitions.len(), 0, "the classic member has everything");
+    assert_eq!(joined.assignment.unwrap().topic_partitions.len(), 0, "the classic member owns all partitions");
     assert_eq!(group_type(&old.connection).await.0, "consumer");
 
     broker.crash();
     let mut broker = broker.restart();
     old.connection = connect(&broker).await;
     assert_eq!(old.heartbeat().await, ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(old.join().await.leader, "", "nobody leads");
+    assert_eq!(old.join().await.leader, "", "the group has no leader");
     assert_eq!((old.generation_id, old.sync(None).await.len()), (2, 2));
     assert_eq!(old.heartbeat().await, ErrorCode::NONE);
     let response = old.connection.send(&heartbeat(2)).await.unwrap();

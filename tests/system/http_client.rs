@@ -14,7 +14,7 @@ pub(crate) struct HttpResponse {
 
 impl HttpResponse {
     fn parse(bytes: &[u8]) -> HttpResponse {
-        let text = String::from_utf8(bytes.to_vec()).expect("an answer is text");
+        let text = String::from_utf8(bytes.to_vec()).expect("the response is UTF-8");
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no head in {text:?}"));
         let status = head.split(' ').nth(1).and_then(|word| word.parse().ok()).expect("a status");
         let chunked = head.contains("Transfer-Encoding: chunked");
@@ -29,18 +29,18 @@ fn unchunk(mut body: &str) -> String {
         let (size, rest) = body.split_once("\r\n").expect("a size line");
         let size = usize::from_str_radix(size, 16).expect("a size in hex");
         if size == 0 {
-            assert_eq!(rest, "\r\n", "nothing behind the last chunk");
+            assert_eq!(rest, "\r\n", "no data after the last chunk");
             return decoded;
         }
         decoded.push_str(&rest[..size]);
-        body = rest[size..].strip_prefix("\r\n").expect("a chunk ends with its line");
+        body = rest[size..].strip_prefix("\r\n").expect("a chunk ends with CRLF");
     }
 }
 
 /// Sends bytes and reads until the other side closes.
 pub(crate) fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
-    let mut stream = TcpStream::connect(address).expect("it listens");
-    stream.set_read_timeout(Some(DEADLINE)).expect("an option of an open socket");
+    let mut stream = TcpStream::connect(address).expect("the server is listening");
+    stream.set_read_timeout(Some(DEADLINE)).expect("the read timeout can be set");
     // The server may reject the request and close before all of it is written.
     let _ = stream.write_all(request);
     let mut response = Vec::new();

@@ -78,7 +78,7 @@ fn idle_http_connections_do_not_block_new_clients() {
             assert_eq!(&response, b"HTTP/1.1 200");
             break;
         }
-        assert!(started.elapsed() < DEADLINE, "[timeout] 200 silent connections keep everybody else out");
+        assert!(started.elapsed() < DEADLINE, "[timeout] 200 idle connections block new clients");
         std::thread::sleep(Duration::from_millis(20));
     }
     drop(idle);
@@ -109,7 +109,7 @@ fn busy_http_port_fails_startup_only_if_configured_explicitly() {
     let mut lines = std::io::BufReader::new(broker.stderr.take().unwrap());
     while !log.contains("listeners=[") {
         let read = std::io::BufRead::read_line(&mut lines, &mut log).unwrap();
-        assert!(read > 0, "it did not start: {log}");
+        assert!(read > 0, "the broker did not start: {log}");
     }
     broker.kill().unwrap();
     broker.wait().unwrap();

@@ -148,7 +148,7 @@ async fn connection_metrics_are_labelled_by_listener_and_client_software() {
     drop(open);
     let wanted = [all(0.0), per_listener("connection_close_total", 2.0)].concat();
     let samples = scrape_until(&broker, &wanted).await;
-    assert!(!samples.0.keys().any(|name| name.contains("=\"ottla\"")), "nobody is connected any more");
+    assert!(!samples.0.keys().any(|name| name.contains("=\"ottla\"")), "no client is connected any more");
 }
 
 #[tokio::test]

@@ -76,7 +76,7 @@ async fn stalled_consumers_stay_within_response_memory_budget() {
         stalled.push(stream);
     }
     let held = response_memory_bytes(&broker);
-    assert!(held > FETCH_BYTES as f64 / 2.0 && held <= 16.0 * MIB as f64, "{held} bytes of answers");
+    assert!(held > FETCH_BYTES as f64 / 2.0 && held <= 16.0 * MIB as f64, "{held} bytes of responses");
     let anonymous = broker.anonymous_bytes();
     assert!(anonymous < 100 * MIB as u64, "{anonymous} bytes for {READERS} readers of {FETCH_BYTES}");
 
@@ -86,7 +86,7 @@ async fn stalled_consumers_stay_within_response_memory_budget() {
         let response = connection.send_version(&fetch_request(offset, FETCH_BYTES), 12).await.unwrap();
         let records = response.responses[0].partitions[0].records.clone().unwrap_or_default().into_bytes();
         let last = protocol::records::batches(&records).map(|batch| batch.unwrap().next_offset()).last();
-        offset = last.expect("there is always a batch to go on with");
+        offset = last.expect("every response has at least one batch");
         responses += 1;
         assert!(responses <= 10);
     }
@@ -108,8 +108,10 @@ async fn fetch_does_not_wait_for_min_bytes_above_max_bytes() {
     append(&connection, MIB).await;
     let wait_ms = i32::try_from(2 * TIMEOUT.as_millis()).unwrap();
     let request = FetchRequest { max_wait_ms: wait_ms, min_bytes: 100 * MIB as i32, ..fetch_request(0, MIB / 2) };
-    let response =
-        tokio::time::timeout(TIMEOUT, connection.send_version(&request, 12)).await.expect("no wait").unwrap();
+    let response = tokio::time::timeout(TIMEOUT, connection.send_version(&request, 12))
+        .await
+        .expect("the fetch does not wait")
+        .unwrap();
     let records = response.responses[0].partitions[0].records.clone().unwrap_or_default();
     assert!(records.len() > MIB / 4, "{} bytes", records.len());
 }

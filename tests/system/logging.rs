@@ -111,8 +111,11 @@ fn client_triggered_log_lines_are_rate_limited() {
     }
     let samples = scrape(&broker).0;
     let written = broker.log().matches("speaks HTTP").count();
-    assert!((1..20).contains(&written), "{written} lines of {CLIENTS}, which come from one address");
-    assert_eq!(samples["ottla_connections_foreign_total{protocol=\"http\"}"], CLIENTS as f64, "counted all the same");
+    assert!((1..20).contains(&written), "{written} lines for {CLIENTS} clients from one address");
+    assert_eq!(
+        samples["ottla_connections_foreign_total{protocol=\"http\"}"], CLIENTS as f64,
+        "all connections are counted"
+    );
 }
 
 /// A client ID can carry 32 KiB of arbitrary text into the log, including newlines.
@@ -140,6 +143,6 @@ fn client_supplied_text_is_truncated_and_escaped_in_log() {
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("unsupported API;")).collect();
     assert!(lines.len() >= 50 && lines.len() < CLIENTS, "{} lines", lines.len());
     assert!(lines.iter().all(|line| line.contains("forged") && line.len() < 5000), "{}", lines[0].len());
-    assert!(!log.lines().any(|line| line.starts_with("2026 ERROR")), "a client writes lines of its own");
+    assert!(!log.lines().any(|line| line.starts_with("2026 ERROR")), "a client injected a log line");
     assert!(log.len() < 700_000, "{} bytes", log.len());
 }

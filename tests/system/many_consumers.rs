@@ -62,7 +62,7 @@ impl GroupProgress {
             }
         })
         .await
-        .expect("the group settles");
+        .expect("the group stabilizes");
     }
 }
 

@@ -163,9 +163,9 @@ async fn every_metric_changes_or_is_documented_as_constant() {
         .collect();
     let may_change = |name: &&String| MAY_CHANGE.contains(&name.as_str());
     let unexplained: Vec<_> = unchanged.difference(&expected_constant).filter(|name| !may_change(name)).collect();
-    assert!(unexplained.is_empty(), "never moved, and nobody says why: {unexplained:#?}");
+    assert!(unexplained.is_empty(), "constant but not documented as such: {unexplained:#?}");
     let wrong: Vec<_> = expected_constant.difference(&unchanged).collect();
-    assert!(wrong.is_empty(), "listed as constants, and moved or not there: {wrong:#?}");
+    assert!(wrong.is_empty(), "documented as constant, but changed or missing: {wrong:#?}");
     assert!(observed.0.len() > 150, "{} families", observed.0.len());
 }
 
@@ -201,7 +201,7 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     let started = Instant::now();
     // Windows roll every 15 seconds.
     while observed.distinct_values("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent") < 2 {
-        assert!(started.elapsed() < DEADLINE, "[timeout] workers are said to have done nothing at all");
+        assert!(started.elapsed() < DEADLINE, "[timeout] the worker metrics show no activity");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         observed.scrape(&broker);
     }
@@ -262,7 +262,7 @@ fn send_foreign_protocols(broker: &BrokerProcess) -> TcpStream {
 
 /// Advances and empties the group, adds partitions to a topic and deletes a first record.
 async fn exercise_groups_and_admin(cluster: &Cluster, mut member: GroupConsumer) {
-    member.next(DEADLINE).await.unwrap().expect("there are more");
+    member.next(DEADLINE).await.unwrap().expect("another record");
     member.commit().await.unwrap();
     member.leave().await.unwrap();
     let both =
@@ -294,7 +294,7 @@ async fn exercise_transactions(broker: &BrokerProcess, cluster: &Cluster, observ
     }
     let started = Instant::now();
     while observed.distinct_values("ottla_transactions_timed_out_total") < 2 {
-        assert!(started.elapsed() < DEADLINE, "[timeout] no transaction times out");
+        assert!(started.elapsed() < DEADLINE, "[timeout] no transaction timed out");
         observed.scrape(broker);
     }
 }
@@ -348,7 +348,7 @@ async fn leave_requests_pending(broker: &BrokerProcess, observed: &mut ObservedV
     loop {
         observed.scrape(broker);
         let Some(pending) = wanted.iter().find(|sample| observed.distinct_values(sample) < 2) else { return };
-        assert!(started.elapsed() < DEADLINE, "[timeout] {pending} does not move");
+        assert!(started.elapsed() < DEADLINE, "[timeout] {pending} did not change");
     }
 }
 
@@ -378,7 +378,7 @@ async fn make_cleaner_fail(broker: &BrokerProcess, observed: &mut ObservedValues
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let started = Instant::now();
     while observed.distinct_values("ottla_cleaner_failures_total") < 2 {
-        assert!(started.elapsed() < DEADLINE, "[timeout] the cleaner writes all the same");
+        assert!(started.elapsed() < DEADLINE, "[timeout] the cleaner did not fail");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
         let again = OutgoingRecord { key: Some("key".into()), timestamp_ms: now_ms(), ..Default::default() };
         producer.send("latest", 0, &[again]).await.unwrap();
@@ -413,7 +413,7 @@ async fn exceed_limits(observed: &mut ObservedValues) {
     while observed.distinct_values("ottla_log_lines_left_out_total") < 2
         || observed.distinct_values("ottla_connections_refused_total") < 2
     {
-        assert!(started.elapsed() < DEADLINE, "[timeout] nothing is refused, or all of it is written down");
+        assert!(started.elapsed() < DEADLINE, "[timeout] no connection was refused or no log line was suppressed");
         observed.scrape(&broker);
     }
 }

@@ -35,8 +35,8 @@ impl Samples {
 }
 
 fn sample(line: &str) -> (String, f64) {
-    let (name, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("no sample: {line}"));
-    (name.to_string(), value.parse().unwrap_or_else(|_| panic!("no number: {line}")))
+    let (name, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("not a sample: {line}"));
+    (name.to_string(), value.parse().unwrap_or_else(|_| panic!("not a number: {line}")))
 }
 
 pub(crate) fn scrape(broker: &BrokerProcess) -> Samples {
@@ -215,7 +215,11 @@ async fn labels_are_bounded_however_many_partitions_there_are() {
     assert_eq!(samples.value("ottla_metrics_cut{family=\"partitions\"}"), 1.0);
     assert_eq!(samples.value("ottla_metrics_cut{family=\"groups\"}"), 1.0);
     assert_eq!(samples.count_with_prefix("kafka_consumergroup_lag{"), 0);
-    assert_eq!(samples.value("kafka_coordinator_group_groupmetadatamanager_numgroups"), 1.0, "counted all the same");
+    assert_eq!(
+        samples.value("kafka_coordinator_group_groupmetadatamanager_numgroups"),
+        1.0,
+        "the group is still counted"
+    );
     for topic in 0..12 {
         create_topic(&cluster, &format!("t{topic}"), 1, &[]).await;
     }
@@ -240,7 +244,7 @@ async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let grown = many.lines().count() - few.lines().count();
     assert!((16_000..16_000 + 10 * 21 + 200).contains(&grown), "{grown} lines more");
     let bytes_each = (many.len() - few.len()) / grown;
-    assert!(bytes_each < 110, "{bytes_each} bytes a line");
+    assert!(bytes_each < 110, "{bytes_each} bytes per line");
     assert!(few.len() < 64 << 10, "{} bytes without topics", few.len());
     let before = broker.resident_bytes();
     for _ in 0..20 {
@@ -275,11 +279,11 @@ async fn exposition_is_valid_prometheus_text() {
             }
         }
         assert_eq!(helps, types, "{path}");
-        assert_eq!(Samples::parse(&text).0.len(), samples, "{path}: a sample is there twice");
+        assert_eq!(Samples::parse(&text).0.len(), samples, "{path}: duplicate sample");
         let mut unique = types.clone();
         unique.sort();
         unique.dedup();
-        assert_eq!(unique.len(), types.len(), "{path}: a family is there twice");
+        assert_eq!(unique.len(), types.len(), "{path}: duplicate metric family");
         check_with_promtool(&text);
     }
 }

@@ -72,7 +72,7 @@ async fn assert_muted(connection: &Connection, since: Instant, throttle_time_ms:
     let throttle = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap());
     connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await.unwrap();
     let after = since.elapsed();
-    assert!(after >= throttle, "told to be silent for {throttle:?}, listened to after {after:?}");
+    assert!(after >= throttle, "throttled for {throttle:?}, but unmuted after {after:?}");
     throttle
 }
 
@@ -111,7 +111,7 @@ async fn producer_is_throttled_to_its_quota() {
         assert!(throttle_ms <= (quota_time_ms * 1.01 - FULL_WINDOWS_MS).max(0.0), "{throttle_ms} of {quota_time_ms}");
         if response.throttle_time_ms > 0 {
             let throttle = assert_muted(&slow, since, response.throttle_time_ms).await;
-            assert!(throttle > Duration::from_millis(500), "longer than an idle connection lives: {throttle:?}");
+            assert!(throttle > Duration::from_millis(500), "the throttle exceeds the idle timeout: {throttle:?}");
             delays.push(throttle);
         }
     }
@@ -156,7 +156,7 @@ async fn consumer_is_throttled_to_its_quota() {
         let response = fetch(&slow, "t", offset).await;
         assert_eq!(response.error_code, ErrorCode::NONE);
         let Some(topic) = response.responses.first() else {
-            assert!(response.throttle_time_ms > 0, "an empty answer says why");
+            assert!(response.throttle_time_ms > 0, "an empty response has a throttle time");
             let throttle = assert_muted(&slow, since, response.throttle_time_ms).await;
             // The throttle time is based on the bytes that would have been sent.
             let quota_time_ms = (read + BYTES as f64) / LIMIT * 1000.0;
@@ -174,7 +174,11 @@ async fn consumer_is_throttled_to_its_quota() {
     }
     assert!(withheld > 0, "three times {BYTES} bytes are more than 10 s of {LIMIT}");
     assert_quota_metrics(&broker, "fetch", &["byte_rate", "throttle_time"], "", "slow");
-    assert_eq!(fetch(&connect(&broker, "").await, "t", 0).await.throttle_time_ms, 0, "no client id, no quota by it");
+    assert_eq!(
+        fetch(&connect(&broker, "").await, "t", 0).await.throttle_time_ms,
+        0,
+        "no client id quota applies without an id"
+    );
 }
 
 /// A batch that exceeds the whole quota can still be fetched.
@@ -224,7 +228,7 @@ async fn controller_mutation_quota_throttles_partition_changes() {
     assert!(response.throttle_time_ms > 0);
 
     let response = connect(&broker, "maker").await.send_version(&topics("second", 10), 5).await.unwrap();
-    assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "version 5 knows no such error");
+    assert_eq!(response.topics[0].error_code, ErrorCode::NONE, "version 5 does not support this error");
     assert!(response.throttle_time_ms > 5_000, "{}", response.throttle_time_ms);
     let response = connect(&broker, "other").await.send_version(&delete, 6).await.unwrap();
     assert_eq!(response.responses[0].error_code, ErrorCode::NONE);
@@ -261,7 +265,7 @@ async fn connection_creation_rate_quota_limits_an_ip() {
     for _ in 0..13 {
         rejected += i32::from(Connection::connect(&broker.address, "many").await.is_err());
     }
-    assert!((1..=3).contains(&rejected), "{rejected} of 13 refused");
+    assert!((1..=3).contains(&rejected), "{rejected} of 13 rejected");
     broker.await_line(&["WARN", "connection refused", "connection_creation_rate"]);
     assert_eq!(scrape(&broker).0["ottla_connections_throttled_total"], f64::from(rejected));
 }

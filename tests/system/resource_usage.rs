@@ -37,5 +37,5 @@ fn idle_connections_use_little_memory() {
     std::io::Write::write_all(&mut last, b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff").unwrap();
     std::io::Read::read_exact(&mut last, &mut [0; 8]).unwrap();
     let bytes_per_connection = broker.resident_bytes().saturating_sub(before) / 900;
-    assert!(bytes_per_connection < 16 * 1024, "{bytes_per_connection} bytes for a connection");
+    assert!(bytes_per_connection < 16 * 1024, "{bytes_per_connection} bytes per connection");
 }

@@ -147,7 +147,7 @@ async fn deleted_topics_and_records_stay_deleted_after_crash() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let written = producer.send("doomed", 0, &[record("b")]).await.unwrap();
-    assert_eq!(written.base_offset, 0, "the new topic began empty");
+    assert_eq!(written.base_offset, 0, "the recreated topic starts empty");
     assert_eq!(read_values(&cluster, "doomed", 0).await, ["b"]);
     assert_eq!(read_values(&cluster, "cut", 0).await, ["d", "e"]);
 }

@@ -24,7 +24,7 @@ async fn await_log_start_offset(broker: &BrokerProcess, cluster: &Cluster, topic
         if found == start {
             return;
         }
-        assert!(found < start && started.elapsed() < DEADLINE, "{topic} begins at {found}:\n{}", broker.log());
+        assert!(found < start && started.elapsed() < DEADLINE, "{topic} starts at offset {found}:\n{}", broker.log());
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
 }
@@ -64,7 +64,7 @@ async fn retention_deletes_segments_by_age_and_size_and_consumers_reset() {
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(consume_offsets(&cluster, "aged", 0, 7).await, [2, 3, 4, 5, 6], "and not less after a crash");
+    assert_eq!(consume_offsets(&cluster, "aged", 0, 7).await, [2, 3, 4, 5, 6], "the same records remain after a crash");
     assert_eq!(consume_offsets(&cluster, "sized", 0, 7).await, [2, 3, 4, 5, 6]);
     for topic in ["kept", "compact"] {
         assert_eq!(consume_offsets(&cluster, topic, 0, 7).await, [0, 1, 2, 3, 4, 5, 6], "{topic}");
@@ -81,5 +81,5 @@ async fn fully_expired_active_segment_is_deleted() {
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let record = client::OutgoingRecord { value: Some("after".into()), timestamp_ms: now_ms(), ..Default::default() };
     producer.send("log", 0, &[record]).await.unwrap();
-    assert_eq!(consume_offsets(&cluster, "log", 0, 4).await, [3], "offsets go on where they were");
+    assert_eq!(consume_offsets(&cluster, "log", 0, 4).await, [3], "offsets continue from the log end");
 }

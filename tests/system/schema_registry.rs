@@ -23,7 +23,7 @@ fn run_tool(broker: &BrokerProcess, args: &[&str]) -> String {
 fn schemas_survive_crash_and_schemas_topic_is_protected() {
     let broker = BrokerProcess::start(&["offsets.topic.num.partitions=1"]);
     assert_eq!(get(&registry_address(&broker), "/subjects").body, "[]");
-    assert!(!run_tool(&broker, &["kafka-topics", "--list"]).contains("_schemas"), "reading needs no topic");
+    assert!(!run_tool(&broker, &["kafka-topics", "--list"]).contains("_schemas"), "reads do not create the topic");
     let first = send(&registry_address(&broker), "POST", "/subjects/a-value/versions", SCHEMA);
     assert!(first.status == 200 && first.body.contains("\"id\":1"), "{}", first.body);
 

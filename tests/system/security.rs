@@ -30,7 +30,10 @@ fn logged_client_properties_authenticate_successfully() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let settings = logged_client_properties(&broker.log(), clients, password);
         std::fs::write(file.path(), &settings).unwrap();
-        let address = settings.lines().find_map(|line| line.strip_prefix("bootstrap.servers=")).expect("it is there");
+        let address = settings
+            .lines()
+            .find_map(|line| line.strip_prefix("bootstrap.servers="))
+            .expect("bootstrap.servers is logged");
         let mut command = Command::new(OTTLA);
         command.args(["topic", "create", topic, "-b", address, "--command-config"]).arg(file.path()).output().unwrap()
     };

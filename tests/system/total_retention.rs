@@ -105,7 +105,7 @@ pub(crate) async fn consume_offsets(cluster: &Cluster, topic: &str, from: i64, e
     consumer.assign_at(BTreeMap::from([(topic_partition(topic), from)]), Some(StartOffset::Earliest));
     let mut offsets = Vec::new();
     while offsets.last() != Some(&(end - 1)) {
-        let FetchedRecord { offset, .. } = consumer.next(DEADLINE).await.unwrap().expect("there is more");
+        let FetchedRecord { offset, .. } = consumer.next(DEADLINE).await.unwrap().expect("another record");
         offsets.push(offset);
     }
     offsets
@@ -129,20 +129,20 @@ async fn total_size_limit_deletes_oldest_segments_across_topics() {
 
     await_total(&broker, &cluster, limit).await;
     broker.await_line(&["INFO", "total log size exceeded", "deleted the oldest segments"]);
-    assert_eq!(log_start_offset(&cluster, "compact").await, 0, "the oldest of all, and not to be deleted");
+    assert_eq!(log_start_offset(&cluster, "compact").await, 0, "a compacted topic is exempt, although oldest");
     assert_eq!(log_start_offset(&cluster, "new").await, 0);
     assert_eq!(log_start_offset(&cluster, "old").await, 4, "all but the active segment");
-    assert_eq!(log_start_offset(&cluster, "middle").await, 4, "as much as was too much");
+    assert_eq!(log_start_offset(&cluster, "middle").await, 4, "only the excess is deleted");
 
     assert_eq!(fetch_error(&cluster, "old", 0).await, ErrorCode::OFFSET_OUT_OF_RANGE);
     assert_eq!(fetch_error(&cluster, "old", 4).await, ErrorCode::NONE);
-    assert_eq!(consume_offsets(&cluster, "old", 1, 6).await, [4, 5], "a reader that was behind goes on");
+    assert_eq!(consume_offsets(&cluster, "old", 1, 6).await, [4, 5], "a lagging consumer resets its offset");
     assert_eq!(consume_offsets(&cluster, "new", 0, 6).await, [0, 1, 2, 3, 4, 5]);
 
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(log_start_offset(&cluster, "old").await, 4, "what is deleted stays deleted");
+    assert_eq!(log_start_offset(&cluster, "old").await, 4, "deleted segments stay deleted");
     assert_eq!(consume_offsets(&cluster, "middle", 0, 6).await, [4, 5]);
 }
 
@@ -161,11 +161,11 @@ async fn dynamic_total_size_limit_applies_immediately_but_keeps_active_segment()
 
     assert_eq!(alter_config(&cluster, 4, "1", (LIMIT_KEY, "1000")).await, ErrorCode::NONE);
     broker.await_line(&["WARN", LIMIT_KEY, "segment.bytes", "raise the limit"]);
-    assert_eq!(log_start_offset(&cluster, "log").await, 8, "the active segment stays");
+    assert_eq!(log_start_offset(&cluster, "log").await, 8, "the active segment is kept");
     assert_eq!(consume_offsets(&cluster, "log", 0, 9).await, [8]);
     write_large_records(&cluster, "log", 8, now_ms()).await;
     await_total(&broker, &cluster, MIB).await;
-    assert_eq!(limit_warnings(&broker), 1, "said once:\n{}", broker.log());
+    assert_eq!(limit_warnings(&broker), 1, "logged once:\n{}", broker.log());
 }
 
 #[tokio::test]

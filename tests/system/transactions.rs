@@ -39,7 +39,7 @@ async fn read_committed_sees_committed_and_never_aborted_records() {
         assert_eq!(producer.send(&topic, 0, &["1", "2"]).await, ErrorCode::NONE);
         assert_eq!(producer.send(&topic, 1, &["3"]).await, ErrorCode::NONE);
         assert_eq!(producer.send(&topic, 0, &["4"]).await, ErrorCode::NONE);
-        assert!(committed(0).await.is_empty() && committed(1).await.is_empty(), "before it is decided");
+        assert!(committed(0).await.is_empty() && committed(1).await.is_empty(), "before the transaction ends");
         assert_eq!(read(&cluster, &topic, 0, Isolation::ReadUncommitted).await, ["1", "2", "4"]);
         assert_eq!(producer.end(true).await, ErrorCode::NONE);
         await_committed_values(&cluster, &topic, 0, &["1", "2", "4"]).await;

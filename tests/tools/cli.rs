@@ -130,10 +130,10 @@ fn config_show_set_and_unset_work() {
     let cluster = broker.run_json(&["cluster", "-o", "json"]);
     let address = format!("{}:{}", cluster["brokers"][0]["host"].as_str().unwrap(), cluster["brokers"][0]["port"]);
     assert_eq!(address, broker.address);
-    assert!(broker.run(&["cluster"]).contains("controller"), "the one broker is it");
+    assert!(broker.run(&["cluster"]).contains("controller"), "the only broker is the controller");
     let mut completion = ottla();
     completion.args(["completion", "bash"]);
-    assert!(text(&run_to_completion(completion, "").stdout).contains("complete "), "a script for the shell");
+    assert!(text(&run_to_completion(completion, "").stdout).contains("complete "), "a shell completion script");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn consume_newest_merges_all_partitions() {
     let newest = |more: &[&str]| broker.run(&[&["consume", "t", "--newest"][..], more].concat());
     assert_eq!(newest(&["5"]), "c0\nb2\nb1\nb0\na1999\n");
     assert_eq!(newest(&["2", "--filter", "value contains 'a1'"]), "a1999\na1998\n");
-    assert_eq!(newest(&["3", "--filter", "value == 'a7' || value == 'b1'"]), "b1\na7\n", "there are no more");
+    assert_eq!(newest(&["3", "--filter", "value == 'a7' || value == 'b1'"]), "b1\na7\n", "only two records match");
     assert_eq!(newest(&["9", "-p", "1"]), "b2\nb1\nb0\n");
 }
 
@@ -207,7 +207,7 @@ fn produced_records_are_consumed_with_every_codec_and_acks() {
 
     let all = ["consume", "t", "--from-beginning", "-n", "8"];
     let values = "none\ngzip\nsnappy\nlz4\nzstd\nidempotent\nleader\nnobody\n";
-    assert_eq!(broker.run(&all), values, "one key, one partition, one order");
+    assert_eq!(broker.run(&all), values, "records with one key keep their order");
     let with_keys = broker.run(&["consume", "t", "--from-beginning", "-n", "1", "--print-key", "--print-offset"]);
     assert_eq!(with_keys, "Offset:0\tkey\tnone\n");
     let one: Value =
@@ -247,12 +247,12 @@ fn group_members_share_partitions_and_commit_offsets() {
     assert_eq!(sorted(&first), ["a", "b", "c"]);
 
     let listed = broker.run_json(&["group", "list", "-o", "json"]);
-    assert_eq!((&listed[0]["group"], &listed[0]["state"]), (&json!("g"), &json!("Empty")), "it has left");
+    assert_eq!((&listed[0]["group"], &listed[0]["state"]), (&json!("g"), &json!("Empty")), "the member has left");
     broker.run_with_stdin(&["produce", "t", "-p", "0"], "d\n");
     let described = broker.run_json(&["group", "describe", "g", "-o", "json"]);
     let position = &described["positions"][0];
     assert_eq!([&position["committed"], &position["end"], &position["lag"]], [&json!(2), &json!(3), &json!(1)]);
-    assert_eq!(broker.run(&[&consume[..], &["-n", "1"]].concat()), "d\n", "what is committed is not read again");
+    assert_eq!(broker.run(&[&consume[..], &["-n", "1"]].concat()), "d\n", "committed records are not consumed again");
 
     let mut members: Vec<Child> =
         (0..2).map(|_| broker.tool(&consume).stdout(Stdio::piped()).spawn().unwrap()).collect();
@@ -271,11 +271,11 @@ fn group_members_share_partitions_and_commit_offsets() {
         seen.push(line);
     }
     seen.sort_unstable();
-    assert_eq!(seen, ["e\n", "f\n"], "each read one partition");
+    assert_eq!(seen, ["e\n", "f\n"], "each member read one partition");
 
     for member in &mut members {
         interrupt(member);
-        assert_eq!(member.wait().unwrap().code(), Some(0), "Ctrl-C is no failure");
+        assert_eq!(member.wait().unwrap().code(), Some(0), "Ctrl-C is not a failure");
         let mut rest = String::new();
         member.stdout.as_mut().unwrap().read_to_string(&mut rest).unwrap();
         assert_eq!(rest, "");

@@ -56,7 +56,7 @@ async fn producer_and_consumer_survive_broker_restart() {
 
     broker.restart();
     let written = producer.send("t", 0, &[record(2, "c")]).await.unwrap();
-    assert_eq!(written.base_offset, 2, "the sequence goes on where it was");
+    assert_eq!(written.base_offset, 2, "the sequence continues after the restart");
     assert_eq!(read(&mut consumer, 1).await, pairs(&[(2, "c")]));
 }
 
@@ -132,10 +132,14 @@ async fn group_consumer_detects_new_partitions_and_commits_only_delivered_record
     assert_eq!((record.partition, record.offset), (2, 0));
     member.commit().await.unwrap();
     let committed = fetch_committed(&cluster, "g", None).await.unwrap();
-    assert_eq!(committed[&TopicPartition::new("t", 2)].offset, 1, "the second record has not been given out");
+    assert_eq!(committed[&TopicPartition::new("t", 2)].offset, 1, "the second record has not been delivered");
     member.leave().await.unwrap();
     let committed = fetch_committed(&cluster, "g", Some(&[TopicPartition::new("t", 2)])).await.unwrap();
-    assert_eq!(committed.values().map(|committed| committed.offset).collect::<Vec<_>>(), [1], "it was told not to");
+    assert_eq!(
+        committed.values().map(|committed| committed.offset).collect::<Vec<_>>(),
+        [1],
+        "leaving does not commit"
+    );
 }
 
 #[tokio::test]
@@ -171,7 +175,7 @@ async fn consumer_protocol_members_follow_server_side_assignment() {
     let started = Instant::now();
     while [first.assignment().count(), second.assignment().count()] != [1, 1] {
         assert_eq!([first.next(SHORT_WAIT).await.unwrap(), second.next(SHORT_WAIT).await.unwrap()], [None, None]);
-        assert!(started.elapsed() < DEADLINE, "they do not share");
+        assert!(started.elapsed() < DEADLINE, "the partitions were not split");
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for partition in [0, 1] {
@@ -182,8 +186,8 @@ async fn consumer_protocol_members_follow_server_side_assignment() {
     }
     first.leave().await.unwrap();
     while second.assignment().count() < 2 {
-        assert_eq!(second.next(SHORT_WAIT).await.unwrap(), None, "the other has committed what it read");
-        assert!(started.elapsed() < 2 * DEADLINE, "what the other left is nobody's");
+        assert_eq!(second.next(SHORT_WAIT).await.unwrap(), None, "the other member committed its offsets");
+        assert!(started.elapsed() < 2 * DEADLINE, "the departed member's partitions were not reassigned");
     }
     second.leave().await.unwrap();
     let committed = fetch_committed(&cluster, "g", None).await.unwrap();

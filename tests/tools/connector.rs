@@ -25,7 +25,7 @@ fn run_against_mock(args: &[&str], status: u16, response: &str) -> (String, Opti
     });
     let output = ottla().arg("connector").args(args).args(["--connect", &url]).output().unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    let request = receiver.recv_timeout(DEADLINE).unwrap_or_else(|_| panic!("{args:?} asked nothing: {printed}"));
+    let request = receiver.recv_timeout(DEADLINE).unwrap_or_else(|_| panic!("{args:?} sent no request: {printed}"));
     (request, output.status.code(), printed)
 }
 

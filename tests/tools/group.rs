@@ -29,9 +29,9 @@ fn group_lag_is_shown_in_records_and_time() {
     assert!(u128::from(behind_ms) <= started.elapsed().as_millis(), "{behind_ms}");
     let history = broker.run_json(&["group", "history", "g", "-o", "json"]);
     let lags: Vec<&Value> = history.as_array().unwrap().iter().map(|moment| &moment["lag"]).collect();
-    assert_eq!((lags.len(), lags[0], lags[12]), (13, &Value::Null, &json!(2)), "an hour ago it had read nothing");
+    assert_eq!((lags.len(), lags[0], lags[12]), (13, &Value::Null, &json!(2)), "the group had no offsets an hour ago");
     broker.run(&["group", "reset", "g", "--to", "latest"]);
-    assert!(broker.run(&["group", "describe", "g"]).contains(" 0s "), "nothing waits");
+    assert!(broker.run(&["group", "describe", "g"]).contains(" 0s "), "the time lag is zero");
 }
 
 #[test]
@@ -46,10 +46,14 @@ fn group_reset_previews_with_dry_run_and_moves_offsets() {
         let resets = broker.run_json(&[&["group", "reset", "g", "-o", "json"], args].concat());
         resets.as_array().unwrap().iter().map(|reset| reset["to"].as_i64().unwrap()).collect::<Vec<_>>()
     };
-    assert_eq!(to(&["--to", "+1"]), [3], "the look has changed nothing");
+    assert_eq!(to(&["--to", "+1"]), [3], "the dry run changed nothing");
     assert_eq!(to(&["--to", "-2"]), [1]);
-    assert_eq!(to(&["--to", "99"]), [4], "no further than there are records");
-    assert_eq!(to(&["--to", "2000-01-01T00:00", "--topic", "t"]), [0, 0], "partitions too in which it was nowhere");
+    assert_eq!(to(&["--to", "99"]), [4], "clamped to the log end offset");
+    assert_eq!(
+        to(&["--to", "2000-01-01T00:00", "--topic", "t"]),
+        [0, 0],
+        "includes partitions without a committed offset"
+    );
     let read = ["consume", "t", "--group", "g", "-n", "6"];
     assert_eq!(broker.run(&read).lines().count(), 6);
     let error = broker.run_failing(&["group", "reset", "typo", "--to", "latest"], "");
@@ -95,7 +99,7 @@ fn reset_and_delete_are_rejected_while_group_has_members() {
         assert!(error.contains("stop the group's consumers first"), "{args:?}: {error}");
     }
     let preview = broker.run_json(&["group", "reset", "g", "--to", "earliest", "--dry-run", "-o", "json"]);
-    assert_eq!(preview[0]["to"], 0, "what it would mean can be seen before");
+    assert_eq!(preview[0]["to"], 0, "a dry run is still allowed");
     interrupt(&member);
     member.wait().unwrap();
 

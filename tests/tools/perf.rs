@@ -94,7 +94,7 @@ fn perf_deletes_only_the_topics_it_created() {
     let process = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let started = Instant::now();
     while topics(&broker).len() == 1 {
-        assert!(started.elapsed() < DEADLINE, "it makes no topic");
+        assert!(started.elapsed() < DEADLINE, "perf created no topic");
     }
     interrupt(&process);
     let output = process.wait_with_output().unwrap();

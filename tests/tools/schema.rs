@@ -37,7 +37,7 @@ fn schemas_are_registered_listed_shown_and_checked() {
     assert_eq!(first, "orders-value has no versions yet, so this schema can be registered as its first version\n");
     assert_eq!(broker.run(&["schema", "register", "orders-value", &id]), "orders-value version 1 has id 1\n");
     let again = broker.run(&["schema", "register", "orders-value", &id, "--normalize"]);
-    assert_eq!(again, "orders-value version 1 has id 1\n", "it is the same");
+    assert_eq!(again, "orders-value version 1 has id 1\n", "the same schema keeps its id");
 
     let args = ["schema", "check", "orders-value", &note];
     let output = broker.tool(&args).output().unwrap();
@@ -123,7 +123,7 @@ fn produce_and_consume_encode_and_decode_with_schemas() {
     broker.run_with_stdin(&["produce", "looks"], lookalikes);
     let output = broker.tool(&["consume", "looks", "--from-beginning", "-n", "3"]).output().unwrap();
     assert_eq!(String::from_utf8(output.stdout).unwrap(), lookalikes);
-    assert_eq!(String::from_utf8(output.stderr).unwrap().lines().count(), 1, "one does not fit schema 1");
+    assert_eq!(String::from_utf8(output.stderr).unwrap().lines().count(), 1, "one record does not match schema 1");
 }
 
 #[test]

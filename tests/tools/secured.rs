@@ -167,7 +167,7 @@ fn user_apply_takes_password_from_secret_in_same_file() {
     assert!(code == Some(1) && error.contains("secret carols does not contain a valid password"), "{error}");
     declare("data: {}");
     let (code, _, error) = fixture.run("admin", &apply);
-    assert!(code == Some(0) && error.is_empty(), "she has one already: {error}");
+    assert!(code == Some(0) && error.is_empty(), "the user already has a password: {error}");
 }
 
 #[test]

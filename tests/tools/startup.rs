@@ -28,7 +28,10 @@ impl<'d> RunningBroker<'d> {
             if let Some((address, _)) = address {
                 return RunningBroker { process, directory, address: address.into() };
             }
-            assert!(Instant::now() < deadline && process.try_wait().unwrap().is_none(), "it does not serve:\n{log}");
+            assert!(
+                Instant::now() < deadline && process.try_wait().unwrap().is_none(),
+                "the broker is not serving:\n{log}"
+            );
             std::thread::sleep(std::time::Duration::from_millis(5));
         }
     }
@@ -146,7 +149,7 @@ fn topics_file_is_applied_before_serving_on_every_start() {
     );
     let mut third = start("OTTLA_TOPICS_FILE");
     assert_eq!(third.tool(&["topic", "describe", "grows", "-o", "json"]).matches("\"leader\"").count(), 5);
-    assert!(third.tool(&["topic", "list"]).contains("orders"), "what no file declares stays");
+    assert!(third.tool(&["topic", "list"]).contains("orders"), "undeclared topics are kept");
     let (_, log) = third.stop();
     assert!(log.contains("changed: partitions 2 -> 5, segment.ms set to 9"), "{log}");
     assert!(log.contains("applied ottla.topics.file") && !log.contains("with errors"), "{log}");
@@ -199,7 +202,7 @@ fn unreadable_topics_file_is_logged_and_does_not_stop_startup() {
 fn kafka_ready_lines_are_printed_only_when_enabled() {
     let directory = tempfile::tempdir().unwrap();
     let mut plain = RunningBroker::start(broker_command(directory.path()), directory.path());
-    assert_eq!(plain.stop().0, "", "a broker that nobody asked prints nothing");
+    assert_eq!(plain.stop().0, "", "nothing is printed by default");
 
     let mut with_ready_lines = broker_command(directory.path());
     with_ready_lines.env("OTTLA_READY_LINES", "true");

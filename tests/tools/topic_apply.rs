@@ -153,7 +153,7 @@ topics:
         }
         assert!(stderr.ends_with("7 of 8 topics failed; the others were processed\n"), "{stderr}");
     }
-    assert_eq!(describe_topic(&broker, "wide"), (3, json!({})), "a topic that is refused is left alone whole");
+    assert_eq!(describe_topic(&broker, "wide"), (3, json!({})), "a rejected topic is unchanged");
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn apply_reads_files_and_directories_and_prints_json() {
     fs::write(at("b.yaml"), "topics:\n  - name: second\n    partitions: 4\n  - {name: [}\n").unwrap();
     let args = ["topic", "apply", "-f", &at("a.yml"), "-f", &at("b.yaml"), "-f", &at("c.json"), "-o", "json"];
     let (code, printed, _) = tool(&broker, &args, "");
-    assert_eq!(code, Some(1), "one file is no YAML");
+    assert_eq!(code, Some(1), "one file is not valid YAML");
     let applied: Value = serde_json::from_str(&printed).unwrap();
     let results: Vec<&Value> = applied.as_array().unwrap().iter().map(|topic| &topic["result"]).collect();
     assert_eq!(results, ["failed", "unchanged", "unchanged"]);

@@ -68,7 +68,7 @@ mod tests {
     fn example_workload_uses_the_requested_duration() {
         let loaded = example(3.0).unwrap();
         assert_eq!((loaded.name.as_str(), loaded.matches("files")), ("file: 1 topic, 16 partitions, 1 KB", true));
-        let Kind::Load(workload) = &loaded.kind else { panic!("no load") };
+        let Kind::Load(workload) = &loaded.kind else { panic!("not a load benchmark") };
         assert_eq!(workload.length, RunLength::Time(Duration::from_secs(3)));
         assert!(workload.produce.is_some() && workload.consume.is_some());
     }
@@ -78,7 +78,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("w.yaml");
         fs::write(&path, "name: own\ntestDurationMinutes: 2\nwarmupDurationMinutes: 1\n").unwrap();
-        let Kind::Load(workload) = from_file(&path, None).unwrap().kind else { panic!("no load") };
+        let Kind::Load(workload) = from_file(&path, None).unwrap().kind else { panic!("not a load benchmark") };
         assert_eq!((workload.warmup.as_secs(), workload.length), (60, RunLength::Time(Duration::from_secs(120))));
         fs::write(&path, "name: own\npartitions: 2\n").unwrap();
         let error = from_file(&path, None).err().unwrap();

@@ -67,7 +67,7 @@ mod tests {
             .iter()
             .filter(|step| !step.name.contains("GB"))
             .map(|step| {
-                let Kind::Load(workload) = &step.kind else { panic!("{} is no load", step.name) };
+                let Kind::Load(workload) = &step.kind else { panic!("{} is not a load benchmark", step.name) };
                 let (topics, create) = (workload.topics.names.len(), workload.topics.create.as_ref().unwrap());
                 let connections = workload.produce.as_ref().unwrap().connections;
                 assert!(create.partitions <= TOPIC_PARTITIONS_MAX);

@@ -196,11 +196,11 @@ mod tests {
         fs::write(&key, new.key_pem.reveal()).unwrap();
         for _ in 0..3 {
             certificates.check_files();
-            assert_eq!(current(), before, "the key fits no certificate");
+            assert_eq!(current(), before, "the key matches no certificate");
         }
         fs::write(&certificate, &new.certificate_pem).unwrap();
         certificates.check_files();
-        assert_eq!(current(), before, "there may be more to come");
+        assert_eq!(current(), before, "the files may still be changing");
         certificates.check_files();
         assert_ne!(current(), before);
         let other_path = dir.path().join("server.pem");
@@ -211,7 +211,7 @@ mod tests {
         });
         let before = current();
         certificates.apply_settings(&named.unwrap());
-        assert_ne!(current(), before, "somebody named others");
+        assert_ne!(current(), before, "the keystore location changed");
         fs::remove_file(&other_path).unwrap();
         let reloaded = current();
         certificates.check_files();

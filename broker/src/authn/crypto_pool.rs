@@ -59,7 +59,7 @@ mod tests {
         };
         let tasks: Vec<_> = (0..TASKS).map(|_| tokio::spawn(run_limited(in_two_steps(Arc::clone(&barrier))))).collect();
         for task in tasks {
-            let done = timeout(Duration::from_secs(30), task).await.expect("who waits keeps nobody from a turn");
+            let done = timeout(Duration::from_secs(30), task).await.expect("a waiting task does not hold a permit");
             done.unwrap().unwrap();
         }
         let processors = available_parallelism().unwrap().get();

@@ -164,7 +164,11 @@ mod tests {
         assert_eq!(outcome[9].wait, 10 * DELAY);
         assert_eq!(outcome[99].wait, Duration::from_millis(MAX_DELAY_MS));
         assert_eq!(outcome.iter().filter(|outcome| outcome.line.is_some()).count() as u64, LOG_BURST);
-        assert_eq!(tracker.record(IpAddr::from([127, 0, 0, 2]), 0, DELAY, 1_000).wait, DELAY, "nobody else waits");
+        assert_eq!(
+            tracker.record(IpAddr::from([127, 0, 0, 2]), 0, DELAY, 1_000).wait,
+            DELAY,
+            "other addresses are not delayed"
+        );
         let later = tracker.record("::ffff:127.0.0.1".parse().unwrap(), 0, DELAY, 1_000 + REFILL_INTERVAL_MS);
         assert_eq!(later, FailureOutcome { wait: DELAY, line: Some(100 - LOG_BURST) });
     }

@@ -376,7 +376,7 @@ mod tests {
             assert_eq!(decisions.admit(kind("a"), start), Some(0));
         }
         assert_eq!([(); 3].map(|()| decisions.admit(kind("a"), start)), [None; 3]);
-        assert_eq!(decisions.admit(kind("b"), start), Some(0), "others are told");
+        assert_eq!(decisions.admit(kind("b"), start), Some(0), "other denials are logged");
         assert_eq!(decisions.admit(kind("a"), start + RATE_LIMIT_WINDOW), Some(3));
         for user in 0..2 * MAX_DENIAL_KEYS {
             decisions.admit(kind(&user.to_string()), start + RATE_LIMIT_WINDOW);

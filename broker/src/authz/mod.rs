@@ -217,7 +217,7 @@ mod tests {
         image.apply(&Command::CreateAcls(vec![acl("t", "User:alice", Operation::Read)]));
         access.update(&image, Some(&config));
         assert!(may_read(&alice) && !access.authorize(caller(&alice), Operation::Write, TOPIC));
-        assert_eq!(access.operations(caller(&alice), TOPIC), 0b1_0000_1000, "READ, and DESCRIBE for it");
+        assert_eq!(access.operations(caller(&alice), TOPIC), 0b1_0000_1000, "READ, which implies DESCRIBE");
         assert!(access.authorize_by_resource_type(caller(&alice), Operation::Read, ResourceType::Topic));
         image.apply(&Command::DeleteAcls(vec![AclFilter::default()]));
         access.update(&image, Some(&config));

@@ -197,7 +197,7 @@ mod tests {
             broker_id: 3,
             broker_epoch: short.broker(3).unwrap().epoch,
         }));
-        assert_eq!(planned(&short, 3), [[1, 2]], "the other partition has no leader to copy from");
+        assert_eq!(planned(&short, 3), [[1, 2]], "the other partition has no leader to replicate from");
     }
 
     #[test]
@@ -223,6 +223,6 @@ mod tests {
         let mut grown = image(&["a"; 3], &[&[1, 2, 3]]);
         assert!(can_raise(&grown, 2));
         grown.apply(&set_min_isr(ConfigResource::Topic("t".into()), 3));
-        assert!(!can_raise(&grown, 2), "it is never lowered");
+        assert!(!can_raise(&grown, 2), "min ISR is never lowered");
     }
 }

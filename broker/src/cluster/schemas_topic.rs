@@ -61,7 +61,7 @@ mod tests {
     fn schemas_are_compacted_and_never_deleted_by_age() {
         let with = |policy: &str| BTreeMap::from([(POLICY.to_owned(), policy.to_owned())]);
         let mut omitted = BTreeMap::new();
-        assert!(check_schemas_cleanup_policy(SCHEMAS_TOPIC, &omitted).is_err(), "somebody took it away");
+        assert!(check_schemas_cleanup_policy(SCHEMAS_TOPIC, &omitted).is_err(), "the cleanup policy was removed");
         assert!(default_schemas_cleanup_policy(SCHEMAS_TOPIC, &mut omitted).is_ok());
         assert_eq!(omitted, with("compact"));
         for policy in ["delete", "compact,delete", ""] {

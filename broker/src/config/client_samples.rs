@@ -74,7 +74,7 @@ mod tests {
         ] {
             assert!(sample.contains(line), "{line}{sample}");
         }
-        assert!(!sample.contains("hunter2") && sample.len() < 4096, "it is one entry of the log");
+        assert!(!sample.contains("hunter2") && sample.len() < 4096, "the sample has no password and is short");
         assert_eq!(lines(&[]), None);
     }
 }

@@ -414,7 +414,7 @@ mod tests {
         let (_, problems) = found(&[("CLUSTER_ID_FILE", "/no/such/file")]);
         assert!(problems[0].starts_with("environment variable CLUSTER_ID_FILE: \"/no/such/file\": "), "{problems:?}");
         let unknown = found(&[("KAFKA_SOME_FILE", "/no/such/file")]);
-        assert_eq!(unknown, (map(&[("some.file", "/no/such/file")]), vec![]), "nobody knows some");
+        assert_eq!(unknown, (map(&[("some.file", "/no/such/file")]), vec![]), "the key `some` is unknown");
     }
 
     #[test]

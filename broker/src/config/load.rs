@@ -510,8 +510,8 @@ mod tests {
         );
         assert!(warnings.iter().any(|line| line.ends_with("did you mean log.retention.ms?")));
         assert!(warnings.iter().any(|line| line.ends_with("did you mean num.partitions?")));
-        assert_eq!(config.get("num.io.threads").unwrap().value, "8", "it is shown as it was set");
-        assert!(config.get("num.network.threads").is_none(), "what Kafka refuses to do changes nothing either");
+        assert_eq!(config.get("num.io.threads").unwrap().value, "8", "the configured value is reported");
+        assert!(config.get("num.network.threads").is_none(), "a value that Kafka rejects is ignored too");
     }
 
     #[test]

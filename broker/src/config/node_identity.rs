@@ -321,12 +321,8 @@ mod tests {
         let hints = |node_id, stored_id| IdentityHints { node_id, stored_id, ..IdentityHints::default() };
         assert_eq!(found("a,b,c", hints(Some(7), None), "b"), identity(7, "b:9093"));
         assert_eq!(found("a,b,c", hints(None, Some(7)), "b"), identity(7, "b:9093"));
-        assert_eq!(
-            found("1@a:1,2@b:1", hints(Some(1), None), "b"),
-            identity(1, "a:1"),
-            "it may be called otherwise here"
-        );
-        assert_eq!(found("1@a:1,2@b:1", hints(Some(4), None), "x"), identity(4, ""), "it is not among those that vote");
+        assert_eq!(found("1@a:1,2@b:1", hints(Some(1), None), "b"), identity(1, "a:1"), "the host name may differ");
+        assert_eq!(found("1@a:1,2@b:1", hints(Some(4), None), "x"), identity(4, ""), "the node is not a voter");
         assert_eq!(found("a,b,c", hints(Some(4), None), "x"), identity(4, ""));
     }
 
@@ -350,7 +346,7 @@ mod tests {
         assert_eq!(
             found(list, hints(None, "localhost"), "two"),
             identity(2, "localhost:9093"),
-            "whatever it is called"
+            "the host name does not matter"
         );
     }
 }

@@ -22,7 +22,7 @@ impl LoadedConfig {
     #[track_caller]
     fn security(&self, name: &str) -> &ListenerSecurity {
         let listener = self.config.listeners.iter().find(|listener| listener.name == name);
-        &listener.unwrap_or_else(|| panic!("{name} is none of {:?}", self.listeners())).security
+        &listener.unwrap_or_else(|| panic!("{name} is not in {:?}", self.listeners())).security
     }
 
     fn listeners(&self) -> Vec<String> {
@@ -44,7 +44,7 @@ fn load(file: &str, environment: &[(&str, &str)]) -> Result<LoadedConfig, String
     let environment = environment.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
     let input = ConfigInput { environment, file: Some(on_disk.path().into()), ..ConfigInput::default() };
     let (source, warnings) = ConfigSource::load(&input).map_err(|error| error.to_string())?;
-    assert!(!format!("{source:?}{input:?}").contains("-secret"), "secrets are shown");
+    assert!(!format!("{source:?}{input:?}").contains("-secret"), "Debug output leaks secrets");
     let config = BrokerConfig::build(Layers::static_config(&source)).map_err(|problems| problems.join("\n"))?;
     Ok(LoadedConfig { config, warnings })
 }
@@ -157,7 +157,7 @@ fn redundant_security_settings_only_warn() {
          listener.name.controller.ssl.keystore.filename=kafka.jks\n"
     );
     let loaded = load(&file, &[("KAFKA_OPTS", &options)]).unwrap();
-    assert_eq!(loaded.listeners(), ["OUTER://:9092"], "clients log in, and controllers do not come here");
+    assert_eq!(loaded.listeners(), ["OUTER://:9092"], "only the client listener is opened");
     assert_eq!(loaded.security("OUTER").sasl.as_ref().unwrap().plain_users["ann"], Secret::new("ann-secret"));
     for expected in [
         "sasl.mechanism (",
@@ -180,7 +180,7 @@ fn authorizer_class_enables_acls() {
     let open = load("super.users=User:admin\nallow.everyone.if.no.acl.found=true", &[]).unwrap();
     assert!(
         open.config.authorizer.is_none() && open.has_warning("super.users"),
-        "Bitnami's chart says so: {:?}",
+        "Bitnami's chart sets these keys: {:?}",
         open.warnings
     );
     let file = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
@@ -204,7 +204,7 @@ fn ottla_users_enables_tls_sasl_and_acls() {
     assert_eq!(loaded.config.users["alice"], Secret::new("a-secret"));
     let users = &loaded.config.authorizer.as_ref().unwrap().super_users;
     assert_eq!(users.iter().collect::<Vec<_>>(), ["User:alice", "User:bob"]);
-    assert_eq!(loaded.config.http.as_ref().unwrap().listener.host, "localhost", "nobody has to log in there");
+    assert_eq!(loaded.config.http.as_ref().unwrap().listener.host, "localhost", "the HTTP listener is unauthenticated");
 
     let file = "listeners=SASL_SSL://:7\nssl.certificate.location=/c\nssl.key.location=/k\nsuper.users=User:alice\n\
                 sasl.enabled.mechanisms=SCRAM-SHA-256\nottla.users=alice:a-secret,bob:b-secret\n";
@@ -229,7 +229,7 @@ fn ottla_users_secures_the_container_defaults() {
     let (source, _) = ConfigSource::load(&input).unwrap();
     let config = BrokerConfig::build(Layers::static_config(&source)).unwrap();
     assert_eq!(config.listeners[0].to_string(), "SASL_SSL://:9092");
-    assert_eq!(config.http.unwrap().listener.host, "", "the kubelet looks there");
+    assert_eq!(config.http.unwrap().listener.host, "", "the kubelet probes this listener");
 }
 
 const CLUSTER: &str = "controller.quorum.bootstrap.servers=a,b,c\nlistener.security.protocol.map=CONTROLLER:SASL_SSL,INNER:SASL_SSL\n\
@@ -250,7 +250,7 @@ fn nodes_authenticate_with_jaas_credentials_or_the_cluster_secret() {
     let values = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password", "ssl.truststore.location"];
     let values = values.map(|key| peers.get(key).unwrap_or_default());
     assert_eq!(values, ["SASL_SSL", "PLAIN", "admin", "admin-secret", "/t"]);
-    assert_eq!(loaded.config.users["admin"], Secret::new("admin-secret"), "all nodes know who asks");
+    assert_eq!(loaded.config.users["admin"], Secret::new("admin-secret"), "the inter-broker user is registered");
     let membership = loaded.config.membership.as_ref().unwrap();
     assert_eq!(membership.security.get("security.protocol").as_deref(), Some("SSL"));
     assert_eq!(membership.secret, Some(Secret::new("admin:admin-secret")));
@@ -358,7 +358,7 @@ fn security_variables_of_kafka_images_are_translated() {
     let loaded = load("", &bitnami).unwrap();
     assert_eq!(loaded.mechanisms("SASL_PLAINTEXT").len(), 3);
     assert_eq!(loaded.config.users.keys().collect::<Vec<_>>(), ["user", "user1", "user2"]);
-    assert!(loaded.config.authorizer.is_none(), "the image has none by itself");
+    assert!(loaded.config.authorizer.is_none(), "the image sets no authorizer by default");
     let lists = [("KAFKA_CLIENT_USERS", "a,b"), ("KAFKA_CLIENT_PASSWORDS", "one")];
     assert!(load("", &lists).map(|loaded| loaded.listeners()).unwrap_err().contains("each user needs one"));
 }
@@ -377,7 +377,11 @@ fn minimal_bitnami_variables_keep_clients_off_the_controller_listener() {
     ];
     let loaded = load("", &variables).unwrap();
     assert_eq!(loaded.listeners(), ["SASL_SSL://:9092"]);
-    assert_eq!(loaded.config.users["user1"], Secret::new("a-secret"), "a broker that is alone is nobody's client");
+    assert_eq!(
+        loaded.config.users["user1"],
+        Secret::new("a-secret"),
+        "a single node needs no inter-broker credentials"
+    );
     let with_certificates = [&variables[..], &[("KAFKA_TLS_SASL_SSL_CLIENT_AUTH", "required")]].concat();
     let error = load("", &with_certificates).map(|loaded| loaded.listeners()).unwrap_err();
     assert!(error.contains("ssl.client.auth=required requires ssl.truststore.location"), "{error}");

@@ -189,7 +189,7 @@ struct Values<'a>(&'a TopicValues);
 
 impl Values<'_> {
     fn get(&self, name: &'static str) -> &Value {
-        self.0.get(name).expect("there is a value for every key of the table")
+        self.0.get(name).expect("every key in the table has a value")
     }
 
     fn integer(&self, name: &'static str) -> i64 {
@@ -228,7 +228,7 @@ impl Values<'_> {
     fn text(&self, name: &'static str) -> &str {
         match self.get(name) {
             Value::Text(text) => text,
-            other => unreachable!("{name} is a text in the table, not {other}"),
+            other => unreachable!("{name} is a string in the table, not {other}"),
         }
     }
 

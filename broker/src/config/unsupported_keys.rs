@@ -313,10 +313,7 @@ mod tests {
             ["ssl.client.auths", "sasl.mechanisms", "listener.name.x.ssl.key", "listener.name.x.plain.sasl.jaas"]
         {
             assert!(matches!(handling(name, "x"), Some(Handling::Rejected(_))), "{name}");
-            assert!(
-                matches!(handling(name, " "), Some(Handling::NoEffect(_))),
-                "{name} set to nothing asks for nothing"
-            );
+            assert!(matches!(handling(name, " "), Some(Handling::NoEffect(_))), "an empty {name} has no effect");
         }
         for name in [
             "port",

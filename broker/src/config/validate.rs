@@ -340,7 +340,7 @@ mod tests {
             let change = ConfigChange::Update(operations.collect());
             let mut alteration = ConfigAlteration { resource: ConfigResource::Broker(1), change };
             broker.remove_unchanged_passwords(&mut alteration);
-            let ConfigChange::Update(operations) = alteration.change else { unreachable!("it was one") };
+            let ConfigChange::Update(operations) = alteration.change else { unreachable!("the change is an Update") };
             operations.into_keys().collect::<Vec<_>>()
         };
         let known = [

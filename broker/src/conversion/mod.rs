@@ -72,7 +72,7 @@ impl Conversions {
     /// # Errors
     /// Fails if `work` panics or the runtime shuts down.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-        let permit = Arc::clone(&self.threads).acquire_owned().await.expect("never closed");
+        let permit = Arc::clone(&self.threads).acquire_owned().await.expect("the semaphore is never closed");
         spawn_blocking(move || {
             let _permit = permit;
             work()
@@ -85,7 +85,7 @@ impl Conversions {
     async fn reserve(&self, wanted_bytes: usize) -> ConversionReservation {
         let units = wanted_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / MAX_SIZE_RESPONSES);
         let permits = u32::try_from(units).unwrap_or(u32::MAX);
-        let permit = Arc::clone(&self.budget).acquire_many_owned(permits).await.expect("never closed");
+        let permit = Arc::clone(&self.budget).acquire_many_owned(permits).await.expect("the semaphore is never closed");
         ConversionReservation { bytes: units * UNIT_BYTES, permit }
     }
 }

@@ -61,6 +61,6 @@ async fn coordinator_stops_on_losing_leadership_and_restarts_on_regaining_it() {
     assert!(groups.apply_image(&image_with_broker_fenced(broker)));
     assert_eq!(groups.running_count(), 0);
     assert!(groups.apply_image(&broker.image()));
-    assert_eq!(groups.running_count(), 1, "its log has records, so it runs before anybody asks");
+    assert_eq!(groups.running_count(), 1, "a non-empty log starts the coordinator before any request");
     running.stop().await.unwrap();
 }

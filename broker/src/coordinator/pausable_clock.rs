@@ -60,17 +60,17 @@ mod tests {
         time.on_append(clock(10_000));
         time.on_append(clock(10_500));
         assert_eq!([10_400, 11_000, 11_001, 60_000].map(|ms| machine_ms(&time, ms)), [10_400, 11_000, 11_000, 11_000]);
-        assert_eq!(time.broker_time_ms(11_500, clock(60_000)), None, "nobody knows when that will be");
+        assert_eq!(time.broker_time_ms(11_500, clock(60_000)), None, "the time is unknown while the clock is paused");
         time.on_flush(clock(60_000), true);
         assert_eq!(
             [60_000, 61_000, 62_000].map(|ms| machine_ms(&time, ms)),
             [11_000, 12_000, 12_000],
-            "the next one waits"
+            "the next flush pauses the clock"
         );
         time.on_flush(clock(62_000), false);
         assert_eq!([62_000, 70_000].map(|ms| machine_ms(&time, ms)), [12_000, 20_000]);
         assert_eq!(time.broker_time_ms(20_000, clock(62_000)), Some(70_000));
-        assert_eq!(time.machine_time(clock(70_000)).wall_ms, 7, "the time of day goes on");
+        assert_eq!(time.machine_time(clock(70_000)).wall_ms, 7, "the wall clock keeps running");
     }
 
     #[test]

@@ -82,7 +82,7 @@ async fn write_reply_waits_for_flush_but_immediate_reply_does_not() {
     let mut pending = coordinator.submit(3).await;
     assert_eq!(send_request(&coordinator, 0).await, Ok(3));
     tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
-    assert_eq!(pending.receiver.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
+    assert_eq!(pending.receiver.try_recv(), Err(TryRecvError::Empty), "responded before the flush");
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Ok(3));
 }
@@ -97,7 +97,7 @@ async fn effect_starts_only_after_its_records_are_durable() {
     // This request is handled second, so its effect also comes second, although it writes no record.
     assert_eq!(send_request(&coordinator, 0).await, Ok(3));
     tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
-    assert!(effects.try_recv().is_err(), "begun before the disk had it");
+    assert!(effects.try_recv().is_err(), "the effect started before the flush");
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Ok(3));
     assert_eq!(timeout(DEADLINE, effects.recv()).await.unwrap(), Some(3));
@@ -131,7 +131,7 @@ async fn corrupt_log_fails_requests_until_repaired() {
     std::fs::write(&file, intact).unwrap();
     let deadline = std::time::Instant::now() + DEADLINE;
     while send_request(&coordinator, 0).await != Ok(3) {
-        assert!(std::time::Instant::now() < deadline, "it does not load a log that is whole again");
+        assert!(std::time::Instant::now() < deadline, "the coordinator did not load the repaired log");
     }
 }
 
@@ -144,7 +144,7 @@ async fn output_larger_than_a_segment_is_split_into_batches() {
     assert_eq!(send_request(&coordinator, 1).await, Ok(1));
     assert_eq!(send_request(&coordinator, MANY).await, Ok(1 + MANY));
     assert_eq!(send_request(&coordinator, 2).await, Ok(3 + MANY));
-    assert_eq!(send_request(&start(&fixture), 0).await, Ok(3 + MANY), "the log has all of it");
+    assert_eq!(send_request(&start(&fixture), 0).await, Ok(3 + MANY), "the log has all records");
     assert!(fixture.partition.log().segment_count() > 10);
 }
 
@@ -155,7 +155,7 @@ async fn coordinator_stops_when_its_log_closes() {
     send_request(&coordinator, 3).await.unwrap();
     fixture.partition.log().close().unwrap();
     assert!(send_request(&coordinator, 3).await.is_err());
-    timeout(DEADLINE, coordinator.requests.closed()).await.expect("it tries to load a log that nobody opens again");
+    timeout(DEADLINE, coordinator.requests.closed()).await.expect("the coordinator keeps trying to load a closed log");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -168,7 +168,7 @@ async fn pending_requests_get_not_coordinator_when_the_term_ends() {
     coordinator.term.end();
     assert_eq!(timeout(DEADLINE, pending).await.unwrap(), Err(ErrorCode::NOT_COORDINATOR));
     assert_eq!(send_request(&coordinator, 0).await, Err(ErrorCode::NOT_COORDINATOR));
-    assert!(!coordinator.is_running_for_epoch(0), "whoever comes next starts another");
+    assert!(!coordinator.is_running_for_epoch(0), "the next request starts a new coordinator");
 }
 
 #[tokio::test]
@@ -190,7 +190,9 @@ async fn coordinator_stops_when_the_leader_epoch_changes() {
     send_request(&coordinator, 3).await.unwrap();
     fixture.partition.log().become_leader(1).unwrap();
     assert_eq!(send_request(&coordinator, 4).await, Err(ErrorCode::NOT_COORDINATOR));
-    timeout(DEADLINE, coordinator.requests.closed()).await.expect("it tries to load a log in which it cannot write");
+    timeout(DEADLINE, coordinator.requests.closed())
+        .await
+        .expect("the coordinator keeps trying to load a log it cannot write");
 }
 
 #[tokio::test]
@@ -198,7 +200,7 @@ async fn request_fails_if_its_flush_fails() {
     let fixture = Fixture::new(0);
     let coordinator = start(&fixture);
     fixture.disk.set_flush_mode(FlushMode::Fail);
-    assert!(send_request(&coordinator, 3).await.is_err(), "told, and the disk does not have it");
+    assert!(send_request(&coordinator, 3).await.is_err(), "acknowledged although the flush failed");
 }
 
 /// The session timeout. `PAST_SESSION_TIMEOUT` slightly exceeds it.
@@ -255,10 +257,10 @@ async fn session_does_not_expire_while_its_response_waits_for_a_flush() {
     fixture.disk.set_flush_mode(FlushMode::Block);
     let mut joined = coordinator.submit("join").await;
     tokio::time::sleep(PAST_SESSION_TIMEOUT).await;
-    assert!(send_request("is it in?").await, "its answer is still here");
+    assert!(send_request("is it in?").await, "the response is still pending");
     assert_eq!(joined.receiver.try_recv(), Err(TryRecvError::Empty));
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, joined).await.unwrap(), Ok(true));
     tokio::time::sleep(PAST_SESSION_TIMEOUT).await;
-    assert!(!send_request("is it in?").await, "now its time passes");
+    assert!(!send_request("is it in?").await, "the session has now expired");
 }

@@ -154,7 +154,11 @@ async fn transactional_records_apply_only_on_commit_also_after_reload() {
             let check = verified(&fixture).await;
             await_response(running.submit_in_transaction(transactional_add(number, check)).await).await.unwrap();
         }
-        assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((before, 7)); 2], "before it is decided");
+        assert_eq!(
+            live_and_reloaded_sums(&fixture, &running).await,
+            [Ok((before, 7)); 2],
+            "before the transaction ends"
+        );
         await_response(running.submit_marker(marker(committed)).await).await.unwrap();
         assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((sum, 0)); 2]);
     }
@@ -186,7 +190,7 @@ async fn write_racing_the_previous_marker_gets_concurrent_transactions() {
     let bumping = VerificationRequest { epoch: EPOCH + 1, supports_epoch_bump: true, ..verification_request() };
     let verified_add = async |number| {
         let Ok(Verification::Needed(guard)) = fixture.partition.begin_verification(bumping).await else {
-            panic!("open")
+            panic!("a transaction is open")
         };
         TransactionalRequest { applicant: bumping, ..transactional_add(number, TransactionCheck::Verified(guard)) }
     };
@@ -213,7 +217,7 @@ async fn marker_is_acknowledged_only_after_flush() {
         await_response(running.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(rejected, Err(ErrorCode::INVALID_TXN_STATE));
     tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
-    assert_eq!(marker_response.receiver.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
+    assert_eq!(marker_response.receiver.try_recv(), Err(TryRecvError::Empty), "acknowledged before the flush");
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(await_response(marker_response).await, Ok(()));
 }

@@ -87,7 +87,7 @@ impl Fixture {
                 assert_eq!(response.error, ErrorCode::NONE);
                 return response;
             }
-            assert!(Instant::now() < deadline, "the transaction before does not end");
+            assert!(Instant::now() < deadline, "the previous transaction did not end");
             tokio::task::yield_now().await;
         }
     }
@@ -186,13 +186,13 @@ async fn older_client_writes_only_to_added_partitions() {
             "{txn_support:?}"
         );
     }
-    assert_eq!(fixture.partitions_in_txn().await, Vec::<i32>::new(), "asking adds nothing");
+    assert_eq!(fixture.partitions_in_txn().await, Vec::<i32>::new(), "verification adds no partition");
     fixture.add(producer, &[0, 2]).await;
     let results = fixture.verify(producer, TxnSupport::Abortable, &[2, 1, 0]).await;
     assert_eq!(
         labels(&results),
         [Ok("asked"), Err(ErrorCode::TRANSACTION_ABORTABLE), Ok("asked")],
-        "each its own answer"
+        "each partition has its own result"
     );
 
     assert!(fixture.write(producer, 2, results[0].unwrap()).await);
@@ -206,7 +206,7 @@ async fn a_newer_client_adds_partitions_by_writing_to_them() {
     let producer = fixture.init().await;
     let results = fixture.verify(producer, TxnSupport::ImplicitAdd, &[1, 0]).await;
     assert_eq!(labels(&results), [Ok("asked"); 2]);
-    assert_eq!(fixture.partitions_in_txn().await, [0, 1], "else they would never be told how it ended");
+    assert_eq!(fixture.partitions_in_txn().await, [0, 1], "added, so that they receive the transaction marker");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -230,7 +230,7 @@ async fn fenced_or_unknown_producer_fails_verification() {
         assert_eq!(
             labels(&fenced),
             [Err(ErrorCode::INVALID_PRODUCER_EPOCH); 2],
-            "{txn_support:?}: as a partition's leader says it"
+            "{txn_support:?}: the error a partition leader returns"
         );
         let unknown_producer = ProducerResponse { producer_id: new.producer_id + 1_000_000, ..new };
         let unknown = fixture.verify(unknown_producer, txn_support, &[0]).await;
@@ -269,7 +269,7 @@ async fn end_marker_invalidates_the_verification_guard() {
     // Wait until all markers have been written.
     let deadline = Instant::now() + TIMEOUT;
     while !fixture.partitions_in_txn().await.is_empty() {
-        assert!(Instant::now() < deadline, "the transaction does not end");
+        assert!(Instant::now() < deadline, "the transaction did not end");
         tokio::task::yield_now().await;
     }
     assert!(!fixture.write(producer, 0, late).await);

@@ -169,7 +169,11 @@ mod tests {
     #[test]
     fn join_heartbeat_requires_all_fields() {
         assert_eq!(validate_with(1, |_| {}).0, ErrorCode::NONE);
-        assert_eq!(validate_with(0, |request| request.member_id.clear()).0, ErrorCode::NONE, "the broker draws one");
+        assert_eq!(
+            validate_with(0, |request| request.member_id.clear()).0,
+            ErrorCode::NONE,
+            "the broker generates the id"
+        );
         for (expected, change) in [
             ("MemberId", (|request| request.member_id.clear()) as fn(&mut ConsumerGroupHeartbeatRequest)),
             ("GroupId", |request| request.group_id.clear()),

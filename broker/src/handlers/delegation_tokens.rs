@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(
             expire(user("alice"), expire_request(-1)).await.error_code,
             ErrorCode::NONE,
-            "what ran out can be removed"
+            "an expired token can be removed"
         );
         assert_eq!(expire(user("alice"), expire_request(-1)).await.error_code, ErrorCode::DELEGATION_TOKEN_NOT_FOUND);
         running.stop().await.unwrap();

@@ -48,7 +48,7 @@ impl Routes for Echo {
             if request.path() == "/endless" {
                 std::future::pending::<()>().await;
             }
-            assert!(request.path() != "/panic", "planned");
+            assert!(request.path() != "/panic", "injected panic");
             if request.path() == "/large" {
                 return HttpResponse::text(200, vec![b'x'; LARGE_BYTES]);
             }
@@ -122,7 +122,7 @@ impl Fixture {
             writer
         });
         let mut response = Vec::new();
-        timeout(TIMEOUT, reader.read_to_end(&mut response)).await.expect("an end").unwrap();
+        timeout(TIMEOUT, reader.read_to_end(&mut response)).await.expect("the connection closes").unwrap();
         drop(sending.await.unwrap());
         String::from_utf8(response).unwrap()
     }
@@ -164,7 +164,7 @@ async fn pipelined_requests_get_ordered_responses_for_any_fragmentation() {
     let old = fixture.send("GET /stream HTTP/1.0\r\n\r\n", usize::MAX).await;
     assert!(old.ends_with("\r\n\r\none,two") && !old.contains("chunked"), "{old}");
     let torn = fixture.send("GET /torn HTTP/1.1\r\n\r\n", usize::MAX).await;
-    assert!(torn.ends_with("4\r\none,\r\n3\r\ntwo\r\n"), "who gets a part of it sees that: {torn}");
+    assert!(torn.ends_with("4\r\none,\r\n3\r\ntwo\r\n"), "the client can detect the truncation: {torn}");
     let body = "x".repeat(BODY_MAX_BYTES);
     let large = format!("PUT / HTTP/1.1\r\nConnection: close\r\nContent-Length: {BODY_MAX_BYTES}\r\n\r\n{body}");
     assert!(fixture.send(&large, usize::MAX).await.ends_with(&format!("[{body}]")));
@@ -188,7 +188,7 @@ async fn rejected_request_gets_an_error_status_and_closes_the_connection() {
     ] {
         let response = fixture.send(&request, usize::MAX).await;
         assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{status}: {response}");
-        assert_eq!(response.matches("HTTP/1.1 ").count(), 1, "nothing behind it is a request: {response}");
+        assert_eq!(response.matches("HTTP/1.1 ").count(), 1, "later bytes are not parsed as a request: {response}");
         assert!(response.contains("Connection: close"), "{response}");
     }
 }
@@ -298,7 +298,7 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
         challenge.starts_with("HTTP/1.1 401 ") && challenge.contains("\r\nWww-Authenticate: Basic realm="),
         "{challenge}"
     );
-    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200, "nobody is asked for it");
+    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200, "no credentials are required");
     assert_eq!(fixture.status(&format!("GET /login HTTP/1.1\r\n{}", basic("alice", "guess"))).await, 401);
     assert_eq!(fixture.status(&format!("GET /cluster HTTP/1.1\r\n{}", basic("alice", "a-secret"))).await, 200);
 
@@ -331,7 +331,7 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
         "{rejected}"
     );
     store("second").await;
-    assert!(get_as_bob("/login", "first").await.starts_with("HTTP/1.1 401 "), "what was right once is forgotten");
+    assert!(get_as_bob("/login", "first").await.starts_with("HTTP/1.1 401 "), "the old password is no longer accepted");
     assert!(get_as_bob("/login", "second").await.starts_with("HTTP/1.1 200 "));
 }
 

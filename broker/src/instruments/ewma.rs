@@ -48,7 +48,7 @@ mod tests {
         }
         let (rate, other) = (seldom.update(910_000, 1000), often.update(910_000, 1000));
         assert!((rate - 100.0 / std::f64::consts::E).abs() < 1e-9 && (rate - other).abs() < 1e-9, "{rate} {other}");
-        assert_eq!(seldom.update(910_999, 9000), rate, "too soon");
-        assert!(seldom.update(920_000, 500) > rate * 0.9, "it was counted anew, and is not below 0");
+        assert_eq!(seldom.update(910_999, 9000), rate, "too soon for an update");
+        assert!(seldom.update(920_000, 500) > rate * 0.9, "a counter reset does not make the rate negative");
     }
 }

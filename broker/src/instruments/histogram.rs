@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(histogram.recent().total(), 1);
         histogram.record(7);
         histogram.rotate_window();
-        assert_eq!(histogram.recent().total(), 1, "the first is forgotten");
+        assert_eq!(histogram.recent().total(), 1, "the first value is dropped");
         histogram.rotate_window();
         assert_eq!((histogram.recent().total(), histogram.snapshot().total()), (0, 2));
     }

@@ -63,7 +63,7 @@ mod tests {
     fn rate_covers_recent_window_at_any_read_frequency() {
         let window = RateWindow::new();
         let rate = |now_ms, total| window.sample(now_ms, [total]).per_second(0);
-        assert_eq!(rate(1_000, 30), 2.0, "the first moments are no stampede");
+        assert_eq!(rate(1_000, 30), 2.0, "the rate does not spike at startup");
         assert_eq!(rate(20_000, 60), 3.0);
         assert_eq!(rate(30_000, 60), 2.0);
         // Measured from second 20.
@@ -72,6 +72,6 @@ mod tests {
         // One read per hour.
         assert_eq!(rate(3_640_000, 3_860), 1.0);
         assert_eq!(rate(7_240_000, 3_860), 0.0);
-        assert_eq!(rate(7_300_000, 60), 0.0, "it was counted anew");
+        assert_eq!(rate(7_300_000, 60), 0.0, "the counter was reset");
     }
 }

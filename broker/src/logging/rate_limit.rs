@@ -64,7 +64,7 @@ mod tests {
         }
         assert_eq!((limiter.admit(call_site(), start), limiter.admit(call_site(), start)), (None, None));
         let later = start + Duration::from_secs(1);
-        assert_eq!(limiter.admit(call_site(), later), Some(2), "two were left out");
+        assert_eq!(limiter.admit(call_site(), later), Some(2), "two lines were suppressed");
         assert_eq!(limiter.admit(call_site(), later), Some(0));
     }
 }

@@ -107,7 +107,7 @@ mod tests {
         {
             let mut text = String::new();
             let mut out = Exposition::new(|chunk| {
-                text.push_str(std::str::from_utf8(&chunk).expect("it is text"));
+                text.push_str(std::str::from_utf8(&chunk).expect("the chunk is UTF-8"));
                 true
             });
             write_state(phase, &mut out);

@@ -111,9 +111,9 @@ mod tests {
         let mut taken = HashSet::new();
         feed.take(&mut taken);
         assert_eq!(taken, HashSet::from([PARTITION]));
-        assert!(!is_woken(&feed).await, "it was told already");
+        assert!(!is_woken(&feed).await, "the change was already taken");
         feed.defer([PARTITION]);
-        assert!(!is_woken(&feed).await, "it can wait");
+        assert!(!is_woken(&feed).await, "a deferred change does not wake");
         feed.wake();
         assert!(is_woken(&feed).await);
         drop(feed);

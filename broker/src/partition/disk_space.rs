@@ -114,10 +114,10 @@ mod tests {
         assert!(plenty.admit(1) && !plenty.is_rejecting_writes());
         let credit = plenty.credit_bytes.load(Ordering::Acquire);
         assert!(credit > 0 && plenty.admit(10));
-        assert_eq!(plenty.credit_bytes.load(Ordering::Acquire), credit - 10, "the file system was not asked");
+        assert_eq!(plenty.credit_bytes.load(Ordering::Acquire), credit - 10, "the file system was not queried");
 
         let none = DiskSpace::new(path, Some(u64::MAX));
-        assert!(!none.is_rejecting_writes(), "nobody was refused yet");
+        assert!(!none.is_rejecting_writes(), "no write was rejected yet");
         assert!(!none.admit(1) && none.is_rejecting_writes());
     }
 }

@@ -72,7 +72,7 @@ mod tests {
         brokers.fetch(2).await;
         assert!(
             follower.has_waiting_consumers() && leader.followers_with_offset(1).is_empty(),
-            "nobody has said that it has the record"
+            "no follower has confirmed the record"
         );
         for id in [3, 3, 2] {
             brokers.fetch(id).await;

@@ -57,7 +57,7 @@ impl GatedDisk {
         let deadline = Instant::now() + DEADLINE;
         let mut state = self.0.state.lock().unwrap();
         while state.1 < count {
-            let left = deadline.checked_duration_since(Instant::now()).expect("no flush came");
+            let left = deadline.checked_duration_since(Instant::now()).expect("no flush started");
             state = self.0.changed.wait_timeout(state, left).unwrap().0;
         }
     }

@@ -104,8 +104,8 @@ mod tests {
         assert_eq!(leader.high_watermark(), 1);
         assert!(matches!(append().await, Err(AppendRejection::Log(AppendError::NotLeader))));
         drop(transfer);
-        assert!(append().await.is_ok(), "it has stayed");
-        assert!(LeadershipTransfer::start(vec![Arc::clone(&leader)]).await.is_none(), "nobody fetches");
+        assert!(append().await.is_ok(), "the broker is still the leader");
+        assert!(LeadershipTransfer::start(vec![Arc::clone(&leader)]).await.is_none(), "no follower is fetching");
         assert!(append().await.is_ok());
     }
 }

@@ -124,7 +124,7 @@ impl TestCluster {
         let partition = partition.map_err(|_| crate::error::AppendRejection::Log(storage::AppendError::NotLeader))?;
         let job = AppendJob::new(partition, builder.build().into(), (0, 0));
         let job = append_batches(vec![job], true).await.remove(0);
-        job.result.unwrap().map(|(_, receiver)| receiver.expect("others have a say in it"))
+        job.result.unwrap().map(|(_, receiver)| receiver.expect("the append waits for replication"))
     }
 
     /// Runs one follower fetch and applies the response.
@@ -137,7 +137,7 @@ impl TestCluster {
         if !partition.meets_durability() {
             assert_eq!(flush_all(&[Arc::clone(&partition)]).await, [Ok(())]);
         }
-        let position = partition.next_fetch(leader, incarnation).expect("it follows the leader of the image");
+        let position = partition.next_fetch(leader, incarnation).expect("the replica follows the leader in the image");
         let source = self.partition(leader);
         let (response, batches) = match source.on_follower_fetch(&position.fetch, position.log_start) {
             FetchDecision::Read => {
@@ -228,7 +228,7 @@ async fn records_are_committed_when_the_whole_isr_has_them() {
     let mut committed = brokers.append(1, "a").await.unwrap();
     for id in [2, 3, 2] {
         brokers.fetch(id).await;
-        assert_eq!(committed.try_recv(), Err(TryRecvError::Empty), "broker 3 has not said that it has it");
+        assert_eq!(committed.try_recv(), Err(TryRecvError::Empty), "broker 3 has not confirmed the record");
         assert_eq!((leader.high_watermark(), leader.log_end_offset(), read(&leader, 0, false).len()), (0, 1, 0));
         assert!(timeout(std::time::Duration::ZERO, consumer.wait()).await.is_err(), "there is nothing to read");
     }
@@ -236,7 +236,7 @@ async fn records_are_committed_when_the_whole_isr_has_them() {
     assert_eq!(committed.try_recv(), Ok(Ok(())));
     assert!(read(&leader, 0, false).len() > 0);
     timeout(DEADLINE, consumer.wait()).await.unwrap();
-    assert_eq!(brokers.partition(2).high_watermark(), 0, "it hears of it with the next answer");
+    assert_eq!(brokers.partition(2).high_watermark(), 0, "the next fetch response updates it");
     brokers.replicate_until_converged().await;
 }
 
@@ -334,7 +334,7 @@ async fn controlled_shutdown_waits_for_followers_to_catch_up() {
     assert_eq!((leader.high_watermark(), leader.log_end_offset()), (1, 1));
     let rejected = append_one(false).await.remove(0).result.unwrap();
     assert!(matches!(rejected, Err(crate::error::AppendRejection::Log(storage::AppendError::NotLeader))));
-    assert!(append_one(true).await.remove(0).result.unwrap().is_ok(), "who waits is told what became of it");
+    assert!(append_one(true).await.remove(0).result.unwrap().is_ok(), "an acks=all append is still accepted");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(throttle.next_due(1 << 19, at(1)), at(500));
         assert_eq!(throttle.next_due(1 << 19, at(501)), at(1_000));
         assert_eq!(throttle.next_due(1 << 19, at(9_000)), at(9_000));
-        assert!(throttle.next_due(1, at(9_000)) > at(9_030), "a small read costs a seek");
+        assert!(throttle.next_due(1, at(9_000)) > at(9_030), "a small read is charged for a seek");
     }
 
     #[test]

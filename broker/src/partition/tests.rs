@@ -92,9 +92,9 @@ async fn acks_all_waits_for_the_flush_and_acks_1_does_not() {
     let (_, receiver) = append(&fixture, record(), false).await;
     assert!(receiver.is_none());
     let (appended, durable_rx) = append(&fixture, record(), true).await;
-    let mut durable_rx = durable_rx.expect("the producer waits for the disk");
+    let mut durable_rx = durable_rx.expect("the producer waits for the flush");
     fixture.disk.wait_for_blocked_flush();
-    assert_eq!(durable_rx.try_recv(), Err(TryRecvError::Empty), "answered before the disk had it");
+    assert_eq!(durable_rx.try_recv(), Err(TryRecvError::Empty), "acknowledged before the flush");
     assert_eq!((appended.base_offset, fixture.partition.log_end_offset()), (1, 2));
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, durable_rx).await.unwrap(), Ok(Ok(())));
@@ -122,7 +122,7 @@ async fn duplicate_batch_waits_for_the_originals_flush() {
     append(&fixture, idempotent_record(0), false).await;
     let (again, durable_rx) = append(&fixture, idempotent_record(0), true).await;
     assert!(again.duplicate && again.base_offset == 0);
-    let mut durable_rx = durable_rx.expect("its first copy was perhaps never flushed");
+    let mut durable_rx = durable_rx.expect("the original batch may not be flushed yet");
     fixture.disk.wait_for_blocked_flush();
     assert_eq!(durable_rx.try_recv(), Err(TryRecvError::Empty));
     fixture.disk.set_flush_mode(FlushMode::Succeed);

@@ -249,10 +249,10 @@ mod tests {
         node.add("a", true, &[10, 30, 50, 70]);
         node.add("b", true, &[20, 40]);
         node.add("empty", true, &[]);
-        assert_eq!(node.apply_limit(12), [0, 0, 0, 0, 0], "no more than allowed");
+        assert_eq!(node.apply_limit(12), [0, 0, 0, 0, 0], "the size is within the limit");
         assert_eq!(node.apply_limit(11), [0, 0, 1, 0, 0]);
-        assert_eq!(node.apply_limit(9), [0, 0, 2, 1, 0], "of 20 and 30, in two logs");
-        assert_eq!(node.apply_limit(1), [0, 0, 3, 1, 0], "active segments stay");
+        assert_eq!(node.apply_limit(9), [0, 0, 2, 1, 0], "segments 20 and 30 are deleted, from two logs");
+        assert_eq!(node.apply_limit(1), [0, 0, 3, 1, 0], "active segments are kept");
     }
 
     #[test]
@@ -280,9 +280,9 @@ mod tests {
         assert_eq!(select_oldest(&logs, 0), [0, 0, 0, 0]);
         assert_eq!(select_oldest(&logs, 1), [1, 0, 0, 0]);
         assert_eq!(select_oldest(&logs, 30), [1, 0, 2, 0]);
-        assert_eq!(select_oldest(&logs, 31), [1, 0, 3, 0], "the one after the third");
+        assert_eq!(select_oldest(&logs, 31), [1, 0, 3, 0], "one more byte selects a fourth segment");
         assert_eq!(select_oldest(&logs, 60), [2, 0, 3, 1]);
-        assert_eq!(select_oldest(&logs, u64::MAX), [3, 0, 3, 1], "there is no more");
+        assert_eq!(select_oldest(&logs, u64::MAX), [3, 0, 3, 1], "all segments are selected");
     }
 
     #[test]
@@ -297,7 +297,7 @@ mod tests {
     fn selection_scales_to_many_logs_and_segments() {
         let logs: Vec<_> = (0..1_000).map(|i| log(&(0..100).map(|j| i + j * 1_000).collect::<Vec<_>>())).collect();
         let delete_counts = select_oldest(&logs, 500_000);
-        assert!(delete_counts.iter().all(|delete_counts| *delete_counts == 50), "the older half of each");
+        assert!(delete_counts.iter().all(|delete_counts| *delete_counts == 50), "the older half of each log");
     }
 
     #[tokio::test]
@@ -306,20 +306,20 @@ mod tests {
         let is_check_requested = || async {
             tokio::select! { biased; () = total.check_requested() => true, () = std::future::ready(()) => false }
         };
-        assert!(is_check_requested().await, "at the start");
+        assert!(is_check_requested().await, "a check is requested at startup");
         total.apply(&[], None);
         total.record_append(usize::MAX / 4);
-        assert!(!is_check_requested().await, "there is no budget");
+        assert!(!is_check_requested().await, "no budget is set");
         total.apply(&[], Some(2 * RECHECK_BYTES));
         total.record_append(2 * RECHECK_BYTES as usize);
-        assert!(!is_check_requested().await, "it is used up, and not exceeded");
+        assert!(!is_check_requested().await, "the budget is reached but not exceeded");
         total.record_append(1);
         assert!(is_check_requested().await);
         total.record_append(1_000);
-        assert!(!is_check_requested().await, "asked for already");
+        assert!(!is_check_requested().await, "a check was already requested");
         total.apply(&[], Some(1));
         total.record_append(RECHECK_BYTES as usize);
-        assert!(!is_check_requested().await, "a budget that cannot be kept is not looked at with each append");
+        assert!(!is_check_requested().await, "an unattainable budget is not rechecked on every append");
         total.record_append(1);
         assert!(is_check_requested().await);
     }

@@ -134,7 +134,7 @@ mod tests {
         fixture.disk.set_flush_mode(FlushMode::Block);
         let mut appended = fixture.partition.append_marker(marker(true), 0).await.unwrap();
         tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
-        assert_eq!(appended.try_recv(), Err(TryRecvError::Empty), "told before the disk had it");
+        assert_eq!(appended.try_recv(), Err(TryRecvError::Empty), "acknowledged before the flush");
         fixture.disk.set_flush_mode(FlushMode::Succeed);
         assert_eq!(timeout(DEADLINE, appended).await.unwrap(), Ok(Ok(())));
     }
@@ -159,11 +159,11 @@ mod tests {
             let aborted: Vec<i64> = slice.aborted.iter().map(|aborted| aborted.first_offset).collect();
             (slice.len() > 0, slice.last_stable_offset, aborted)
         };
-        assert_eq!(found(true), (false, 0, vec![]), "nothing is decided");
+        assert_eq!(found(true), (false, 0, vec![]), "the transaction is still open");
         assert_eq!(found(false), (true, 0, vec![]));
         let appended = fixture.partition.append_marker(marker(false), 0).await.unwrap();
         timeout(DEADLINE, appended).await.unwrap().unwrap().unwrap();
         assert_eq!(found(true), (true, 2, vec![0]));
-        assert_eq!(found(false), (true, 2, vec![]), "who reads everything needs no list");
+        assert_eq!(found(false), (true, 2, vec![]), "read_uncommitted gets no aborted transactions");
     }
 }

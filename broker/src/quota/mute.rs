@@ -52,9 +52,9 @@ mod tests {
         assert_eq!(mute.muted_until(&clock), Some(end));
         assert_eq!(mute.muted_until_at(clock.instant_at(499_999), &clock, 500_000), Some(end));
         assert_eq!(mute.muted_until_at(end, &clock, 500_000), None);
-        assert_eq!(mute.muted_until(&clock), None, "it is over");
+        assert_eq!(mute.muted_until(&clock), None, "the mute has expired");
         mute.mute_until(900_000);
         assert_eq!(mute.muted_until_at(end, &clock, 500_000), None);
-        assert_eq!(mute.muted_until(&clock), Some(clock.instant_at(900_000)), "it was told anew meanwhile");
+        assert_eq!(mute.muted_until(&clock), Some(clock.instant_at(900_000)), "the mute was extended meanwhile");
     }
 }

@@ -154,7 +154,7 @@ mod tests {
             (now_ms, evicted) = (now_ms + 1, evicted + 1);
             assert_eq!((sensors.by_key.len(), sensors.by_use.len()), (max, max));
         }
-        assert!(examined <= uses + evicted, "{examined} looks for {uses} uses and {evicted} that are forgotten");
-        assert!((0..max).all(|key| sensors.by_key.contains_key(&key) == (key % 4 != 3)), "the silent ones went");
+        assert!(examined <= uses + evicted, "{examined} entries examined for {uses} uses and {evicted} evictions");
+        assert!((0..max).all(|key| sensors.by_key.contains_key(&key) == (key % 4 != 3)), "idle sensors were evicted");
     }
 }

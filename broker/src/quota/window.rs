@@ -184,7 +184,7 @@ mod tests {
             }
             let allowed = limit * (now_ms as f64 / 1000.0 + 11.0) + amount;
             assert!(sent <= allowed, "{sent} of {allowed} at {limit} per second");
-            assert!(sent >= 0.9 * limit * 3600.0, "{sent} is too little at {limit}");
+            assert!(sent >= 0.9 * limit * 3600.0, "{sent} is too low for limit {limit}");
         }
     }
 }

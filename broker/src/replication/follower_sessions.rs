@@ -278,7 +278,7 @@ mod tests {
             session.record_response(first, offsets(5, 5, false), LAST)
                 && session.record_response(second, offsets(6, 7, false), LAST)
         );
-        assert_eq!(changed_partitions(&session), [(1, 7)], "the follower has more than it knows to be committed");
+        assert_eq!(changed_partitions(&session), [(1, 7)], "the follower's log end is above its high watermark");
         assert!(
             session.record_response(second, offsets(7, 7, false), LAST)
                 && !session.record_response(second, offsets(7, 7, false), LAST)
@@ -303,7 +303,7 @@ mod tests {
         assert_eq!(error_for(old.id(), 2), Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
         assert!(!first.is_superseded());
         let second = sessions.start_fetch(request(0, 0, vec![wanted(0, 5)])).unwrap();
-        assert!(first.is_superseded() && !second.is_superseded(), "the last one waits");
+        assert!(first.is_superseded() && !second.is_superseded(), "only the latest fetch waits");
         let new = &second.session;
         assert!(new.id() != old.id() && new.id() > 0);
         assert_eq!(error_for(old.id(), 1), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
@@ -321,11 +321,11 @@ mod tests {
         let (both, key) = (HashSet::from([(Uuid::ZERO, 0), (Uuid::ZERO, 1)]), (Uuid::ZERO, 0));
         let before = sessions.start_fetch(request(id, 1, Vec::new())).unwrap();
         let after = sessions.start_fetch(request(id, 2, vec![wanted(0, 6)])).unwrap();
-        assert_eq!(before.fetch_targets(&both).len(), 1, "the follower would not listen to the other");
+        assert_eq!(before.fetch_targets(&both).len(), 1, "the follower would ignore the other partition");
         before.forget(key);
         assert!(!before.record_response(key, offsets(6, 6, false)));
         assert_eq!(after.fetch_targets(&both).len(), 2);
-        assert!(after.record_response(key, offsets(6, 6, false)), "it was not told yet");
+        assert!(after.record_response(key, offsets(6, 6, false)), "the offsets were not sent yet");
         after.forget(key);
         assert_eq!(after.fetch_targets(&both).len(), 1);
     }

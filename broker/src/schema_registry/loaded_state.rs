@@ -192,12 +192,12 @@ mod tests {
         assert!(registry.handle(&register("int"), caller).await.body.contains(r#""id":1"#));
 
         let loaded = lock(&registry.loaded).clone().unwrap();
-        let outcome = registry.workers.run(&loaded, &register("long"), || panic!("planned")).await;
+        let outcome = registry.workers.run(&loaded, &register("long"), || panic!("injected panic")).await;
         assert!(matches!(outcome, Outcome::Respond(response) if response.status == 500) && !loaded.is_poisoned());
         let applied: Result<(), _> = panics::contain(|| {
             let mut state = loaded.registry.write().unwrap();
             *state = Registry::new(registry.settings());
-            panic!("planned");
+            panic!("injected panic");
         });
         assert!(applied.is_err() && loaded.is_poisoned());
         let second = registry.handle(&register("long"), caller).await;

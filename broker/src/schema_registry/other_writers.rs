@@ -86,7 +86,7 @@ mod tests {
             writer_url(&Bytes::from(text))
         };
         assert_eq!((metadata(true).as_deref(), metadata(false)), (Some("https://h:8081"), None));
-        assert!(writer_url(&Bytes::new()).is_some(), "nobody knows yet who will");
+        assert!(writer_url(&Bytes::new()).is_some(), "the writer is not known yet");
         assert_eq!(writer_url(&Bytes::from_static(b"\0")), None);
     }
 }

@@ -339,7 +339,7 @@ mod tests {
             assert!(buffer_bytes >= bytes.len());
             // The retained capacity is observable only when the buffer is not shared.
             if let Ok(unique) = bytes.try_into_mut() {
-                assert!(buffer_bytes >= unique.capacity(), "{buffer_bytes} told, {} kept", unique.capacity());
+                assert!(buffer_bytes >= unique.capacity(), "{buffer_bytes} reported, {} retained", unique.capacity());
             }
         }
     }
@@ -349,7 +349,7 @@ mod tests {
         let frames = read_back(&[60_000; 5]).await;
         for frame in frames.into_iter().skip(1) {
             assert!(frame.buffer_bytes < 2 * 60_000, "{}", frame.buffer_bytes);
-            assert!(frame.bytes.try_into_mut().is_ok(), "somebody else holds its buffer");
+            assert!(frame.bytes.try_into_mut().is_ok(), "the frame's buffer is shared");
         }
     }
 

@@ -261,7 +261,7 @@ mod tests {
     async fn coalescing_stops_after_a_bounded_number_of_request_bytes() {
         let mut responses = ResponseQueue::new(Vec::new(), TIMEOUT);
         for _ in 0..2 {
-            assert!(!responses.may_coalesce(), "there is nothing");
+            assert!(!responses.may_coalesce(), "the queue is empty");
             for may_coalesce in [true, true, true, false] {
                 responses.on_request(COALESCE_MAX_BYTES / 4);
                 responses.push(QueuedResponse::Ready(response("a")));

@@ -171,7 +171,7 @@ mod tests {
         let mut client = Instance::new(1, 1, 1000, 0);
         assert_eq!(client.admit_get(0), Ok(()));
         assert_eq!(client.admit_get(999), TOO_EARLY);
-        assert_eq!(client.admit_push(false, 500), Ok(()), "the first comes at any time after it asked");
+        assert_eq!(client.admit_push(false, 500), Ok(()), "the first push may come any time after the subscription");
         assert_eq!(client.admit_push(false, 1499), TOO_EARLY);
         assert_eq!(client.admit_get(1499), TOO_EARLY);
         assert_eq!(client.admit_push(false, 1500), Ok(()));
@@ -182,14 +182,14 @@ mod tests {
     #[test]
     fn terminating_push_is_allowed_once_at_any_time() {
         let mut client = Instance::new(1, 1, 1000, 0);
-        assert_eq!(client.admit_push(false, 0), Ok(()), "nobody has to ask");
+        assert_eq!(client.admit_push(false, 0), Ok(()), "a push needs no subscription request");
         assert_eq!(client.admit_push(true, 1), Ok(()));
         assert_eq!(client.admit_push(true, 5000), Err(ErrorCode::INVALID_REQUEST));
         assert_eq!(client.admit_push(false, 9000), Err(ErrorCode::INVALID_REQUEST));
         assert_eq!(
             client.admit_push(false, 10_000),
             Ok(()),
-            "he who was refused and does not say so again is back, as in Kafka"
+            "a non-terminating push is accepted after the rejection, as in Kafka"
         );
     }
 
@@ -203,7 +203,7 @@ mod tests {
         instances.expire(60_058);
         assert_eq!(instances.len(), 2);
         instances.expire(60_059);
-        assert!(!instances.contains(id(1)) && instances.contains(id(2)), "three intervals, or a minute");
+        assert!(!instances.contains(id(1)) && instances.contains(id(2)), "expiry takes three intervals or a minute");
         assert_eq!(
             instances.get_or_create(id(2), 1, 89_999, create(1, 30_000, 89_999)).admit_push(false, 89_999),
             Ok(())
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(
             instances.get_or_create(id(2), 2, 90_000, create(2, 30_000, 90_000)).admit_get(90_000),
             Ok(()),
-            "other subscriptions"
+            "the subscriptions changed"
         );
     }
 

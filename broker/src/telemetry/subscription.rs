@@ -232,7 +232,7 @@ mod tests {
         assert_eq!((nothing.metrics.len(), nothing.interval_ms), (0, DEFAULT_INTERVAL_MS));
         let slow =
             EffectiveSubscription::for_client(&[parse(&[("metrics", "a"), ("interval.ms", "3600000")])], &client(), id);
-        assert_eq!(slow.interval_ms, DEFAULT_INTERVAL_MS, "as Kafka has it");
+        assert_eq!(slow.interval_ms, DEFAULT_INTERVAL_MS, "the default matches Kafka's");
         let two = [
             parse(&[("metrics", "b,a"), ("interval.ms", "5000")]),
             parse(&[("metrics", "c,a"), ("interval.ms", "100")]),

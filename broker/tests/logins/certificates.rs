@@ -84,7 +84,7 @@ async fn certificate_reload_under_load_keeps_open_connections() {
     write_certificate(fixture.dir.path(), &ca, "broker");
     let started = Instant::now();
     while fixture.connect(Protocol::Ssl, &[]).await.is_err() {
-        assert!(started.elapsed() < TIMEOUT, "the new certificate is not taken");
+        assert!(started.elapsed() < TIMEOUT, "the new certificate was not loaded");
         kill_process(getpid(), Signal::HUP).unwrap();
     }
     is_done.store(true, Ordering::Relaxed);
@@ -109,7 +109,7 @@ async fn setting_keystore_location_again_reloads_immediately() {
     assert_eq!(before.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
     while fixture.connect(Protocol::Ssl, &[]).await.is_err() {
         // The periodic reload would need two checks, ten seconds apart.
-        assert!(started.elapsed() < Duration::from_secs(10), "the new certificate is not taken");
+        assert!(started.elapsed() < Duration::from_secs(10), "the new certificate was not loaded");
         sleep(Duration::from_millis(20)).await;
     }
     fixture.stop().await;

@@ -78,7 +78,7 @@ async fn https_accepts_bearer_tokens_when_oauthbearer_is_enabled() {
             format!("GET /api/topics HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {header}.{claims}.\r\n");
         https_request(&fixture, &ca, None, &request).unwrap().0
     };
-    assert_eq!((status(9_999_999_999), status(1)), (200, 401), "the second one is over");
+    assert_eq!((status(9_999_999_999), status(1)), (200, 401), "the second token has expired");
     fixture.stop().await;
 }
 
@@ -93,7 +93,7 @@ async fn https_generates_certificate_without_keystore() {
     assert_eq!(
         https_request(&fixture, &ca, None, "GET /version HTTP/1.1\r\n").unwrap().0,
         200,
-        "nobody logs in for Kafka either"
+        "the Kafka listener is unauthenticated too"
     );
     fixture.stop().await;
 }
@@ -137,10 +137,10 @@ async fn https_authenticates_client_certificates_and_reloads_its_own() {
     issue(&newer, "broker", "own.pem");
     let started = Instant::now();
     while metrics("newer.pem", Some("ann.pem")).is_err() {
-        assert!(started.elapsed() < TIMEOUT, "the new certificate is not taken");
+        assert!(started.elapsed() < TIMEOUT, "the new certificate was not loaded");
         kill_process(getpid(), Signal::HUP).unwrap();
     }
-    assert!(metrics("ca.pem", Some("ann.pem")).is_err(), "the old one is gone");
+    assert!(metrics("ca.pem", Some("ann.pem")).is_err(), "the old certificate is no longer served");
     fixture.stop().await;
 }
 
@@ -170,7 +170,7 @@ async fn https_uses_kafka_listener_truststore_and_principal_rules() {
                 .map(|(status, _)| status)
         };
         assert_eq!(status(files.path()), Some(200));
-        assert_ne!(status(fixture.dir.path()), Some(200), "the authority of brokers makes no clients");
+        assert_ne!(status(fixture.dir.path()), Some(200), "the broker CA is not trusted for clients");
         fixture.stop().await;
     }
 }

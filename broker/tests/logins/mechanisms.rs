@@ -60,9 +60,9 @@ async fn pre_kip_152_clients_authenticate_with_raw_sasl_tokens() {
         raw
     };
     let mut raw = authenticate(PASSWORD);
-    assert_eq!(raw.read().unwrap(), [0; 0], "an empty answer says yes");
+    assert_eq!(raw.read().unwrap(), [0; 0], "an empty response means success");
     assert!(raw.read_response::<MetadataRequest>(0).is_some());
-    assert!(authenticate("guessed").read().is_none(), "they go without a word");
+    assert!(authenticate("guessed").read().is_none(), "the connection closes without a response");
     fixture.stop().await;
 }
 

@@ -62,7 +62,7 @@ async fn sessions_reauthenticate_between_pipelined_requests_or_expire() {
     // A connection that does not re-authenticate is closed, but not before its session expires.
     let (mut idle, started) = (authenticate(&fixture), Instant::now());
     while idle.call(&MetadataRequest::default(), 1).is_some() {
-        assert!(started.elapsed() < TIMEOUT, "the session does not end");
+        assert!(started.elapsed() < TIMEOUT, "the session did not expire");
         tokio::task::yield_now().await;
     }
     assert!(started.elapsed().as_millis() as i64 >= LIFETIME_MS - 100, "{:?}", started.elapsed());

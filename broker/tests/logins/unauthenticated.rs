@@ -28,7 +28,7 @@ async fn stalled_and_oversized_unauthenticated_peers_do_not_block_clients() {
         let connection = fixture.connect(protocol, &[("sasl.mechanism", "SCRAM-SHA-512")]).await.unwrap();
         connection.send(&MetadataRequest::default()).await.unwrap();
     }
-    assert!(started.elapsed() < Duration::from_secs(5), "{:?} for two logins", started.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?} for two authentications", started.elapsed());
     drop(peers);
     // An unauthenticated client may send at most 512 KiB.
     let mut raw = RawClient::connect(fixture.address(Protocol::SaslPlaintext));

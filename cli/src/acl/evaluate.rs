@@ -89,7 +89,11 @@ mod tests {
         assert_eq!(check("User:a", None, O::DESCRIBE), Decision::Allowed(&rules[0]));
         assert_eq!(check("User:a", None, O::DELETE), Decision::NoMatch { has_no_acls: false });
         assert_eq!(check("User:b", None, O::READ), Decision::Denied(&rules[2]));
-        assert_eq!(check("User:b", None, O::DESCRIBE), Decision::Allowed(&rules[1]), "a denial implies nothing");
+        assert_eq!(
+            check("User:b", None, O::DESCRIBE),
+            Decision::Allowed(&rules[1]),
+            "a DENY implies no other operation"
+        );
         assert_eq!(check("User:c", None, O::DESCRIBE), Decision::Denied(&rules[3]));
         assert_eq!(check("User:c", None, O::READ), Decision::Allowed(&rules[1]));
         assert_eq!(check("Group:x", None, O::READ), Decision::NoMatch { has_no_acls: false });

@@ -229,7 +229,7 @@ mod tests {
             matches!(classify(b"SSH-2.0-OpenSSH_9.2\r\n"), DetectedProtocol::Other(bytes) if bytes.starts_with(b"SSH"))
         );
         let other_id = [0, 0, 0, 10, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-        assert!(matches!(classify(&other_id), DetectedProtocol::Other(_)), "an answer to somebody else");
+        assert!(matches!(classify(&other_id), DetectedProtocol::Other(_)), "a response with another correlation id");
         let mut matching_id = vec![0, 0, 0, 16];
         matching_id.extend(CORRELATION_ID.to_be_bytes());
         matching_id.extend([0, 0, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);

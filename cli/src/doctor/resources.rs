@@ -116,6 +116,6 @@ mod tests {
         assert!(after_oom.level == Level::Warn && after_oom.what.contains("killed 3 processes"), "{after_oom:?}");
         file("proc/self/cgroup", "7:memory:/x\n");
         file("sys/fs/cgroup/memory/x/memory.limit_in_bytes", "9223372036854771712\n");
-        assert_eq!(memory(root.path()).what, "no cgroup memory limit is set", "what v1 says for none");
+        assert_eq!(memory(root.path()).what, "no cgroup memory limit is set", "cgroup v1's value for no limit");
     }
 }

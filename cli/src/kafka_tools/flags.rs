@@ -271,7 +271,7 @@ mod tests {
             assert_eq!(parse(args).unwrap().value("bootstrap-server").unwrap(), Some("k:1"), "{args}");
         }
         let parsed = parse("list --topic --list --topic a=b").unwrap();
-        assert_eq!(parsed.values("topic").collect::<Vec<_>>(), ["--list", "a=b"], "a value is taken as it is");
+        assert_eq!(parsed.values("topic").collect::<Vec<_>>(), ["--list", "a=b"], "a value is taken verbatim");
         assert_eq!(parsed.positional, ["list"]);
         let parsed = parse("--state --list").unwrap();
         assert!(parsed.has("state") && parsed.has("list") && parsed.value("state").unwrap().is_none());
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn usage_errors_match_kafka_wording() {
         assert_eq!(parse("--nonsense").unwrap_err(), "nonsense is not a recognized option");
-        assert_eq!(parse("--to t").unwrap_err(), "to is not a recognized option", "it may be either");
+        assert_eq!(parse("--to t").unwrap_err(), "to is not a recognized option", "the prefix is ambiguous");
         assert_eq!(parse("--topic").unwrap_err(), "Option topic requires an argument");
         assert!(parse("--zookeeper z:1").unwrap_err().contains("--bootstrap-server"));
         let parsed = parse("--topic x --list").unwrap();

@@ -345,14 +345,14 @@ mod tests {
     #[test]
     fn catalog_is_sorted_and_has_no_duplicate_flags() {
         let all: Vec<&str> = names().collect();
-        assert!(all.is_sorted_by(|a, b| a < b), "sorted, each once: {all:?}");
+        assert!(all.is_sorted_by(|a, b| a < b), "sorted, without duplicates: {all:?}");
         for tool in KAFKA_TOOLS {
             let mut flags: Vec<&str> =
                 tool.flags.iter().flat_map(|flag| std::iter::once(&flag.name).chain(flag.aliases)).copied().collect();
             flags.sort_unstable();
             let count = flags.len();
             flags.dedup();
-            assert_eq!(flags.len(), count, "{}: a flag is there twice", tool.name);
+            assert_eq!(flags.len(), count, "{}: duplicate flag", tool.name);
         }
     }
 }

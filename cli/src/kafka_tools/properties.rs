@@ -165,8 +165,8 @@ mod tests {
         assert_eq!(properties.0.keys().collect::<Vec<_>>(), ["acks"]);
         assert!(!properties.has_security());
         assert!(with(&["security.protocol=PLAINTEXT"]).take_security().unwrap().tls.is_none());
-        assert!(with(&["security.protocol=SASL_SSL"]).take_security().is_err(), "a login without a user");
-        assert_eq!(with(&["nothing"]).get("nothing"), Some(""), "as Kafka's tools take it");
+        assert!(with(&["security.protocol=SASL_SSL"]).take_security().is_err(), "SASL without a username");
+        assert_eq!(with(&["nothing"]).get("nothing"), Some(""), "parsed as in Kafka's tools");
         assert!(Properties::default().add(["=x"].into_iter()).is_err());
     }
 

@@ -65,9 +65,9 @@ mod tests {
         let level = |usable, code| log_dir(1, &directory(usable, code)).level;
         assert_eq!(level(50 << 30, ErrorCode::NONE), Level::Ok);
         assert_eq!(level(14 << 30, ErrorCode::NONE), Level::Warn);
-        assert_eq!(level(2 << 30, ErrorCode::NONE), Level::Warn, "two percent, and yet much");
+        assert_eq!(level(2 << 30, ErrorCode::NONE), Level::Warn, "only two percent, but 2 GiB are free");
         assert_eq!(level(1 << 30, ErrorCode::NONE), Level::Fail);
-        assert_eq!(level(-1, ErrorCode::NONE), Level::Ok, "an old broker does not tell");
+        assert_eq!(level(-1, ErrorCode::NONE), Level::Ok, "an old broker does not report its space");
         assert_eq!(level(50 << 30, ErrorCode::KAFKA_STORAGE_ERROR), Level::Fail);
     }
 

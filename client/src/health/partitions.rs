@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn remedy_for_lagging_replica_is_to_wait() {
         let found = found(&[(1, &[1, 3])], 5);
-        assert_eq!(found[0].trouble, PartitionProblem::BelowMinIsr, "no more can be in sync than there are");
+        assert_eq!(found[0].trouble, PartitionProblem::BelowMinIsr, "the ISR cannot exceed the replica count");
         assert!(found[0].cure.starts_with("wait for the replicas"), "{}", found[0].cure);
     }
 

@@ -44,13 +44,13 @@ pub fn set_base_sequence(batch: &mut [u8], base_sequence: i32) {
 
 /// Recomputes the batch's checksum.
 pub fn renew_crc(batch: &mut [u8]) {
-    let length: [u8; 4] = *batch[BATCH_LENGTH..].first_chunk().expect("a whole header");
+    let length: [u8; 4] = *batch[BATCH_LENGTH..].first_chunk().expect("a complete header");
     let end = i32::from_be_bytes(length) as usize + LOG_OVERHEAD;
     let crc = crc32c::crc32c(&batch[ATTRIBUTES..end]);
     write(batch, CRC, crc.to_be_bytes());
 }
 
 pub(super) fn write<const N: usize>(batch: &mut [u8], at: usize, value: [u8; N]) {
-    assert!(batch.len() >= HEADER_LEN, "only a whole batch can be patched");
+    assert!(batch.len() >= HEADER_LEN, "only a complete batch can be patched");
     batch[at..at + N].copy_from_slice(&value);
 }

@@ -85,31 +85,34 @@ fn mutated(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
 #[test]
 fn mutated_requests_pass_fuzz_checks() {
     let corpus = corpus::requests();
-    assert!(corpus.iter().all(|frame| checks::check_request(frame)), "all of the corpus are requests");
+    assert!(corpus.iter().all(|frame| checks::check_request(frame)), "every corpus entry is a request");
     let read = run(&corpus, FRAMES, checks::check_request);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} could be read");
+    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} frames decoded");
 }
 
 #[test]
 fn mutated_responses_pass_fuzz_checks() {
     let corpus = corpus::responses();
-    assert!(corpus.iter().all(|frame| checks::check_response(frame)), "all of the corpus are answers");
+    assert!(corpus.iter().all(|frame| checks::check_response(frame)), "every corpus entry is a response");
     let read = run(&corpus, FRAMES, checks::check_response);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} could be read");
+    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} frames decoded");
 }
 
 #[test]
 fn mutated_batches_pass_fuzz_checks() {
     let corpus = corpus::batches();
-    assert!(corpus.iter().all(|run| checks::check_batches(run) > 0), "all of the corpus are batches");
+    assert!(corpus.iter().all(|run| checks::check_batches(run) > 0), "every corpus entry has batches");
     let read = run(&corpus, BATCHES, |bytes| checks::check_batches(bytes) > 0);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > BATCHES.end / 10, "only {read} could be read");
+    assert!(env::var_os("OTTLA_SEED").is_some() || read > BATCHES.end / 10, "only {read} frames decoded");
 }
 
 #[test]
 fn mutated_message_sets_pass_fuzz_checks() {
     let corpus = corpus::message_sets();
-    assert!(corpus.len() > 16 && corpus.iter().all(|set| checks::check_messages(set)), "all of the corpus are sets");
+    assert!(
+        corpus.len() > 16 && corpus.iter().all(|set| checks::check_messages(set)),
+        "every corpus entry is a message set"
+    );
     let read = run(&corpus, MESSAGES, checks::check_messages);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > MESSAGES.end / 20, "only {read} could be read");
+    assert!(env::var_os("OTTLA_SEED").is_some() || read > MESSAGES.end / 20, "only {read} frames decoded");
 }

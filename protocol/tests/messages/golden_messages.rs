@@ -59,7 +59,7 @@ fn java_message_sets_up_convert_to_one_batch_with_the_same_codec() {
             assert!(matches!(converted, Err(MessageError::InvalidTimestamp(_))), "{name}: {converted:?}");
             continue;
         }
-        let converted = converted.unwrap_or_else(|error| panic!("{name}: {error}")).expect("it has messages");
+        let converted = converted.unwrap_or_else(|error| panic!("{name}: {error}")).expect("the set has messages");
         let batch = Batch::parse(&converted.batch).unwrap();
         assert!(batch.is_crc_valid());
         assert_eq!((batch.base_offset(), batch.producer_id(), batch.base_sequence()), (0, -1, -1), "{name}");

@@ -55,17 +55,17 @@ fn round_trip<M: FillMessage>(version: i16, seed: u64) -> usize {
     let full = M::filled(&mut Source::new(seed));
     let fitted = full.fitted(version);
     let bytes = encoded(&full, version);
-    assert_eq!(bytes, encoded(&fitted, version), "{context}: what the version lacks was written");
+    assert_eq!(bytes, encoded(&fitted, version), "{context}: a field absent from this version was encoded");
 
     let mut decoder = Decoder::new(bytes.clone());
     let read = M::decode(&mut decoder, version).unwrap_or_else(|error| panic!("{context}: {error}: {fitted:?}"));
-    assert_eq!(decoder.remaining(), 0, "{context}: bytes are left of {fitted:?}");
+    assert_eq!(decoder.remaining(), 0, "{context}: bytes remain after decoding {fitted:?}");
     assert_eq!(read, fitted, "{context}");
-    assert_eq!(encoded(&read, version), bytes, "{context}: written again");
+    assert_eq!(encoded(&read, version), bytes, "{context}: re-encoding differs");
 
     // Decoding must leave trailing bytes unread.
     let mut decoder = Decoder::new([&bytes[..], b"next"].concat().into());
-    assert_eq!(M::decode(&mut decoder, version).as_ref(), Ok(&fitted), "{context}: with something behind it");
+    assert_eq!(M::decode(&mut decoder, version).as_ref(), Ok(&fitted), "{context}: with trailing bytes");
     assert_eq!(decoder.rest(), "next", "{context}");
     bytes.len()
 }

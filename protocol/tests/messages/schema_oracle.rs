@@ -116,8 +116,8 @@ fn every_kafka_api_is_declared_or_inter_broker() {
     }
     let newest = releases.last().expect("there are releases");
     for api in messages::ALL {
-        assert!(newest.contains_key(api.request.name), "{} is not Kafka's", api.name);
-        assert!(newest.contains_key(api.response.name), "{} is not Kafka's", api.name);
+        assert!(newest.contains_key(api.request.name), "{} is not a Kafka API", api.name);
+        assert!(newest.contains_key(api.response.name), "{} is not a Kafka API", api.name);
         assert_eq!(format!("{}Request", api.name), api.request.name);
         assert!(!INTER_BROKER_APIS.contains(&api.key), "{} is declared", api.name);
     }

@@ -466,7 +466,7 @@ mod tests {
         }
         let mut older = hello_from(&two, 0);
         older.now_ms = None;
-        assert_eq!(one.clock_skew_warning(&older), None, "an older release does not say");
+        assert_eq!(one.clock_skew_warning(&older), None, "an older release does not send its time");
     }
 
     #[tokio::test]

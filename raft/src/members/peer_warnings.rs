@@ -102,7 +102,10 @@ mod tests {
         let address = Address { host: "node-2".to_owned(), port: 9093 };
         for node in [WarningSubject::Inbound(Origin::Node(ip(1))), WarningSubject::Outbound(address)] {
             assert!(warnings.should_log(node.clone(), &format!("{node:?} belongs to another cluster")));
-            assert!(!warnings.should_log(node.clone(), &format!("{node:?} belongs to another cluster")), "told twice");
+            assert!(
+                !warnings.should_log(node.clone(), &format!("{node:?} belongs to another cluster")),
+                "logged twice"
+            );
             assert_eq!(logged_count(&node), PER_ADDRESS_MAX - 1);
         }
 
@@ -110,7 +113,7 @@ mod tests {
         assert_eq!(
             logged_count(&WarningSubject::Inbound(Origin::unknown(ip(200)))),
             PER_ADDRESS_MAX,
-            "the limits start over"
+            "the limits are reset"
         );
     }
 }

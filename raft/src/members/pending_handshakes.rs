@@ -126,7 +126,7 @@ mod tests {
 
         let mut same_address: Vec<HandshakeSlot> =
             (0..100).map(|_| handshakes.acquire(Origin::unknown(ip(3)))).collect();
-        assert!(!is_evicted(&mut other), "one address has the places of all");
+        assert!(!is_evicted(&mut other), "one address took all slots");
         let evicted: Vec<bool> = same_address.iter_mut().map(is_evicted).collect();
         assert!(
             evicted.iter().enumerate().all(|(id, evicted)| *evicted == (id < 100 - PER_ADDRESS_MAX)),
@@ -136,7 +136,7 @@ mod tests {
 
         let mut many_addresses: Vec<HandshakeSlot> =
             (10..500).map(|id| handshakes.acquire(Origin::unknown(ip(id)))).collect();
-        assert!(is_evicted(&mut other) && !is_evicted(&mut node), "strangers have the places of nodes");
+        assert!(is_evicted(&mut other) && !is_evicted(&mut node), "unknown peers took the slots of known nodes");
         assert_eq!(many_addresses.iter_mut().map(is_evicted).filter(|evicted| !evicted).count(), UNKNOWN_PEERS_MAX);
         assert_eq!(pending_count(), 1 + UNKNOWN_PEERS_MAX);
 

@@ -154,7 +154,7 @@ async fn node_behind_the_purged_log_receives_a_snapshot() {
     while nodes.running[&leader].status().purged_index.is_none_or(|purged| purged < 30) {
         value += 1;
         nodes.propose(value).await;
-        assert!(value < 5_000, "the log is never cut: {:?}", nodes.running[&leader].status());
+        assert!(value < 5_000, "the log was never purged: {:?}", nodes.running[&leader].status());
     }
     nodes.open(lagging).await;
     nodes.converge(value).await;
@@ -182,7 +182,7 @@ async fn batch_with_a_gap_is_rejected_by_sender_and_receiver() {
     struct NotReached;
     impl Transport for NotReached {
         fn exchange(&self, _: RaftId, _: Member, _: PeerRequest) -> PendingReply {
-            panic!("a batch with a hole was sent");
+            panic!("a batch with a gap was sent");
         }
     }
     let dir = tempfile::tempdir().unwrap();

@@ -93,7 +93,7 @@ impl CrashTest {
         let disk = Arc::new(self.disk.clone());
         let directory = Directory::open(&QuorumConfig { disk: disk.clone(), ..QuorumConfig::new("/data", 1) })?;
         let known = self.cluster_id.get_or_insert_with(|| directory.state.meta.cluster_id.clone());
-        assert_eq!(*known, directory.state.meta.cluster_id, "the cluster has another id");
+        assert_eq!(*known, directory.state.meta.cluster_id, "the cluster id changed");
         let machine = StateMachine::open(disk.clone(), directory.dir.clone())?;
         let (wal, writer) = WalStore::recover(disk, directory.dir.clone(), FILE_BYTES_MAX)?;
         check_no_gap(directory.dir.clone(), &wal, &machine)?;
@@ -129,7 +129,7 @@ impl CrashTest {
                 waiting.push(Box::pin(async move { wal.blocking_append(entries).await.is_ok() }));
             }
             // Poll now, so that the writes are queued in order.
-            assert!(is_pending(waiting.last_mut().expect("one was pushed")).await);
+            assert!(is_pending(waiting.last_mut().expect("an entry was just pushed")).await);
         }
         assert!(open.writer.write_queued());
         for future in waiting {
@@ -173,16 +173,16 @@ impl CrashTest {
 
     /// Recovers after a failure, checks the state against the model, and drops lost writes from the model.
     async fn recover_and_check(&mut self) {
-        let mut open = self.open().unwrap_or_else(|error| panic!("it does not start: {error}"));
+        let mut open = self.open().unwrap_or_else(|error| panic!("the node failed to start: {error}"));
         let state = open.wal.get_log_state().await.unwrap();
         let found = LogContent {
             vote: open.wal.read_vote().await.unwrap(),
             purged: state.last_purged_log_id,
             entries: open.wal.try_get_log_entries(..).await.unwrap().into_iter().map(Arc::new).collect(),
         };
-        assert_eq!(state.last_log_id, found.last(), "the log's end");
+        assert_eq!(state.last_log_id, found.last(), "the last log id differs");
         let committed = open.wal.read_committed().await.unwrap();
-        assert!(committed <= state.last_log_id, "{committed:?} is committed of {:?}", state.last_log_id);
+        assert!(committed <= state.last_log_id, "committed {committed:?} is past the log end {:?}", state.last_log_id);
         let snapshot = open.machine.last_applied();
         assert!(
             snapshot >= self.history.snapshot(),
@@ -193,9 +193,9 @@ impl CrashTest {
         self.catch_up(&mut open).await;
         let mut expected = self.history.image();
         expected.set_applied_index(open.machine.last_applied().map_or(0, |last| last.index));
-        assert_eq!(*open.machine.published().image(), expected, "the image is another");
+        assert_eq!(*open.machine.published().image(), expected, "the image differs");
         let lock = open.directory.lock;
-        assert!(matches!(self.open().err(), Some(RaftError::InUse { .. })), "two at a time");
+        assert!(matches!(self.open().err(), Some(RaftError::InUse { .. })), "the directory was opened twice");
         drop(lock);
     }
 }
@@ -248,20 +248,20 @@ fn cluster_id_survives_crashes_after_the_first_start() {
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
                 crash(&disk, &mut rng);
                 let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();
-                assert!(written.is_some(), "it was formatted, and is not any more");
+                assert!(written.is_some(), "the directory is no longer formatted");
             }
             if let Ok(Directory { state: NodeState { meta, .. }, .. }) = Directory::open(&config) {
-                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
+                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
                 assert!(configured.as_ref().is_none_or(|configured| *configured == meta.cluster_id));
             } else {
                 crash(&disk, &mut rng);
                 let Directory { state: NodeState { meta, .. }, .. } = Directory::open(&config).unwrap();
-                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "it has other ids");
+                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
             }
             states += 1;
             crash(&disk, &mut rng);
             let version = crate::format_version::check(&disk, &config.dir).unwrap();
-            assert_eq!(version, Some(2), "it was opened, and no longer says in which format it is");
+            assert_eq!(version, Some(2), "the format version was lost after a successful open");
         }
         states
     });

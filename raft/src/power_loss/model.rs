@@ -52,7 +52,7 @@ impl Default for History {
 
 impl History {
     fn current(&self) -> &LogContent {
-        self.steps.last().expect("there is always one")
+        self.steps.last().expect("there is always a step")
     }
 
     fn step(&mut self, change: impl FnOnce(&mut LogContent)) {
@@ -155,7 +155,7 @@ impl History {
     pub(super) fn check_recovered(&mut self, found: LogContent, snapshot: Option<LogId>) {
         if !self.steps[self.acknowledged..].contains(&found) {
             panic!(
-                "the log is none of what it was since step {} was acknowledged: {found:#?}\nbut one of {:#?}",
+                "the log matches no state since step {} was acknowledged: {found:#?}\nexpected one of {:#?}",
                 self.acknowledged,
                 &self.steps[self.acknowledged..]
             );

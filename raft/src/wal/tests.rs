@@ -107,7 +107,7 @@ async fn membership_comes_from_the_log_when_it_is_newer_than_the_image() {
     wal.blocking_append([membership(0, 1), membership(1, 2)]).await.unwrap();
     machine.apply([membership(0, 5), membership(1, 6)]).await.unwrap();
     let state = StorageHelper::new(&mut wal, &mut machine).get_initial_state().await.unwrap();
-    assert_eq!(voters(state), [6], "the image has it already");
+    assert_eq!(voters(state), [6], "the image already has the membership");
     wal.blocking_append([membership(2, 3)]).await.unwrap();
     let state = StorageHelper::new(&mut wal, &mut machine).get_initial_state().await.unwrap();
     assert_eq!(voters(state), [3], "the log is ahead of the image");
@@ -183,15 +183,15 @@ async fn torn_tail_is_truncated_at_the_last_complete_record() {
             fs::write(torn.path().join(CHECKPOINT), &checkpoints[step]).unwrap();
             fs::write(last_file(torn.path()), contents).unwrap();
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
-            assert_eq!(wal.read_vote().await.unwrap(), vote, "cut at {cut}");
+            assert_eq!(wal.read_vote().await.unwrap(), vote, "truncated at {cut}");
             let found: Vec<u64> = entries(&mut wal).await.iter().map(|entry| entry.log_id.index).collect();
             let next = last.map_or(0, |last| last + 1);
-            assert_eq!(found, (0..next).collect::<Vec<_>>(), "cut at {cut}");
+            assert_eq!(found, (0..next).collect::<Vec<_>>(), "truncated at {cut}");
 
             append(&mut wal, next..next + 2, 3).await;
             drop(wal);
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
-            assert_eq!(entries(&mut wal).await.len() as u64, next + 2, "cut at {cut}, then written to");
+            assert_eq!(entries(&mut wal).await.len() as u64, next + 2, "truncated at {cut}, then appended to");
             assert_eq!(wal.get_log_state().await.unwrap().last_log_id, Some(id(1, next + 1)));
         }
     }

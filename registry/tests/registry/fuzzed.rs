@@ -10,7 +10,7 @@ const BYTES: &[u8] = b"{}[]\"\\:,0-1 \n\t/?&=%.an\x80";
 fn mutated_records_and_requests_keep_invariants() {
     let seeds = inputs::seeds();
     let succeeded: usize = seeds.iter().map(|seed| inputs::check(seed)).sum();
-    assert!(succeeded > 10 * seeds.len(), "only {succeeded} requests got what they wanted");
+    assert!(succeeded > 10 * seeds.len(), "only {succeeded} requests succeeded");
     let mut succeeded = 0;
     for seed in 0..COUNT {
         let mut random = fastrand::Rng::with_seed(seed);
@@ -26,5 +26,5 @@ fn mutated_records_and_requests_keep_invariants() {
         }
         succeeded += inputs::check(&bytes);
     }
-    assert!(succeeded > COUNT as usize, "only {succeeded}");
+    assert!(succeeded > COUNT as usize, "only {succeeded} succeeded");
 }

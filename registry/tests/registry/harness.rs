@@ -66,7 +66,7 @@ impl TestRegistry {
                 }
                 response
             }
-            Outcome::ForwardToLeader => panic!("{method} {url} was refused by the leader"),
+            Outcome::ForwardToLeader => panic!("{method} {url} was not handled by the leader"),
         };
         (response.status, response.body)
     }

@@ -94,7 +94,7 @@ impl Simulation {
             let context = subject.rsplit_once(':').map_or("", |(context, _)| context).to_owned();
             let guid = response.split("\"guid\":").nth(1).unwrap()[..38].to_owned();
             let earlier = self.assigned_ids.entry((context, id)).or_insert_with(|| guid.clone());
-            assert_eq!(*earlier, guid, "one id, two schemas");
+            assert_eq!(*earlier, guid, "one id maps to two schemas");
         }
     }
 

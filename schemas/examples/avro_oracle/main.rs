@@ -23,8 +23,12 @@ impl Oracle {
     fn start(command: &[String]) -> Oracle {
         let (program, arguments) = command.split_first().expect("the command that starts the library");
         let mut command = Command::new(program);
-        let mut process =
-            command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+        let mut process = command
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("the oracle process starts");
         let requests = process.stdin.take().expect("a pipe");
         let responses = BufReader::new(process.stdout.take().expect("a pipe"));
         Oracle { process, requests, responses }
@@ -32,9 +36,9 @@ impl Oracle {
 
     /// Returns the fields of the response, or the library's error.
     fn query(&mut self, fields: &[&str]) -> Result<Vec<String>, String> {
-        writeln!(self.requests, "{}", fields.join("\t")).expect("the library reads");
+        writeln!(self.requests, "{}", fields.join("\t")).expect("the library reads the request");
         let mut line = String::new();
-        self.responses.read_line(&mut line).expect("the library answers");
+        self.responses.read_line(&mut line).expect("the library responds");
         let mut fields = line.trim_end_matches('\n').split('\t').map(str::to_owned);
         match fields.next().as_deref() {
             Some("ok") => Ok(fields.collect()),
@@ -154,7 +158,7 @@ fn compare_payloads(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64,
     let seed_text = seed.to_string();
     let request = ["value", text.as_str(), &seed_text];
     let Ok(fields) = oracle.query(&request) else { return };
-    let [hex, json] = fields.as_slice() else { panic!("two words were expected: {fields:?}") };
+    let [hex, json] = fields.as_slice() else { panic!("expected two fields: {fields:?}") };
     // The library prints nothing for a record without fields.
     if json.is_empty() {
         return;

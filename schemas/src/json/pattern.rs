@@ -223,6 +223,6 @@ mod tests {
         assert_eq!(finds("b+", "abc"), Some(true));
         assert_eq!(finds("^b", "abc"), Some(false));
         assert_eq!(finds("c$", "ab\nc"), Some(true));
-        assert_eq!(finds("(?=a)a", "a"), None, "what looks ahead cannot be said");
+        assert_eq!(finds("(?=a)a", "a"), None, "lookahead is not supported");
     }
 }

@@ -48,12 +48,14 @@ fn client_and_server_match_test_vectors() {
         let (mut client, first) = Client::with_nonce(mechanism, user, Secret::new(password), false, nonces[0].into());
         assert_eq!(String::from_utf8(first.clone()).unwrap(), messages[0]);
         let mut server = Server::new(mechanism);
-        let Ok(SaslStep::Challenge(challenge)) = server.start(&first, &store, nonces[1]) else { panic!("refused") };
+        let Ok(SaslStep::Challenge(challenge)) = server.start(&first, &store, nonces[1]) else {
+            panic!("expected a challenge")
+        };
         assert_eq!(String::from_utf8(challenge.clone()).unwrap(), messages[1]);
         let proof = client.next(&challenge).unwrap().unwrap();
         assert_eq!(String::from_utf8(proof.clone()).unwrap(), messages[2]);
         let Ok(SaslStep::Done { response, user: principal, .. }) = server.next(&proof, &store) else {
-            panic!("refused")
+            panic!("expected a challenge")
         };
         assert_eq!(String::from_utf8(response.clone()).unwrap(), messages[3]);
         assert_eq!(principal, user);
@@ -114,7 +116,7 @@ fn credentials_for_other_mechanism_are_noted_in_failure_reason() {
     }
     let mut exchange = ServerExchange::new(Mechanism::ScramSha512);
     let (mut client, first) = Client::start(Mechanism::ScramSha512, "bob", Secret::new("ham,=mer"), false).unwrap();
-    let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("refused") };
+    let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("expected a challenge") };
     match exchange.next(&client.next(&challenge).unwrap().unwrap(), &store) {
         SaslStep::Failed { reason, .. } => assert_eq!(reason, "bob has credentials for SCRAM-SHA-256 only"),
         other => panic!("{other:?}"),
@@ -150,7 +152,7 @@ fn repeated_client_nonce_of_old_librdkafka_is_accepted() {
     let authenticate = |nonces: &str| {
         let mut server = Server::new(mechanism);
         let Ok(SaslStep::Challenge(challenge)) = server.start(b"n,,n=user,r=abc", &store, "def") else {
-            panic!("refused")
+            panic!("expected a challenge")
         };
         let (hash, challenge) = (ScramHash::for_mechanism(mechanism), String::from_utf8(challenge).unwrap());
         let salted = salted_password(mechanism, &Secret::new("pencil"), salt, ITERATIONS_MIN);
@@ -212,7 +214,7 @@ fn delegation_token_authenticates_its_owner_until_expiry() {
     let run = |id: &str, is_token: bool| {
         let mut exchange = ServerExchange::new(Mechanism::ScramSha512);
         let (mut client, first) = Client::start(Mechanism::ScramSha512, id, Secret::new("aG1hYw=="), is_token).unwrap();
-        let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("refused") };
+        let SaslStep::Challenge(challenge) = exchange.next(&first, &store) else { panic!("expected a challenge") };
         exchange.next(&client.next(&challenge).unwrap().unwrap(), &store)
     };
     match run("id-of-token", true) {

@@ -485,6 +485,6 @@ mod tests {
         let written = (0..RECORDS_MAX).take_while(|_| session.write(&[b"data"]).is_ok()).count();
         assert!((10..20).contains(&written));
         send(&mut session, &mut client);
-        assert!(client.process_new_packets().unwrap().peer_has_closed(), "the client knows that it is meant");
+        assert!(client.process_new_packets().unwrap().peer_has_closed(), "the client received close_notify");
     }
 }

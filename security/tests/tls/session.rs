@@ -136,7 +136,7 @@ impl Pair {
         let (ConnectionTrafficSecrets::Aes128Gcm { key, iv } | ConnectionTrafficSecrets::Aes256Gcm { key, iv }) =
             secrets
         else {
-            panic!("another cipher than was asked for")
+            panic!("unexpected cipher suite")
         };
         let encrypter = match suite {
             SupportedCipherSuite::Tls13(suite) => suite.aead_alg.encrypter(key, iv),
@@ -226,7 +226,7 @@ fn key_update_may_be_fragmented_but_not_interleaved() {
     let mut forger = connect(TLS13, None).forge();
     assert_eq!(forger.send_record(ContentType::Handshake, &update[..2]), Ok(0));
     assert_eq!(forger.send_record(ContentType::Handshake, &update[2..]), Ok(0));
-    assert!(!forger.session.wants_to_send(), "the client asked for no answer");
+    assert!(!forger.session.wants_to_send(), "the client requested no key update");
     assert_eq!(forger.send_record(ContentType::ApplicationData, b"old keys"), Err(Error::DecryptError));
 
     let mut forger = connect(TLS13, None).forge();
@@ -236,7 +236,7 @@ fn key_update_may_be_fragmented_but_not_interleaved() {
     for wrong in [&[24, 0, 0, 1, 2][..], &[24, 0, 0, 1, 0, 24], &[24, 0, 0, 2], &[1, 0, 0, 1, 0]] {
         let mut forger = connect(TLS13, None).forge();
         forger.send_record(ContentType::Handshake, wrong).unwrap_err();
-        assert!(forger.session.wants_to_send(), "{wrong:?}: the client hears of it");
+        assert!(forger.session.wants_to_send(), "{wrong:?}: the client gets an alert");
     }
 }
 
@@ -265,7 +265,7 @@ fn tampered_record_fails_with_bad_record_mac_alert() {
         pair.client_write(b"a request");
         *pair.wire.last_mut().unwrap() ^= 1;
         assert_eq!(pair.server_read(), Err(Error::DecryptError));
-        assert_eq!(pair.server_read(), Err(Error::DecryptError), "nor does it pass when it is tried again");
+        assert_eq!(pair.server_read(), Err(Error::DecryptError), "a retry fails too");
         pair.session.close();
         assert_eq!(pair.client_read(usize::MAX), Err(Error::AlertReceived(AlertDescription::BadRecordMac)));
     }
@@ -294,7 +294,7 @@ fn too_many_records_without_data_end_the_connection() {
             accepted += 1;
             assert!(accepted < 100);
         }
-        assert!(accepted > 8, "a few do no harm");
+        assert!(accepted > 8, "a few records are tolerated");
     }
 }
 

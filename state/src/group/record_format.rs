@@ -232,6 +232,6 @@ mod tests {
     fn unsupported_and_malformed_records_are_unknown() {
         assert_eq!(GroupRecord::decode(b"\0\x0b\0\x01g", None, None), Err(UnknownRecord), "a share group");
         assert_eq!(GroupRecord::decode(b"\0", None, None), Err(UnknownRecord));
-        assert_eq!(GroupRecord::decode(b"\0\x01\0\x01g", None, None), Err(UnknownRecord), "cut short");
+        assert_eq!(GroupRecord::decode(b"\0\x01\0\x01g", None, None), Err(UnknownRecord), "a truncated key");
     }
 }

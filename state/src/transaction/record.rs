@@ -137,7 +137,7 @@ mod tests {
             let record = record(value);
             let mut read = round_trip(&record, TransactionVersion::V2);
             if let (Some(read), Some(value)) = (&mut read.value, &record.value) {
-                assert_eq!(read.last_producer_epoch, NO_PRODUCER_EPOCH, "not in the log");
+                assert_eq!(read.last_producer_epoch, NO_PRODUCER_EPOCH, "the field is not persisted");
                 read.last_producer_epoch = value.last_producer_epoch;
             }
             assert_eq!(read, record);
@@ -172,7 +172,7 @@ mod tests {
         let (key, value) = record(Some(ongoing())).encode(TransactionVersion::V2);
         let value = value.unwrap();
         assert_eq!(TransactionRecord::decode(b"\0\x01\0\x02id", Some(&value)), Err(UnknownRecord));
-        assert_eq!(TransactionRecord::decode(&key, Some(&value[..20])), Err(UnknownRecord), "cut short");
+        assert_eq!(TransactionRecord::decode(&key, Some(&value[..20])), Err(UnknownRecord), "a truncated value");
         for state in [6, 7, 8, 255] {
             let mut odd = value.to_vec();
             odd[16] = state;
@@ -188,7 +188,7 @@ mod tests {
             let record = record(Some(large.clone()));
             let (key, value) = record.encode(version);
             let (size, estimate) = (key.len() + value.unwrap().len(), record.size_bytes());
-            assert!(size <= estimate && estimate <= size + 2_000, "{size} bytes, said {estimate}");
+            assert!(size <= estimate && estimate <= size + 2_000, "{size} bytes, estimated {estimate}");
         }
     }
 }

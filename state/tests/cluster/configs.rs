@@ -32,7 +32,7 @@ fn configs_can_be_set_appended_subtracted_and_deleted() {
     let replace = BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]);
     let alteration = ConfigAlteration { resource: resource.clone(), change: ConfigChange::Replace(replace.clone()) };
     assert_eq!(image.altered_configs(&alteration).unwrap(), replace);
-    assert_eq!(policy(&image).as_deref(), Some("compact"), "asking changes nothing");
+    assert_eq!(policy(&image).as_deref(), Some("compact"), "validation changes nothing");
     assert_eq!(single_result(image.apply(&Command::AlterConfigs(vec![alteration]))), Ok(()));
     assert_eq!(**image.configs(&resource).unwrap(), replace);
 
@@ -66,12 +66,12 @@ fn client_metrics_subscriptions_are_listed_and_limited() {
     assert_eq!(
         single_result(image.apply(&update(subscription("absent".to_owned()), &delete))),
         Ok(()),
-        "nothing becomes more"
+        "a deletion adds no subscription"
     );
     assert_eq!(
         single_result(image.apply(&update(subscription("007".to_owned()), &set))),
         Ok(()),
-        "one that is there may change"
+        "an existing subscription can be changed"
     );
     assert_eq!(single_result(image.apply(&update(subscription("007".to_owned()), &delete))), Ok(()));
     assert_eq!(single_result(image.apply(&update(subscription("more".to_owned()), &set))), Ok(()));

@@ -94,8 +94,8 @@ fn a_cluster_is_created_once() {
 fn a_registration_is_fenced_by_the_next() {
     let mut image = Image::default();
     assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0));
-    assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0), "the same run again");
-    assert_eq!(register(&mut image, registration(1, 2, 0)), Ok(1), "the next run");
+    assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0), "the same incarnation again");
+    assert_eq!(register(&mut image, registration(1, 2, 0)), Ok(1), "the next incarnation");
     // A delayed registration of the first incarnation must be rejected.
     let late = register(&mut image, registration(1, 1, -1));
     assert_eq!(error(late), ErrorCode::DUPLICATE_BROKER_REGISTRATION);
@@ -126,7 +126,11 @@ fn restarted_broker_leads_with_a_new_epoch() {
     assert_eq!(state(&image), [(NO_LEADER, 3, 3), (NO_LEADER, 1, 2)]);
     let epoch = image.broker(0).unwrap().epoch;
     register(&mut image, registration(0, 4, epoch)).unwrap();
-    assert_eq!(state(&image), [(NO_LEADER, 3, 3), (NO_LEADER, 1, 2)], "broker 1 may have records that it lacks");
+    assert_eq!(
+        state(&image),
+        [(NO_LEADER, 3, 3), (NO_LEADER, 1, 2)],
+        "broker 1 may have records that the restarted broker lacks"
+    );
     let epoch = image.broker(1).unwrap().epoch;
     register(&mut image, registration(1, 4, epoch)).unwrap();
     assert_eq!(state(&image), [(1, 4, 4), (1, 2, 3)]);

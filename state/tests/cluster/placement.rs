@@ -27,7 +27,7 @@ fn placement_spreads_leaders_and_followers() {
             assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), 3, "seed {seed}: {replicas:?}");
         }
         let followers_of_0: BTreeSet<i32> = placed.iter().filter(|r| r[0] == 0).map(|r| r[1]).collect();
-        assert_eq!(followers_of_0.len(), 3, "seed {seed}: the load of broker 0 falls on few others");
+        assert_eq!(followers_of_0.len(), 3, "seed {seed}: the followers of broker 0 are on too few brokers");
     }
     let again = place_topic(&image, &layout, DEFAULTS, 5).unwrap();
     assert_eq!(again, place_topic(&image, &layout, DEFAULTS, 5).unwrap());
@@ -68,13 +68,13 @@ fn placement_uses_inactive_brokers_last_and_never_as_leaders() {
     single_result(image.apply(&Command::FenceBroker(incarnation(&image, 1)))).unwrap();
     let layout = |replication_factor| TopicLayout { partitions: 12, replication_factor, assignments: &[] };
     for replicas in place_topic(&image, &layout(3), DEFAULTS, 1).unwrap() {
-        assert!(!replicas.contains(&1), "there are three others: {replicas:?}");
+        assert!(!replicas.contains(&1), "three active brokers exist: {replicas:?}");
     }
     let all = place_topic(&image, &layout(4), DEFAULTS, 1).unwrap();
     assert!(all.iter().all(|replicas| replicas[0] != 1 && replicas.len() == 4), "{all:?}");
     create(&mut image, topic("t", 1, &[&all[0][..]])).unwrap();
     let partition = &image.topic("t").unwrap().partitions[0];
-    assert!(partition.isr.len() == 3 && !partition.isr.contains(&1), "it has nothing yet: {partition:?}");
+    assert!(partition.isr.len() == 3 && !partition.isr.contains(&1), "broker 1 is not in the ISR yet: {partition:?}");
     single_result(image.apply(&Command::StopBroker(incarnation(&image, 2)))).unwrap();
     let all = place_topic(&image, &layout(4), DEFAULTS, 1).unwrap();
     assert!(all.iter().all(|replicas| [0, 3].contains(&replicas[0]) && replicas.len() == 4), "{all:?}");

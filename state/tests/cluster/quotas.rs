@@ -74,5 +74,5 @@ fn quota_entities_have_a_limit() {
     let outcomes = image.apply(&Command::AlterClientQuotas(all)).into_items();
     assert!(outcomes[..QUOTA_ENTITIES_MAX].iter().all(Result::is_ok));
     assert_eq!(error(outcomes[QUOTA_ENTITIES_MAX].clone()), ErrorCode::POLICY_VIOLATION);
-    assert!(image.check_quotas(&user_quota(0)).is_ok(), "who has some may change them");
+    assert!(image.check_quotas(&user_quota(0)).is_ok(), "an existing entity can change its quotas");
 }

@@ -163,7 +163,7 @@ fn check_invariants(image: &Image, at: &str) {
     for (resource, configs) in image.all_configs() {
         assert!(!configs.is_empty(), "{at}: {resource}");
         if let ConfigResource::Topic(name) = resource {
-            assert!(image.topic(name).is_some(), "{at}: configs of a topic that is gone");
+            assert!(image.topic(name).is_some(), "{at}: configs of a deleted topic");
         }
     }
 }
@@ -215,7 +215,7 @@ fn replaying_the_same_log_yields_the_same_image() {
             let (outcome, same) = (first.apply(&command), other.apply(&read));
             assert_eq!(outcome, same, "{at}");
             if let Ok(block) = outcome.into_producer_ids() {
-                assert_eq!(block.first, next_id, "{at}: ids came twice, or were lost");
+                assert_eq!(block.first, next_id, "{at}: producer ids were reused or skipped");
                 next_id += i64::from(block.count);
             }
             if random.u8(0..20) == 0 {
@@ -229,6 +229,9 @@ fn replaying_the_same_log_yields_the_same_image() {
             }
         }
         let access = (first.acl_count(), first.all_scram_credentials().count(), first.tokens().count());
-        assert!(first.topic_count() > 5 && next_id > 0 && access > (0, 0, 0), "seed {seed}: nothing happened");
+        assert!(
+            first.topic_count() > 5 && next_id > 0 && access > (0, 0, 0),
+            "seed {seed}: too few commands took effect"
+        );
     }
 }

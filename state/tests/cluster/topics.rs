@@ -17,8 +17,8 @@ fn topic_creation_checks_its_preconditions() {
     assert_eq!((found.partition_count(), image.partition_count()), (2, 2));
     assert_eq!((found.partitions[1].leader, &found.partitions[1].isr[..]), (1, &[1, 2][..]));
 
-    assert_eq!(create(&mut image, topic("a.b", 1, &[&[0]])), Ok(()), "the same proposal again is no error");
-    assert_eq!(image.topic("a.b").unwrap().partition_count(), 2, "and changes nothing");
+    assert_eq!(create(&mut image, topic("a.b", 1, &[&[0]])), Ok(()), "a repeated proposal is not an error");
+    assert_eq!(image.topic("a.b").unwrap().partition_count(), 2, "a repeated proposal is a no-op");
     let rejected: [(NewTopic, ErrorCode); 11] = [
         (topic("a.b", 2, &[&[0]]), ErrorCode::TOPIC_ALREADY_EXISTS),
         (topic("a_b", 2, &[&[0]]), ErrorCode::INVALID_TOPIC_EXCEPTION),
@@ -37,7 +37,7 @@ fn topic_creation_checks_its_preconditions() {
         let name = new.name.clone();
         assert_eq!(create(&mut image, new), Err(expected), "{name}");
     }
-    assert_eq!(image, before, "a refused topic leaves no trace");
+    assert_eq!(image, before, "a rejected topic changes nothing");
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn deleting_a_topic_removes_its_configs_and_frees_its_name() {
     assert_eq!(single_result(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Ok(()));
     assert_eq!(single_result(image.apply(&Command::DeleteTopics(vec![uuid(1)]))), Err(ErrorCode::UNKNOWN_TOPIC_ID));
     assert_eq!((image.topic_configs("a.b"), image.topic_count(), image.partition_count()), (None, 0, 0));
-    assert_eq!(create(&mut image, topic("a_b", 2, &[&[0]])), Ok(()), "nothing to collide with any more");
+    assert_eq!(create(&mut image, topic("a_b", 2, &[&[0]])), Ok(()), "the name no longer collides");
 }
 
 #[test]

@@ -83,7 +83,7 @@ impl Checker {
                     // The previous generation may commit during the join phase, and no member may commit while the
                     // assignment is pending. The committing generation is therefore always the logged one.
                     let newest = self.generation_id(&key.group_id);
-                    assert_eq!(request.committer.generation_id, newest, "{key:?}: a zombie commits");
+                    assert_eq!(request.committer.generation_id, newest, "{key:?}: a stale generation committed");
                 }
             }
             GroupRecord::TxnOffsetCommit { key, value: Some(value), producer_id, .. } => {
@@ -94,12 +94,12 @@ impl Checker {
                 self.check_tombstone(key, now, cause, machine);
                 self.tombstones.push((position, key.clone()));
             }
-            GroupRecord::Consumer { .. } => panic!("nobody here speaks the consumer protocol: {record:?}"),
+            GroupRecord::Consumer { .. } => panic!("unexpected consumer protocol record: {record:?}"),
             GroupRecord::TxnEnd { producer_id, committed } => self.markers.push((position, *producer_id, *committed)),
             GroupRecord::GroupMetadata { group_id, value: None } => {
                 let by_request = matches!(cause, Some(GroupRequest::DeleteGroups(ids)) if ids.contains(group_id));
                 let state = machine.describe(std::slice::from_ref(group_id))[0].state;
-                assert!(by_request || cause.is_none(), "{group_id} was deleted by a bystander");
+                assert!(by_request || cause.is_none(), "{group_id} was deleted by an unrelated request");
                 // If a request deletes the same group twice, the group is already gone the second time.
                 assert!(matches!(state, ClassicGroupState::Empty | ClassicGroupState::Dead), "{group_id} is in use");
                 self.group_tombstones.push((position, group_id.clone()));
@@ -137,17 +137,17 @@ impl Checker {
             Some(GroupRequest::DeleteGroups(ids)) => assert!(ids.contains(&key.group_id)),
             Some(GroupRequest::TopicsDeleted(topics)) => assert!(topics.iter().any(|(name, _)| *name == key.topic)),
             Some(GroupRequest::OffsetDelete(request)) => {
-                assert!(request.group_id == key.group_id && !is_subscribed(), "{key:?} is read");
+                assert!(request.group_id == key.group_id && !is_subscribed(), "{key:?} is still subscribed");
             }
             Some(request) => panic!("{key:?} was deleted by {request:?}"),
             None => {
                 let visible = |commit: &&Commit| commit.key == *key && self.is_final(commit, usize::MAX);
-                let value = &self.commits.iter().rfind(visible).expect("only what exists is deleted").value;
+                let value = &self.commits.iter().rfind(visible).expect("only a committed offset is deleted").value;
                 let empty_since_ms = self.newest_generation(&key.group_id).and_then(|newest| newest.empty_since_ms);
                 let since_ms = empty_since_ms.unwrap_or(value.commit_timestamp_ms);
                 let due_ms = value.expire_timestamp_ms.unwrap_or(since_ms + crate::world::RETENTION_MS);
                 assert!(now.wall_ms >= due_ms, "{key:?} expired {} ms early", due_ms - now.wall_ms);
-                assert!(!is_subscribed(), "{key:?} expired under a reader");
+                assert!(!is_subscribed(), "{key:?} expired while subscribed");
             }
         }
     }
@@ -185,7 +185,7 @@ impl Checker {
             let is_listed = leader.members.iter().any(|member| member.member_id == response.member_id);
             assert!(
                 is_listed,
-                "the leader of generation {} does not know {}",
+                "the leader of generation {} was not sent member {}",
                 leader.generation_id, response.member_id
             );
         }
@@ -251,9 +251,9 @@ impl Checker {
         }
         self.offsets_seen += 1;
         let seen = self.commits.iter().rfind(|commit| commit.key == *key && commit.value.offset == offset);
-        let seen = seen.unwrap_or_else(|| panic!("{key:?} has an offset that nobody committed: {offset}"));
+        let seen = seen.unwrap_or_else(|| panic!("{key:?} has an offset that was never committed: {offset}"));
         assert!(min_position.is_none_or(|min_position| seen.position >= min_position), "{key:?} went back to {offset}");
-        assert!(deleted.is_none_or(|deleted| seen.position > deleted), "{key:?} came back from the dead");
+        assert!(deleted.is_none_or(|deleted| seen.position > deleted), "{key:?} reappeared after deletion");
     }
 
     /// Whether a commit has taken effect: immediately outside a transaction, otherwise once its commit marker is

@@ -180,7 +180,7 @@ impl Client {
                 self.on_error(*error);
             }
             Some(GroupResponse::OffsetCommit(topics)) => self.on_error(topics[0].partitions[0].1),
-            Some(other) => panic!("not asked for: {other:?}"),
+            Some(other) => panic!("unexpected response: {other:?}"),
         }
     }
 
@@ -212,7 +212,7 @@ impl Client {
                 self.fenced += 1;
                 self.crash();
             }
-            other => panic!("a client cannot go on from {other}"),
+            other => panic!("a client cannot recover from {other}"),
         }
     }
 }
@@ -269,9 +269,9 @@ pub(crate) fn owned_partitions(assignment: &[u8]) -> Vec<String> {
 }
 
 fn subscription(topics: &[&str]) -> Bytes {
-    let mut bytes = vec![0, 0, 0, 0, 0, u8::try_from(topics.len()).expect("few topics")];
+    let mut bytes = vec![0, 0, 0, 0, 0, u8::try_from(topics.len()).expect("the count fits in u8")];
     for topic in topics {
-        bytes.extend([0, u8::try_from(topic.len()).expect("short names")]);
+        bytes.extend([0, u8::try_from(topic.len()).expect("the length fits in u8")]);
         bytes.extend(topic.as_bytes());
     }
     bytes.extend([0xff; 4]);

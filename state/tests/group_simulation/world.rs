@@ -267,14 +267,15 @@ impl World {
         }
         for group in GROUPS {
             let group_replies = out.replies.iter().filter(|reply| {
-                let pending = self.pending.get(&reply.to.0).unwrap_or_else(|| panic!("{} answered twice", reply.to.0));
+                let pending =
+                    self.pending.get(&reply.to.0).unwrap_or_else(|| panic!("{} got two responses", reply.to.0));
                 group_of(&pending.request) == Some(group)
             });
             self.checker.check_join_batch(&joins(group_replies.map(|reply| &reply.response)));
         }
         for reply in out.replies {
             let id = reply.to.0;
-            let pending = self.pending.remove(&id).unwrap_or_else(|| panic!("{id} answered twice"));
+            let pending = self.pending.remove(&id).unwrap_or_else(|| panic!("{id} got two responses"));
             self.check_response(&pending.request, &reply.response);
             let length = self.log.len();
             match reply.when {
@@ -359,7 +360,7 @@ impl World {
 
     fn advance_ms(&mut self, ms: u64) {
         self.now.monotonic_ms += ms;
-        self.now.wall_ms += i64::try_from(ms).expect("not that long");
+        self.now.wall_ms += i64::try_from(ms).expect("the duration fits in i64");
     }
 
     fn inject_clock_fault(&mut self) {
@@ -397,7 +398,7 @@ impl World {
         self.machine.on_loaded(self.now);
         if let Some((stable, offsets)) = before {
             let (stable_now, offsets_now) = self.durable_state();
-            assert_eq!(offsets, offsets_now, "the log and the machine did not agree");
+            assert_eq!(offsets, offsets_now, "the log and the state machine differ");
             // Rebalances in progress are lost, but stable groups must be unchanged.
             for group in stable {
                 assert!(stable_now.contains(&group), "was {group:?}, is {stable_now:?}");
@@ -410,7 +411,7 @@ impl World {
         let groups = self.machine.describe(&GROUPS.map(str::to_owned));
         let stable = groups.into_iter().filter(|group| group.state == ClassicGroupState::Stable).collect();
         let out = self.machine.handle(self.now, ReplyTo(0), fetch_all(false));
-        let GroupResponse::OffsetFetch(groups) = &out.replies[0].response else { unreachable!("it was a fetch") };
+        let GroupResponse::OffsetFetch(groups) = &out.replies[0].response else { unreachable!("expected OffsetFetch") };
         let topics = groups.iter().flat_map(|group| &group.topics);
         let offsets = topics.flat_map(|topic| topic.partitions.iter().map(|partition| partition.committed_offset));
         (stable, offsets.collect())
@@ -449,7 +450,7 @@ impl World {
         let GroupRequest::OffsetCommit(plain) =
             commit(&group_id, non_member.clone(), &topic, partition, self.next_offset)
         else {
-            unreachable!("it is a commit");
+            unreachable!("the request is a commit");
         };
         let request = TxnOffsetCommitRequest {
             group_id,
@@ -481,8 +482,11 @@ impl World {
                 None if client.phase == Phase::Stable => client.next_heartbeat_ms,
                 None => client.next_try_ms,
             });
-            let next_ms =
-                clients.chain(self.machine.next_deadline_ms()).chain([end_ms]).min().expect("the end is near");
+            let next_ms = clients
+                .chain(self.machine.next_deadline_ms())
+                .chain([end_ms])
+                .min()
+                .expect("the iterator includes end_ms");
             self.advance_ms(next_ms.saturating_sub(self.now.monotonic_ms).max(1));
             if self.machine.next_deadline_ms().is_some_and(|at_ms| at_ms <= self.now.monotonic_ms) {
                 self.expire();
@@ -505,8 +509,8 @@ impl World {
                 self.clients.iter().filter(|client| client.is_running && client.group_id == *group).collect();
             let mut owned = BTreeSet::new();
             for client in &running {
-                assert_eq!(client.phase, Phase::Stable, "{group}: {:?} found no rest", client.member_id);
-                assert_eq!(client.generation_id, running[0].generation_id, "{group} is split");
+                assert_eq!(client.phase, Phase::Stable, "{group}: {:?} did not stabilize", client.member_id);
+                assert_eq!(client.generation_id, running[0].generation_id, "{group} has mixed generations");
                 for partition in &client.owned {
                     assert!(owned.insert(partition.clone()), "{group}: {partition} has two owners");
                 }
@@ -516,7 +520,7 @@ impl World {
                 for partition in 0..PARTITIONS {
                     assert!(
                         owned.contains(&format!("{topic}:{partition}")),
-                        "{group}: nobody owns {topic}:{partition}"
+                        "{group}: {topic}:{partition} has no owner"
                     );
                 }
             }
@@ -543,7 +547,7 @@ impl World {
         }
         assert!(
             self.pending.is_empty(),
-            "never answered: {:?}",
+            "requests without a response: {:?}",
             self.pending.values().map(|item| &item.request).collect::<Vec<_>>()
         );
         assert_eq!(self.machine.counts(), GroupCounts::default());

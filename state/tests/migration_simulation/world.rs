@@ -143,7 +143,7 @@ impl World {
     }
 
     fn partition_counts(&self) -> [i32; 2] {
-        TOPICS.map(|name| self.image.topic(name).expect("nobody deletes it").partition_count())
+        TOPICS.map(|name| self.image.topic(name).expect("the topic is never deleted").partition_count())
     }
 
     /// Restarts the coordinator from the log without its last `lost` records.
@@ -172,7 +172,7 @@ impl World {
         if may_crash && records > 0 && self.random.usize(..10) == 0 {
             let lost = match migration {
                 // A migration's records are appended atomically.
-                Some(_) => self.random.choice([0, records]).expect("there are two"),
+                Some(_) => self.random.choice([0, records]).expect("the list is not empty"),
                 None => self.random.usize(..=records),
             };
             self.outcome.migrations_lost += u64::from(migration.is_some() && lost > 0);
@@ -210,7 +210,7 @@ impl World {
         let Some(GroupResponse::ConsumerDescribe(groups)) =
             self.call(GroupRequest::ConsumerDescribe(vec!["g".into()]), false)
         else {
-            panic!("not described")
+            panic!("expected ConsumerDescribe")
         };
         let consumers = groups.into_iter().flatten().flat_map(|group| group.members).map(|member| member.member_id);
         let classic = self.machine.describe(&["g".into()]).remove(0).members.into_iter().map(|member| member.member_id);
@@ -309,7 +309,7 @@ impl World {
         for client in &self.clients {
             for partition in &client.owned_partitions {
                 let other = read.insert(partition, &client.name);
-                assert_eq!(other, None, "{partition:?} is read by {} too", client.name);
+                assert_eq!(other, None, "{partition:?} is also owned by {}", client.name);
             }
         }
     }
@@ -339,7 +339,7 @@ impl World {
         let all: BTreeSet<_> =
             (0..TOPICS.len()).flat_map(|topic| (0..partition_counts[topic]).map(move |p| (topic, p))).collect();
         if expected == "consumer" {
-            assert_eq!(read, all, "all is read");
+            assert_eq!(read, all, "every partition is assigned");
         } else {
             assert!(read.is_subset(&all) && !read.is_empty());
         }
@@ -354,7 +354,7 @@ impl World {
         self.call(GroupRequest::DeleteGroups(vec!["g".into()]), false);
         assert_eq!(self.machine.counts(), Default::default());
         self.crash(0);
-        assert_eq!(self.machine.counts(), Default::default(), "the log has nothing either");
+        assert_eq!(self.machine.counts(), Default::default(), "no state remains after a reload");
     }
 }
 

@@ -27,8 +27,8 @@ impl Checker {
             match self.committed.get(usize::try_from(offset).expect("offsets begin at 0")) {
                 Some(committed) => assert_eq!(record, committed, "offset {offset} had another record"),
                 None => {
-                    assert!(is_leader, "a follower shows offset {offset} before its leader does");
-                    assert_eq!(offset as usize, self.committed.len(), "a leader without the records before");
+                    assert!(is_leader, "a follower exposes offset {offset} before its leader does");
+                    assert_eq!(offset as usize, self.committed.len(), "the leader lacks earlier committed records");
                     self.committed.push(*record);
                 }
             }
@@ -39,13 +39,13 @@ impl Checker {
     pub(crate) fn check_eligible_leader(&self, broker_id: i32, log: &Log, is_durable: bool) {
         let end = self.committed.len() as i64;
         let acked_end = if is_durable { log.flushed() } else { log.end() };
-        assert!(acked_end >= end, "broker {broker_id} may lead, and has {acked_end} of {end} committed records");
+        assert!(acked_end >= end, "broker {broker_id} is electable but has {acked_end} of {end} committed records");
         let from = log.start().max(end - COMPARED_RECORDS).min(end);
         let (expected, actual) = (&self.committed[from as usize..], log.read(from));
         assert_eq!(
             expected,
             &actual[..expected.len()],
-            "broker {broker_id} may lead, and has other records from {from} on"
+            "broker {broker_id} is electable but diverges from offset {from}"
         );
     }
 
@@ -62,7 +62,7 @@ impl Checker {
             }
         }
         for id in &self.acknowledged {
-            assert!(offsets.contains_key(id), "record {id} was acknowledged, and is gone");
+            assert!(offsets.contains_key(id), "acknowledged record {id} was lost");
         }
     }
 }

@@ -145,10 +145,10 @@ impl World {
         client.position = client.position.max(log.start());
         let end = range.readable_end(client.position, broker.high_watermark());
         let end = end.unwrap_or_else(|error| panic!("{error}: broker {index} lacks {}", client.position));
-        let count = usize::try_from(end - client.position).expect("it does not go back").min(READ_MAX);
+        let count = usize::try_from(end - client.position).expect("the end is not below the position").min(READ_MAX);
         let records = &log.read(client.position)[..count];
         let offset = client.position as usize;
-        assert_eq!(records, &self.checker.committed()[offset..offset + count], "a consumer sees something else");
+        assert_eq!(records, &self.checker.committed()[offset..offset + count], "consumed and committed records differ");
         client.position += count as i64;
     }
 }

@@ -90,7 +90,7 @@ impl Log {
     /// Advances the log start offset, like DeleteRecords.
     pub(crate) fn delete_until(&mut self, offset: i64) {
         if offset > self.start {
-            self.records.drain(..usize::try_from(offset - self.start).expect("it is larger"));
+            self.records.drain(..usize::try_from(offset - self.start).expect("offset is not below the start"));
             self.start = offset;
             self.flushed = self.flushed.max(offset);
         }

@@ -180,7 +180,7 @@ impl World {
             return;
         }
         process.index = index;
-        let topic = image.topic_by_id(PARTITION.topic_id).expect("it is never deleted");
+        let topic = image.topic_by_id(PARTITION.topic_id).expect("the topic is never deleted");
         let partition = &topic.partitions[0];
         if !partition.replicas.contains(broker_id) {
             (*log, *checked, *checkpoint, process.role) = (Log::default(), 0, 0, Role::None);

@@ -53,7 +53,7 @@ impl World {
     /// A broker reports this directly after its registration, before it serves.
     pub(crate) fn report_power_loss(&self, image: &mut Image, broker_id: i32) {
         if self.setup.version >= MetadataVersion::V2 && self.brokers[broker_id as usize].lost_records {
-            let broker_epoch = image.broker(broker_id).expect("it has just registered").epoch;
+            let broker_epoch = image.broker(broker_id).expect("the broker has just registered").epoch;
             image.apply(&command(BrokerIncarnation { broker_id, broker_epoch }, Finding::Loss(Loss::Unflushed)));
         }
     }

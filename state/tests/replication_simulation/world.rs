@@ -89,7 +89,7 @@ impl Outcome {
 }
 
 fn partition_of(image: &Image) -> &PartitionState {
-    &image.topic_by_id(PARTITION.topic_id).expect("it is never deleted").partitions[0]
+    &image.topic_by_id(PARTITION.topic_id).expect("the topic is never deleted").partitions[0]
 }
 
 #[derive(Clone, Debug)]
@@ -173,7 +173,10 @@ impl World {
             self.next_process += 1;
             let mut new = self.registration(index, self.next_process);
             new.fenced = false;
-            let epoch = image.apply(&Command::RegisterBroker(new)).into_broker_epoch().expect("it is the first");
+            let epoch = image
+                .apply(&Command::RegisterBroker(new))
+                .into_broker_epoch()
+                .expect("the first registration succeeds");
             let mut process = Process::new(self.next_process);
             (process.broker_epoch, process.target_state) = (Some(epoch), TargetState::Active);
             self.brokers[index].process = Some(process);
@@ -211,12 +214,12 @@ impl World {
         let deadline_ms = self.now_ms + SETTLE_MS;
         let wanted: Vec<u64> = self.clients.iter().map(|client| client.acknowledged + 2).collect();
         while !self.clients.iter().zip(&wanted).all(|(client, wanted)| client.acknowledged >= *wanted) {
-            assert!(self.now_ms < deadline_ms, "nothing is acknowledged any more: {:?}", self.partition());
+            assert!(self.now_ms < deadline_ms, "writes are no longer acknowledged: {:?}", self.partition());
             self.step();
         }
         self.is_writing = false;
         while !self.is_caught_up() {
-            assert!(self.now_ms < deadline_ms, "it does not come to rest: {:?}", self.partition());
+            assert!(self.now_ms < deadline_ms, "the cluster did not converge: {:?}", self.partition());
             self.step();
         }
         self.checker.check_all();
@@ -256,7 +259,7 @@ impl World {
         }
         self.advance_ms(2_000);
         let leader_epoch = self.partition().leader_epoch;
-        assert!(leader_epoch >= 6, "only {leader_epoch} moves");
+        assert!(leader_epoch >= 6, "only {leader_epoch} leader changes");
         self.run_without_faults();
     }
 
@@ -268,7 +271,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        let ((at_ms, _), event) = self.events.pop_first().expect("time goes on");
+        let ((at_ms, _), event) = self.events.pop_first().expect("an event is always scheduled");
         self.now_ms = at_ms;
         self.outcome.events += 1;
         match event {
@@ -349,7 +352,7 @@ impl World {
     }
 
     pub(crate) fn image(&self) -> &Image {
-        self.images.last().expect("there is one from the start")
+        self.images.last().expect("the initial image always exists")
     }
 
     pub(crate) fn partition(&self) -> &PartitionState {

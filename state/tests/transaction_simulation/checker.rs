@@ -35,7 +35,7 @@ impl Checker {
     ) {
         let before = newest(log, &record.transactional_id);
         let Some(next) = &record.value else {
-            assert!(before.is_some_and(|before| !before.state.is_open()), "{before:?} is forgotten");
+            assert!(before.is_some_and(|before| !before.state.is_open()), "{before:?} was removed while open");
             return;
         };
         let from = before.map(|before| before.state);
@@ -50,7 +50,7 @@ impl Checker {
         if matches!(next.state, TransactionState::CompleteCommit | TransactionState::CompleteAbort) {
             for index in before.partitions.values().flatten() {
                 let open = partitions[*index as usize].open(before.producer_id);
-                assert!(open.is_empty(), "partition {index} does not know of {next:?}: {open:?}");
+                assert!(open.is_empty(), "partition {index} has no marker for {next:?}: {open:?}");
             }
         }
     }
@@ -85,14 +85,14 @@ impl Checker {
         let known = *self.outcomes.entry(transaction).or_insert(committed);
         assert_eq!(known, committed, "transaction {transaction} both committed and aborted");
         let was_requested = !committed || self.commit_requested.contains(&transaction);
-        assert!(was_requested, "transaction {transaction} committed before its producer was through");
+        assert!(was_requested, "transaction {transaction} committed before its producer requested it");
     }
 
     /// Checks a producer ID and epoch that were granted to a client.
     pub(crate) fn on_producer_id_granted(&mut self, producer_id: i64, producer_epoch: i16, client: usize) {
         assert!(producer_id >= 0 && (0..i16::MAX).contains(&producer_epoch), "{producer_id} {producer_epoch}");
         let owner = *self.grants.entry((producer_id, producer_epoch)).or_insert(client);
-        assert_eq!(owner, client, "{producer_id} with epoch {producer_epoch} belongs to two");
+        assert_eq!(owner, client, "{producer_id} with epoch {producer_epoch} was granted to two clients");
     }
 }
 

@@ -40,7 +40,7 @@ impl Partition {
             return ErrorCode::INVALID_PRODUCER_EPOCH;
         }
         let is_left_open = record.producer_epoch > producer.epoch && !producer.open.is_empty();
-        assert!(!is_left_open, "{record:?} finds {:?} of the epoch before", producer.open);
+        assert!(!is_left_open, "{record:?} found {:?} open from the previous epoch", producer.open);
         producer.epoch = record.producer_epoch;
         producer.open.push(record);
         self.seen.insert(record.id);

@@ -103,7 +103,7 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(seed: u64) -> World {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let transaction_version = TransactionVersion(*rng.choice(&[0, 1, 2, 2, 2, 2]).expect("there are some"));
+        let transaction_version = TransactionVersion(*rng.choice(&[0, 1, 2, 2, 2, 2]).expect("the list is not empty"));
         let config = TransactionConfig {
             transaction_version,
             transactional_id_expiration_ms: EXPIRATION_MS,
@@ -338,7 +338,8 @@ impl World {
         start_marker_write.results.push((TOPIC.to_owned(), partition, result));
         start_marker_write.missing -= 1;
         if start_marker_write.missing == 0 {
-            let MarkerWrite { markers, results, .. } = self.marker_writes.remove(&attempt).expect("it was there");
+            let MarkerWrite { markers, results, .. } =
+                self.marker_writes.remove(&attempt).expect("the write is pending");
             let written = MarkersWritten { transactional_id: markers.transactional_id, attempt, results };
             self.network.push(Message::Written(written));
         }
@@ -356,7 +357,7 @@ impl World {
     fn handle_request(&mut self, sender: Option<Sender>, mut request: TransactionRequest) {
         let mut out = self.machine.handle(self.now, ReplyTo(0), request.clone());
         if out.replies[0].response == TransactionResponse::ProducerIdNeeded {
-            assert!(out.records.is_empty() && out.effects.is_empty(), "nothing has happened");
+            assert!(out.records.is_empty() && out.effects.is_empty(), "the request had no side effects");
             self.next_producer_id += 1;
             match &mut request {
                 TransactionRequest::InitProducerId(request) => request.fresh_producer_id = Some(self.next_producer_id),
@@ -424,7 +425,7 @@ impl World {
             self.network.push(Message::Marker(markers.clone(), partition));
         }
         let start_marker_write = MarkerWrite { markers, results: Vec::new(), missing };
-        assert!(self.marker_writes.insert(attempt, start_marker_write).is_none(), "{attempt:?} was ordered twice");
+        assert!(self.marker_writes.insert(attempt, start_marker_write).is_none(), "{attempt:?} was started twice");
     }
 
     /// Sends a response. Its content must stay true from here on.
@@ -465,7 +466,7 @@ impl World {
 
     fn advance_ms(&mut self, ms: u64) {
         self.now.monotonic_ms += ms;
-        self.now.wall_ms += i64::try_from(ms).expect("not that long");
+        self.now.wall_ms += i64::try_from(ms).expect("the duration fits in i64");
     }
 
     /// Fails over or reloads the coordinator, keeping all committed records and some uncommitted ones.
@@ -498,7 +499,7 @@ impl World {
         self.machine = TransactionCoordinator::new(self.config.clone(), self.coordinator_epoch, self.loads);
         for record in &self.log {
             let (key, value) = record.encode(self.config.transaction_version);
-            self.machine.apply(&TransactionRecord::decode(&key, value.as_deref()).expect("we wrote it"));
+            self.machine.apply(&TransactionRecord::decode(&key, value.as_deref()).expect("an encoded record decodes"));
         }
         self.machine.on_loaded(self.now);
         self.check_loaded();
@@ -510,7 +511,7 @@ impl World {
             let expected = logged.map(|txn| (txn.state, txn.producer_id, txn.producer_epoch, txn.partitions.clone()));
             let actual =
                 described.transaction.map(|txn| (txn.state, txn.producer_id, txn.producer_epoch, txn.partitions));
-            assert_eq!(actual, expected, "the log and the machine do not agree");
+            assert_eq!(actual, expected, "the log and the state machine differ");
         }
     }
 
@@ -551,8 +552,8 @@ impl World {
         for id in IDS {
             let index = self.start_client(id);
             self.run_for(20_000);
-            assert!(self.clients[index].is_running, "{id}: a producer that is alone is fenced");
-            assert!(self.clients[index].commits_acknowledged > 0, "{id}: nothing can be committed any more");
+            assert!(self.clients[index].is_running, "{id}: the only producer was fenced");
+            assert!(self.clients[index].commits_acknowledged > 0, "{id}: the producer can no longer commit");
         }
         self.clients.iter_mut().for_each(|client| client.is_running = false);
         self.run_for(u64::from(TIMEOUT_MS.unsigned_abs()) + 30_000);
@@ -563,6 +564,6 @@ impl World {
         self.run_for(120_000);
         assert_eq!(self.machine.counts(), TransactionCounts::default());
         self.load();
-        assert_eq!(self.machine.counts(), TransactionCounts::default(), "the log brings back what was forgotten");
+        assert_eq!(self.machine.counts(), TransactionCounts::default(), "a reload restored expired transactional ids");
     }
 }

@@ -222,7 +222,7 @@ mod tests {
             assert_eq!(map.get(format!("key {key}").as_bytes()), Some(key * 2 + 1));
         }
         assert_eq!(map.get(b"another"), None);
-        assert!(map.put(b"key 7", offset), "of a key that is known there is always room");
+        assert!(map.put(b"key 7", offset), "an existing key can be updated in a full map");
         assert_eq!(map.get(b"key 7"), Some(offset));
     }
 }

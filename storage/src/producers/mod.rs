@@ -399,7 +399,10 @@ mod tests {
         // Sequences continue within the same epoch.
         assert!(matches!(check(&producers, &transactional(0, 2, 8)), Err(AppendError::InvalidTxnState { .. })));
         assert_eq!(check(&producers, &batch(0, 2, 1, 8)).unwrap(), SequenceCheck::New);
-        assert!(producers.apply(&Batch::parse(&marker(0, false, 8)).unwrap(), 1000).is_none(), "it ends nothing");
+        assert!(
+            producers.apply(&Batch::parse(&marker(0, false, 8)).unwrap(), 1000).is_none(),
+            "the marker ends no transaction"
+        );
     }
 
     #[test]

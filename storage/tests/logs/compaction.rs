@@ -122,7 +122,7 @@ impl Scenario {
         let start = self.log().log_start_offset();
         let live: BTreeSet<i64> = self.model.written.range(start..).map(|(_, record)| record.producer.0).collect();
         let live = live.into_iter().filter(|id| *id >= 0).count();
-        assert!(self.log().producer_count() >= live, "a producer is forgotten");
+        assert!(self.log().producer_count() >= live, "producer state was lost");
         if self.path.path().join("orders-0").exists() {
             for suffix in [".cleaned", ".swap", ".deleted"] {
                 assert!(files(self.path.path(), suffix).is_empty(), "{suffix}");
@@ -153,7 +153,7 @@ impl Scenario {
             self.model.end = done.end_offset;
         }
         self.model.check(log, true);
-        assert!(held.iter().zip(&copy).all(|(held, copy)| held == copy), "what readers hold has changed");
+        assert!(held.iter().zip(&copy).all(|(held, copy)| held == copy), "data held by readers changed");
         if done.is_some() {
             let on_disk: u64 =
                 files(self.path.path(), ".log").iter().map(|file| fs::metadata(file).unwrap().len()).sum();
@@ -245,7 +245,7 @@ fn the_active_segment_and_young_records_are_not_compacted() {
     put(&log, "a", Some("2"), 1_000);
     assert_eq!(log.compaction_backlog(9_000), None, "there is only the active segment");
     roll(&log, 1_000);
-    assert_eq!(log.compaction_backlog(1_499), None, "the newest is 499 ms old");
+    assert_eq!(log.compaction_backlog(1_499), None, "the newest record is 499 ms old");
     assert_eq!(log.compact(1_499, MAP_BYTES, &NoLimit).unwrap(), None);
     assert_eq!(log.compaction_backlog(1_500), Some(CompactionBacklog { dirty_ppm: 1_000_000 }));
     assert_eq!(log.compact(1_500, MAP_BYTES, &NoLimit).unwrap().unwrap().end_offset, 2);
@@ -263,7 +263,7 @@ fn compaction_is_due_by_dirty_ratio_or_max_compaction_lag() {
     log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
     put(&log, "key 0", Some("2"), 100);
     roll(&log, 100);
-    assert_eq!(log.compaction_backlog(1_000_000), None, "one of twenty is not half");
+    assert_eq!(log.compaction_backlog(1_000_000), None, "the dirty ratio 1/20 is below 0.5");
     log.set_config(LogConfig { max_compaction_lag_ms: Some(400), ..half });
     assert_eq!(log.compaction_backlog(399), None);
     assert!(log.compaction_backlog(501).is_some());
@@ -344,7 +344,7 @@ fn cancelled_pass_leaves_a_valid_log_and_no_temporary_files() {
         model.check(&log, false);
         assert!(files(path.path(), ".cleaned").is_empty());
     }
-    panic!("no pass came to its end");
+    panic!("no pass completed");
 }
 
 #[test]
@@ -433,7 +433,7 @@ fn crash(seed: u64, operations: u64) -> bool {
         let _ = open_on_sim_disk(&disk);
         disk.restart(&mut crash_rng);
     }
-    let (dir, log) = open_on_sim_disk(&disk).unwrap_or_else(|error| panic!("the log does not open: {error}"));
+    let (dir, log) = open_on_sim_disk(&disk).unwrap_or_else(|error| panic!("failed to open the log: {error}"));
     assert_eq!(log.flushed_offset(), log.log_end_offset());
     check_files(&disk);
     model.check(&log, false);

@@ -39,7 +39,7 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
         assert!(expected.is_some() || offset == end);
         match log.offset_for_timestamp(offset) {
             Ok(found) => assert!(found.is_none_or(|(_, timestamp)| timestamp >= offset)),
-            Err(other) => panic!("looking for {offset}: {other}"),
+            Err(other) => panic!("looking up {offset}: {other}"),
         }
         if is_last {
             return seen;

@@ -124,7 +124,7 @@ fn an_accepted_loss_reuses_no_offset() {
     assert!(dir.is_loss_accepted(&partition(0)));
     let log = dir.accept_loss(&partition(0), || open(&dir)).unwrap();
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (END, END));
-    assert!(!dir.is_loss_accepted(&partition(0)), "the consent does not cover the next loss");
+    assert!(!dir.is_loss_accepted(&partition(0)), "the acceptance does not cover the next loss");
 }
 
 /// Every file that is not a segment.

@@ -85,7 +85,7 @@ fn no_single_disk_error_loses_an_acknowledged_record() {
                     injected += run_with_fault(Fault { operation, suffix: "", after, times, error });
                 }
             }
-            assert!(injected > 0, "nothing ever failed: {operation:?}");
+            assert!(injected > 0, "no fault was injected: {operation:?}");
         }
     }
 }
@@ -111,7 +111,7 @@ fn a_failed_fsync_stops_the_log() {
     assert!(matches!(log.close(), Err(StorageError::Offline { .. })));
     assert!(matches!(dir.close_clean(std::iter::once(&log)), Err(StorageError::Offline { .. })));
     drop((dir, log));
-    assert!(!open_dir(&disk, path.path()).was_clean(), "a clean stop was claimed after a failed fsync");
+    assert!(!open_dir(&disk, path.path()).was_clean(), "marked as cleanly shut down after a failed fsync");
 }
 
 #[test]
@@ -151,7 +151,8 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
             let _ = append(&logs[1], plain_batch(1, i, &[1; 400]));
         }
         let _ = (logs[1].flush(), dir.checkpoint(logs.iter()));
-        let reason = dir.state().offline().unwrap_or_else(|| panic!("{operation:?} {suffix} stopped nothing"));
+        let reason =
+            dir.state().offline().unwrap_or_else(|| panic!("{operation:?} {suffix} left the directory online"));
         assert!(reason.path.to_string_lossy().ends_with(suffix), "{reason:?}");
         disk.heal();
 
@@ -162,8 +163,8 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
             assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
         }
         assert!(matches!(dir.checkpoint(logs.iter()), Err(StorageError::Offline { .. })));
-        assert_eq!(disk.syncs(), syncs, "an fsync was tried again");
-        assert_eq!(values(&logs[0]), [b"durable"], "what is there can be read");
+        assert_eq!(disk.syncs(), syncs, "fsync was retried");
+        assert_eq!(values(&logs[0]), [b"durable"], "existing records stay readable");
         drop((logs, dir));
         let dir = open_dir(&disk, path.path());
         assert!(!dir.was_clean() && dir.state().offline().is_none());
@@ -184,7 +185,7 @@ fn failure_to_open_a_directory_for_fsync_keeps_the_log_online() {
     for _ in 0..missing.times {
         log.flush().unwrap_err();
         assert!(dir.state().offline().is_none());
-        assert_eq!(log.flushed_offset(), 0, "what has no durable name is not durable");
+        assert_eq!(log.flushed_offset(), 0, "a file without a synced directory entry is not durable");
     }
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     assert_eq!(log.flush().unwrap(), 2);
@@ -207,7 +208,7 @@ fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
         files::create_dir(&disk, &dir).unwrap();
         disk.fail(once(Operation::SyncDir, "data", error));
         let new = dir.join(index.to_string());
-        assert_eq!(files::create_dir(&disk, &new).unwrap_err().kind(), error, "the new name is not durable");
+        assert_eq!(files::create_dir(&disk, &new).unwrap_err().kind(), error, "the directory entry is not durable");
     }
 }
 
@@ -227,7 +228,7 @@ fn short_write_is_truncated() {
         let is_torn = file.metadata().unwrap().len() > log.size_bytes();
         assert_eq!(is_torn, truncate_fails);
         append(&log, plain_batch(1, 0, b"after")).unwrap();
-        assert_eq!(file.metadata().unwrap().len(), log.size_bytes(), "torn bytes are still there");
+        assert_eq!(file.metadata().unwrap().len(), log.size_bytes(), "the torn write was not truncated");
         let seen = values(&log);
         drop((dir, log));
         let (_dir, log) = open_one(&disk, path.path(), config());

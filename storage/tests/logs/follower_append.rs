@@ -201,7 +201,7 @@ fn batches_with_later_epochs_or_overlapping_offsets_are_not_appended() {
     let follow = |batches: &[Vec<u8>], epoch_max| log.append_as_follower(batches.concat().into(), epoch_max, NOW_MS);
     assert_eq!(follow(&sent, 1).unwrap().log_end_offset, 2);
     assert_eq!(follow(&sent[2..], 1).unwrap().bytes, 0);
-    assert!(matches!(follow(&sent[1..], 2), Err(AppendError::Corrupt(_))), "offset 1 is there");
+    assert!(matches!(follow(&sent[1..], 2), Err(AppendError::Corrupt(_))), "offset 1 already exists");
     // A gap is allowed, because compaction may have removed the batches in it.
     assert_eq!(follow(&sent[3..], 2).unwrap().log_end_offset, 4);
     assert_eq!(follow(&[], 2).unwrap().log_end_offset, 4);
@@ -218,7 +218,7 @@ fn writer_role_fences_leader_and_follower_operations() {
     append_in_epoch(0).unwrap();
     append_in_epoch(3).unwrap();
     assert_eq!(log.become_leader(5).unwrap(), 2);
-    assert_eq!(log.end_offset_for_epoch(4), Some((3, 2)), "the epoch is known before it writes");
+    assert_eq!(log.end_offset_for_epoch(4), Some((3, 2)), "the epoch is recorded before the first write");
     assert!(matches!(append_in_epoch(4), Err(AppendError::NotLeader)));
     assert!(matches!(log.append_marker(marker(7, true), 4, NOW_MS), Err(AppendError::NotLeader)));
     assert_eq!(append_in_epoch(5).unwrap().base_offset, 2);
@@ -281,7 +281,7 @@ fn records_above_the_high_watermark_are_neither_deleted_nor_compacted() {
     log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
     let found = read_all(&log, 0);
     let offsets: Vec<i64> = batches(&found).map(|batch| batch.unwrap().base_offset()).collect();
-    assert_eq!(offsets, [2, 3, 4, 5], "what takes the place of 2 may go again");
+    assert_eq!(offsets, [2, 3, 4, 5], "the record that supersedes 2 may be truncated");
     assert_eq!(log.deletable_segments().len(), 3);
     log.apply_retention(NOW_MS).unwrap();
     assert_eq!(log.log_start_offset(), 3);
@@ -327,7 +327,7 @@ fn log_start_offset_may_be_inside_a_batch() {
     };
     let (dir, log) = open(&disk, &config(), 0);
     log.reset_to(7).unwrap();
-    assert!(log.append_as_follower(batch(0).into(), 2, NOW_MS).is_err(), "all of it was deleted");
+    assert!(log.append_as_follower(batch(0).into(), 2, NOW_MS).is_err(), "the whole batch was deleted");
     let sent = [batch(5), batch(10)].concat();
     assert_eq!(log.append_as_follower(sent.clone().into(), 2, NOW_MS).unwrap().log_end_offset, 15);
     log.flush().unwrap();
@@ -355,22 +355,22 @@ fn reboot_after_an_unclean_shutdown_reports_a_lost_page_cache() {
     let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(0));
     let open = || open(&disk, &config(), 0);
     let (dir, log) = open();
-    assert!(!dir.lost_page_cache(), "there was nothing to lose");
+    assert!(!dir.lost_page_cache(), "there was no unflushed data");
     dir.record_boot_id().unwrap();
     append(&log, plain_batch(1, NOW_MS, b"v")).unwrap();
     drop((dir, log));
     disk.end_process();
-    assert!(!open().0.lost_page_cache(), "the kernel has what a killed process wrote");
+    assert!(!open().0.lost_page_cache(), "the page cache survives a process kill");
     disk.restart(&mut rng);
     assert!(open().0.lost_page_cache());
     disk.end_process();
     let (dir, log) = open();
-    assert!(dir.lost_page_cache(), "nobody was told yet");
+    assert!(dir.lost_page_cache(), "the loss was not reported yet");
     dir.record_boot_id().unwrap();
     assert!(!dir.lost_page_cache());
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
     disk.restart(&mut rng);
-    assert!(!open().0.lost_page_cache(), "all was flushed");
+    assert!(!open().0.lost_page_cache(), "all data was flushed");
 }

@@ -232,13 +232,13 @@ impl Scenario {
 
     /// Opens and checks the log after a failure, and removes the lost batches from the model.
     fn recover_and_check(&mut self) {
-        let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
+        let (dir, log) = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        assert!(end >= self.durable_offset, "{} was certain, and the log ends at {end}", self.durable_offset);
+        assert!(end >= self.durable_offset, "{} was durable, but the log ends at {end}", self.durable_offset);
         let pending_reset = self.pending_reset.take();
         assert!(
             start <= self.deleted.max(pending_reset.unwrap_or(0)),
-            "it starts at {start}, deleted were {}",
+            "the log starts at {start}, deleted up to {}",
             self.deleted
         );
         self.deleted = self.deleted.max(start);
@@ -251,10 +251,10 @@ impl Scenario {
             .copied()
             .collect();
         let found = read_all(&log, start);
-        assert!(found == expected, "from {start} to {end} the log has something else than its history");
+        assert!(found == expected, "from {start} to {end} the log differs from its history");
         if self.end() != end {
             // Either no batch survived, or the log is empty after a gap.
-            assert!(found.is_empty(), "the log ends at {end}, and its last batch at {}", self.end());
+            assert!(found.is_empty(), "the log ends at {end}, but its last batch at {}", self.end());
             self.history.clear();
             self.origin = end;
         }

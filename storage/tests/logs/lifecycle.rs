@@ -56,7 +56,7 @@ fn jitter_rolls_segments_earlier_and_staggered() {
     };
     let ages: BTreeSet<i64> = (0..20).map(|index| age_of_roll(index).unwrap()).collect();
     assert!(ages.iter().all(|age| (6_000..=10_100).contains(age)), "{ages:?}");
-    assert!(ages.len() > 10, "they close together: {ages:?}");
+    assert!(ages.len() > 10, "segments roll at the same time: {ages:?}");
     assert!(ages.last().unwrap() - ages.first().unwrap() > 2_000, "{ages:?}");
 }
 
@@ -126,8 +126,8 @@ fn full_offset_or_time_index_rolls_the_segment() {
         }
         bases(&log).len()
     };
-    assert_eq!(segments(|i| i), 4, "five batches to a segment: four entries of each, and the first batch has none");
-    assert_eq!(segments(|_| 7), 3, "one time, so the offsets fill theirs: six entries");
+    assert_eq!(segments(|i| i), 4, "five batches per segment: four entries per index, none for the first batch");
+    assert_eq!(segments(|_| 7), 3, "one timestamp, so the offset index fills: six entries");
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn space_is_preallocated_for_small_flushes_only() {
     };
     assert!(flush_after(1) > 50_000);
     assert!(flush_after(40) < 50_000);
-    assert!(flush_after(1) < 50_000, "the next is likely to be as large as the last");
+    assert!(flush_after(1) < 50_000, "the next flush is likely as large as the last");
     assert!(flush_after(1) > 500_000);
 }
 
@@ -175,20 +175,20 @@ fn producers_expire_and_are_evicted_over_the_limit() {
     for id in 0..5 {
         append_at(&log, idempotent_batch(id, 0, 0, 1), 1_000 + id);
     }
-    assert_eq!(log.producer_count(), 3, "the three that were heard of last");
+    assert_eq!(log.producer_count(), 3, "the three most recently active producers");
     let retry =
         |id| log.append_as_leader(idempotent_batch(id, 0, 0, 1), 0, AppendOrigin::Client, 1_100).map(|a| a.duplicate);
     assert_eq!([retry(4).unwrap(), retry(3).unwrap(), retry(2).unwrap()], [true; 3]);
-    assert!(!retry(0).unwrap(), "nobody knows it any more");
+    assert!(!retry(0).unwrap(), "the producer was evicted");
 
     // The retries of producers 4, 3 and 2 were duplicates. Producer 0 evicted producer 2 at time 1100.
     log.apply_retention(6_003).unwrap();
     assert_eq!(log.producer_count(), 2);
     log.set_config(LogConfig { producer_id_expiration_ms: 4_000, ..config });
     log.apply_retention(6_003).unwrap();
-    assert_eq!(log.producer_count(), 0, "a shorter time holds at once");
+    assert_eq!(log.producer_count(), 0, "a shorter expiration applies immediately");
     append_at(&log, idempotent_batch(4, 0, 9, 1), 6_004);
-    assert_eq!(log.producer_count(), 1, "who was forgotten is taken at its word, as in Kafka");
+    assert_eq!(log.producer_count(), 1, "an expired producer may use any sequence, as in Kafka");
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
     let bytes = chunks(&log).concat();
     let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.record_count())).collect();
-    assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch says where the producer is");
+    assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch keeps the producer's sequence");
 
     // After this crash, producer state must be recovered from the batches alone.
     dir.checkpoint(std::iter::once(&log)).unwrap();
@@ -264,19 +264,19 @@ fn deleting_closed_segments_moves_the_log_start_durably() {
     let size_bytes = log.size_bytes() / 3;
     let first = ClosedSegment { end_offset: 2, size_bytes, newest_ms: 500 };
     let second = ClosedSegment { end_offset: 4, size_bytes, newest_ms: 700 };
-    assert_eq!(log.deletable_segments(), [first, second], "without timestamps, when it was written");
+    assert_eq!(log.deletable_segments(), [first, second], "without timestamps, the write time is used");
     log.set_config(LogConfig { delete: false, compact: true, ..small });
     assert_eq!(log.deletable_segments(), []);
     log.set_config(small.clone());
 
-    assert_eq!(log.delete_segments_below(1).unwrap(), 0, "the first ends behind it");
+    assert_eq!(log.delete_segments_below(1).unwrap(), 0, "the first segment ends after offset 1");
     assert_eq!(log.delete_segments_below(3).unwrap(), size_bytes);
     assert_eq!((log.log_start_offset(), log.deletable_segments()), (2, vec![second]));
     drop((dir, log));
     let (dir, log) = open_one(&disk, path.path(), small);
-    assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 6), "after a crash that no checkpoint saw");
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 6), "after a crash without a checkpoint");
     assert_eq!(log.delete_segments_below(i64::MAX).unwrap(), size_bytes);
-    assert_eq!((log.log_start_offset(), read(&log).len()), (4, 2), "the active segment stays");
+    assert_eq!((log.log_start_offset(), read(&log).len()), (4, 2), "the active segment is kept");
     assert_eq!(files(path.path(), ".log").len(), 1);
     dir.delete_log(&log).unwrap();
     assert!(log.delete_segments_below(i64::MAX).is_err());
@@ -319,7 +319,7 @@ fn segments_may_be_deleted_while_they_are_compacted() {
         assert!(found.keys().all(|offset| *offset >= start), "{read_before}");
         let closed = found.range(..bases.last().unwrap()).filter_map(|(_, record)| record.key.clone());
         let closed: Vec<_> = closed.collect();
-        assert_eq!(closed.len(), closed.iter().collect::<BTreeSet<_>>().len(), "{read_before}: a key twice");
+        assert_eq!(closed.len(), closed.iter().collect::<BTreeSet<_>>().len(), "{read_before}: duplicate key");
         assert!((end - 7..end).all(|offset| found.contains_key(&offset)), "{read_before}: {:?}", found.keys());
         deleted.insert(start);
         drop((dir, log));
@@ -329,7 +329,7 @@ fn segments_may_be_deleted_while_they_are_compacted() {
             assert!(files(path.path(), suffix).is_empty(), "{suffix}");
         }
     }
-    assert!(deleted.len() > 1, "early, and never: {deleted:?}");
+    assert!(deleted.len() > 1, "expected different deletion outcomes: {deleted:?}");
 }
 
 #[test]
@@ -348,21 +348,21 @@ fn deleted_files_stay_for_file_delete_delay_ms() {
     log.advance_log_start_offset(1, 0).unwrap();
     assert!(dir.next_removal().is_some());
     dir.remove_deleted().unwrap();
-    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 1, "it waits");
+    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 1, "the deletion is delayed");
     dir.remove_all_deleted().unwrap();
     assert_eq!((pending_deletes(log_path(path.path()).as_path()), dir.next_removal()), (0, None));
 
     log.set_config(LogConfig { file_delete_delay_ms: 0, ..delayed });
     log.advance_log_start_offset(2, 0).unwrap();
-    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 0, "nothing waits");
+    assert_eq!(pending_deletes(log_path(path.path()).as_path()), 0, "no deletion is pending");
 
     log.set_config(LogConfig { file_delete_delay_ms: u64::MAX, ..delayed });
     dir.delete_log(&log).unwrap();
     dir.remove_deleted().unwrap();
-    assert_eq!(pending_deletes(path.path()), 1, "the whole log waits");
+    assert_eq!(pending_deletes(path.path()), 1, "the log's deletion is delayed");
     drop((log, dir));
     open_dir(&disk, path.path());
-    assert_eq!(pending_deletes(path.path()), 0, "and no longer than the process");
+    assert_eq!(pending_deletes(path.path()), 0, "a restart completes pending deletions");
 }
 
 fn log_path(dir: &Path) -> std::path::PathBuf {

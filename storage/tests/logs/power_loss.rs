@@ -31,9 +31,9 @@ fn clean_shutdown_marker_is_removed_durably_on_open() {
         let open = || LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
         open().close_clean(std::iter::empty()).unwrap();
         disk.restart(&mut rng);
-        assert!(open().was_clean(), "seed {seed}: what was said at the stop is gone");
+        assert!(open().was_clean(), "seed {seed}: the clean shutdown marker was lost");
         disk.restart(&mut rng);
-        assert!(!open().was_clean(), "seed {seed}: a crash passes for a clean stop");
+        assert!(!open().was_clean(), "seed {seed}: a crash was taken for a clean shutdown");
     }
 }
 
@@ -90,10 +90,7 @@ fn segment_recovered_after_a_kill_survives_power_loss() {
         drop((dir, log));
         disk.restart(&mut rng);
         let end = open().1.log_end_offset();
-        assert!(
-            end >= flushed,
-            "killed after {kill} changes, seed {seed}: {flushed} were flushed, and {end} are there"
-        );
+        assert!(end >= flushed, "killed after {kill} changes, seed {seed}: {flushed} flushed, but {end} recovered");
     }
 }
 
@@ -137,7 +134,7 @@ fn first_flush_makes_the_directory_files_and_epochs_durable() {
         let (dir, logs) = open();
         for (log, durable) in logs.iter().zip(durable) {
             let end = log.log_end_offset();
-            assert!(end >= durable, "after {changes} changes, seed {seed}: {durable} were flushed, {end} are there");
+            assert!(end >= durable, "after {changes} changes, seed {seed}: {durable} flushed, but {end} recovered");
             assert!(end == 0 || log.epoch_for_offset(0) == Some(EPOCH), "seed {seed}");
             append(log).unwrap();
             assert_eq!(log.flush().unwrap(), end + 1);
@@ -272,10 +269,10 @@ impl Scenario {
 
     /// Opens and checks the log after a failure, and removes the lost batches from the model.
     fn recover_and_check(&mut self) {
-        let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
+        let (dir, log) = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        assert!(end >= self.flushed, "{} was flushed, and the log ends at {end}", self.flushed);
-        assert!(start <= self.deleted, "the log starts at {start}, and {} were deleted", self.deleted);
+        assert!(end >= self.flushed, "{} was flushed, but the log ends at {end}", self.flushed);
+        assert!(start <= self.deleted, "the log starts at {start}, deleted up to {}", self.deleted);
         self.written.retain(|bytes| Batch::parse(bytes).unwrap().next_offset() <= end);
         let expected: Vec<u8> =
             self.batches().filter(|batch| batch.next_offset() > start).fold(Vec::new(), |mut all, b| {
@@ -283,7 +280,7 @@ impl Scenario {
                 all
             });
         let found = crate::fixture::read_all(&log, start);
-        assert!(found == expected, "from {start} to {end} the log has something else than was written");
+        assert!(found == expected, "from {start} to {end} the log differs from the written records");
         for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted) {
             assert_eq!(log.epoch_for_offset(batch.base_offset()), Some(batch.partition_leader_epoch()));
         }
@@ -310,7 +307,7 @@ impl Scenario {
             let count = batch.record_count() as usize;
             let again = idempotent_batch(PRODUCER, 0, batch.base_sequence(), count);
             let again = log.append_as_leader(again, self.epoch, AppendOrigin::Client, 7).unwrap();
-            assert!(again.duplicate, "sequence {} is in the log and not known", batch.base_sequence());
+            assert!(again.duplicate, "sequence {} was not detected as a duplicate", batch.base_sequence());
             assert_eq!(again.base_offset, batch.base_offset());
         }
         self.sequence = producer_batches.last().map_or(0, |batch| batch.last_sequence() + 1);

@@ -194,11 +194,11 @@ impl Scenario {
     fn read_everything(&mut self) {
         let start = self.model.start;
         let expected: Vec<u8> = self.model.batches_from(start).flat_map(|batch| batch.bytes.clone()).collect();
-        assert!(crate::fixture::read_all(self.log(), start) == expected, "the log is not what was written to it");
+        assert!(crate::fixture::read_all(self.log(), start) == expected, "the log differs from the written records");
         let known_from = start.max(self.model.epochs_from);
         for batch in self.model.batches_from(known_from) {
             let offset = batch.base.max(known_from);
-            assert_eq!(self.log().epoch_for_offset(offset), Some(batch.epoch), "of {offset}");
+            assert_eq!(self.log().epoch_for_offset(offset), Some(batch.epoch), "offset {offset}");
         }
         for epoch in 0..=self.epoch + 1 {
             if let Some(expected) = self.model.end_of_epoch(epoch) {
@@ -271,7 +271,7 @@ impl Scenario {
         }
         self.reopen();
         assert!(!self.open.as_ref().unwrap().0.was_clean());
-        assert_eq!(self.log().flushed_offset(), self.model.end(), "what was read back is durable");
+        assert_eq!(self.log().flushed_offset(), self.model.end(), "recovered records are durable");
         self.check_ends();
         self.read_everything();
         if dir.exists() {

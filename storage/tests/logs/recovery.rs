@@ -93,7 +93,7 @@ fn corrupt_log_fails_to_open_until_it_is_repaired() {
     for _ in 0..2 {
         // The rest of the broker keeps running, writes its checkpoints and shuts down cleanly.
         let dir = open_dir(&disk, path.path());
-        assert!(!dir.was_clean(), "a clean stop was claimed over a damaged log");
+        assert!(!dir.was_clean(), "a damaged log was marked as cleanly shut down");
         dir.open_log(&partition(0), topic_id(1), small_segments()).unwrap_err();
         let other = dir.open_log(&partition(1), topic_id(1), small_segments()).unwrap();
         append(&other, plain_batch(1, 0, b"other")).unwrap();
@@ -203,7 +203,7 @@ fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
             assert!(segment_bytes > 300 || log.segment_base_offsets().len() > 2);
             for i in 3..8 {
                 let again = append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
-                assert!(again.duplicate, "batch {i} was forgotten; clean: {clean}");
+                assert!(again.duplicate, "batch {i} was not deduplicated; clean: {clean}");
                 assert_eq!(again.base_offset, i64::from(i) * 2);
             }
             let too_old = append(&log, idempotent_batch(7, 0, 4, 2));
@@ -310,7 +310,7 @@ fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
     drop(dir);
     open_dir(&disk, path.path());
     let stray = names.iter().find(|name| name.ends_with("-stray")).unwrap();
-    assert!(fs::read_dir(path.path().join(stray)).unwrap().count() > 1, "a start removed records");
+    assert!(fs::read_dir(path.path().join(stray)).unwrap().count() > 1, "startup removed records");
 }
 
 /// A power failure before a log's first flush can leave a directory with empty files.
@@ -344,7 +344,7 @@ fn a_directory_without_records_is_not_kept() {
 
     filled(&disk, &path.path().join("other"));
     fs::rename(path.path().join("other/orders-0"), path.path().join("orders-0")).unwrap();
-    let kept = dir.set_aside(&partition(0)).unwrap().expect("it has records");
+    let kept = dir.set_aside(&partition(0)).unwrap().expect("the directory has records");
     dir.remove_deleted().unwrap();
     assert!(fs::read_dir(&kept).unwrap().count() > 1, "{}", kept.display());
 }

@@ -86,7 +86,7 @@ fn assert_same_as_full_scan(disk: &FaultyDisk, path: &Path) -> u64 {
     assert!(content == read_all(&log, 0));
     for sequence in 3..8 {
         let again = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
-        assert!(again.duplicate, "sequence {sequence} was forgotten");
+        assert!(again.duplicate, "sequence {sequence} was not deduplicated");
     }
     read_bytes
 }
@@ -105,7 +105,7 @@ fn producer_state_is_restored_from_a_restart_point() {
     let log = open_result(&disk, path.path()).unwrap();
     for sequence in 3..8 {
         let again = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
-        assert!(again.duplicate, "sequence {sequence} was forgotten");
+        assert!(again.duplicate, "sequence {sequence} was not deduplicated");
     }
     assert!(!log.append_as_leader(idempotent_batch(7, 0, 8, 1), 3, AppendOrigin::Client, 1_000).unwrap().duplicate);
 }

@@ -86,7 +86,7 @@ fn any_flipped_bit_is_found_and_costs_only_its_batch() {
         let locations: Vec<_> = found.iter().map(|damage| (&damage.path, damage.bytes.clone())).collect();
         assert_eq!(locations, [(segment, size..2 * size)], "byte {position}, bit {bit}");
         assert_eq!(unreadable(&log), [10, 11], "byte {position}, bit {bit}");
-        assert_eq!((scrub(&log), log.damage()), (Vec::new(), found), "it is reported once");
+        assert_eq!((scrub(&log), log.damage()), (Vec::new(), found), "the damage is reported once");
         flip(segment, position, bit);
         assert_eq!((scrub(&log), log.damage()), (Vec::new(), Vec::new()));
     }

@@ -70,14 +70,14 @@ fn last_stable_offset_waits_for_open_transactions_and_the_high_watermark() {
     append(&log, plain_batch(1, NOW_MS, b"v")).unwrap();
     assert_eq!((log.last_stable_offset(5), log.last_stable_offset(1)), (2, 1));
     assert_eq!(end_txn(&log, 1, 0, true), 5);
-    assert_eq!(log.last_stable_offset(6), 3, "the second is still open");
+    assert_eq!(log.last_stable_offset(6), 3, "the second transaction is still open");
     assert_eq!(end_txn(&log, 2, 0, false), 6);
-    assert_eq!(log.last_stable_offset(6), 3, "its marker is not replicated");
+    assert_eq!(log.last_stable_offset(6), 3, "the marker is not replicated");
     assert_eq!(log.last_stable_offset(7), 7);
     assert_eq!(read_committed(&log, 2).keys().copied().collect::<Vec<_>>(), [2, 4]);
     assert_eq!(aborted_txns(&log, 0, 7), [(2, 3)]);
-    assert_eq!(aborted_txns(&log, 6, 7), [(2, 3)], "from the middle of it on");
-    assert_eq!(aborted_txns(&log, 0, 3), [], "before it");
+    assert_eq!(aborted_txns(&log, 6, 7), [(2, 3)], "a range that starts mid-transaction");
+    assert_eq!(aborted_txns(&log, 0, 3), [], "before the transaction");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn records_may_be_deleted_from_under_an_open_transaction() {
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     append_transactional(&log, 1, 0, 1, "b").unwrap();
     log.advance_log_start_offset(1, NOW_MS).unwrap();
-    assert_eq!(log.last_stable_offset(2), 1, "never below the log's start");
+    assert_eq!(log.last_stable_offset(2), 1, "never below the log start offset");
     log.advance_log_start_offset(2, NOW_MS).unwrap();
     append_transactional(&log, 1, 0, 2, "c").unwrap();
     assert_eq!(log.last_stable_offset(3), 2);
@@ -105,24 +105,24 @@ fn transaction_starts_only_with_a_valid_verification_guard() {
     let request = VerificationRequest { producer_id: 1, epoch: 0, sequence: 0, supports_epoch_bump: false };
     let verify = |log: &PartitionLog| match log.begin_verification(request, NOW_MS).unwrap() {
         Verification::Needed(guard) => TransactionCheck::Verified(guard),
-        Verification::Ongoing => panic!("nothing is open"),
+        Verification::Ongoing => panic!("no transaction is open"),
     };
     let send = |log: &PartitionLog, check| log.append(sent(), 0, AppendOrigin::Client, check, NOW_MS);
     let is_rejected = |result| matches!(result, Err(AppendError::InvalidTxnState { producer_id: 1, .. }));
-    assert!(is_rejected(append(&log, sent())), "nobody was asked");
+    assert!(is_rejected(append(&log, sent())), "the batch was not verified");
     let first = verify(&log);
-    assert_eq!(verify(&log), first, "two who ask are one verification");
+    assert_eq!(verify(&log), first, "concurrent verifications share one guard");
     end_txn(&log, 1, 0, false);
-    assert!(is_rejected(send(&log, first)), "a marker has ended it");
+    assert!(is_rejected(send(&log, first)), "a marker invalidated the guard");
     let second = verify(&log);
     assert!(is_rejected(send(&log, first)));
     log.close().unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
     let third = verify(&log);
-    assert!(is_rejected(send(&log, second)), "of a life before");
+    assert!(is_rejected(send(&log, second)), "a guard from before the reopen");
     assert!(!send(&log, third).unwrap().duplicate);
-    assert!(send(&log, TransactionCheck::Ongoing).unwrap().duplicate, "a retry is a retry");
-    assert!(is_rejected(append(&log, batch((1, 0), 1, false, &[pair("a")], NOW_MS))), "it is open");
+    assert!(send(&log, TransactionCheck::Ongoing).unwrap().duplicate, "a retry is deduplicated");
+    assert!(is_rejected(append(&log, batch((1, 0), 1, false, &[pair("a")], NOW_MS))), "a transaction is open");
     end_txn(&log, 1, 0, true);
     let next = batch((1, 0), 1, true, &[pair("a")], NOW_MS);
     assert!(is_rejected(log.append(next.clone(), 0, AppendOrigin::Client, third, NOW_MS)));
@@ -137,7 +137,7 @@ fn later_batch_cannot_overtake_one_awaiting_verification() {
         let request = VerificationRequest { producer_id: id, epoch: 0, sequence, supports_epoch_bump };
         match log.begin_verification(request, NOW_MS).unwrap() {
             Verification::Needed(guard) => TransactionCheck::Verified(guard),
-            Verification::Ongoing => panic!("nothing is open"),
+            Verification::Ongoing => panic!("no transaction is open"),
         }
     };
     let send = |id, sequence, check| {
@@ -160,11 +160,13 @@ fn coordinator_batches_join_a_transaction_without_sequences() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_one(&disk, path.path(), config());
     let request = VerificationRequest { producer_id: 9, epoch: 3, sequence: -1, supports_epoch_bump: true };
-    let Verification::Needed(guard) = log.begin_verification(request, NOW_MS).unwrap() else { panic!("it is open") };
+    let Verification::Needed(guard) = log.begin_verification(request, NOW_MS).unwrap() else {
+        panic!("a transaction is open")
+    };
     let sent = |epoch| batch((9, epoch), -1, true, &[pair("group")], NOW_MS);
     let append = |epoch, check| log.append(sent(epoch), 0, AppendOrigin::Coordinator, check, NOW_MS);
     assert_eq!(append(3, TransactionCheck::Verified(guard)).unwrap().base_offset, 0);
-    assert_eq!(append(3, TransactionCheck::Ongoing).unwrap().base_offset, 1, "the same bytes are not the same commit");
+    assert_eq!(append(3, TransactionCheck::Ongoing).unwrap().base_offset, 1, "identical commits are not deduplicated");
     assert!(matches!(append(2, TransactionCheck::Off), Err(AppendError::InvalidProducerEpoch { .. })));
     assert_eq!(log.first_open_txn_offset(), Some(0));
     assert_eq!(end_txn(&log, 9, 4, false), 2);
@@ -188,7 +190,7 @@ fn marker_from_a_fenced_coordinator_is_rejected() {
     log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
     for _ in 0..2 {
         let again = log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
-        assert!(!again.duplicate, "it is written, and ends nothing");
+        assert!(!again.duplicate, "the marker is appended but ends nothing");
         let zombie = log.append_marker(marker(3, 6, 2), 0, NOW_MS);
         let fenced =
             matches!(zombie, Err(AppendError::TransactionCoordinatorFenced { coordinator_epoch: 3, current: 4, .. }));
@@ -277,7 +279,7 @@ fn nothing_is_compacted_from_the_first_open_transaction_on() {
     assert_eq!(aborted_txns(&log, 0, 2), []);
     end_txn(&log, 1, 0, true);
     roll(&log);
-    assert_eq!(aborted_txns(&log, 0, 9), [(2, 3)], "in the place of the segment it was in");
+    assert_eq!(aborted_txns(&log, 0, 9), [(2, 3)], "the aborted transaction survives compaction");
     assert!(log.compact(10_000, 1 << 20, &NoLimit).unwrap().unwrap().end_offset > 6);
     assert_eq!(read_committed(&log, 0).keys().copied().collect::<Vec<_>>(), [5, 6, 8]);
 }
@@ -387,7 +389,7 @@ fn open_transactions_are_limited_by_producers_per_log() {
     }
     let rejected = append_transactional(&log, 4, 0, 0, "a");
     assert!(matches!(rejected, Err(AppendError::TooManyTransactions { limit: 3 })), "{rejected:?}");
-    assert!(append_transactional(&log, 1, 0, 1, "a").is_ok(), "who is in one goes on");
+    assert!(append_transactional(&log, 1, 0, 1, "a").is_ok(), "an open transaction can continue");
     let mut builder = BatchBuilder::new(0).producer(5, 0, 0);
     builder.append(NOW_MS, None, Some(b"v"), &[]);
     append(&log, builder.build().freeze()).unwrap();
@@ -419,5 +421,5 @@ fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
     roll(&log);
     log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
     let has_first_record = batch_summaries(&log).iter().any(|(offset, ..)| *offset == 0);
-    assert!(!has_first_record, "the value that was deleted is still there: {:?}", batch_summaries(&log));
+    assert!(!has_first_record, "the deleted value is still present: {:?}", batch_summaries(&log));
 }

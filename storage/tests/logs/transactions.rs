@@ -203,11 +203,11 @@ impl Scenario {
         let (epoch, sequence) = if is_new_epoch { (state.epoch + 1, 0) } else { (state.epoch, state.next_sequence) };
         let check = match log.begin_verification(Scenario::verification_request(id, epoch, sequence), self.now_ms)? {
             Verification::Ongoing => {
-                assert!(state.open.is_some(), "nothing is open of {id}");
+                assert!(state.open.is_some(), "{id} has no open transaction");
                 TransactionCheck::Ongoing
             }
             Verification::Needed(guard) => {
-                assert!(state.open.is_none(), "{id} is open");
+                assert!(state.open.is_none(), "{id} has an open transaction");
                 TransactionCheck::Verified(guard)
             }
         };
@@ -344,7 +344,7 @@ impl Scenario {
             let waiting = recent.iter().filter(|txn| txn.2 >= high_watermark).map(|txn| txn.1);
             let first = waiting.chain(replayed.first_open()).min();
             let expected = first.map_or(high_watermark, |first| first.max(start).min(high_watermark));
-            assert_eq!(log.last_stable_offset(high_watermark), expected, "under {high_watermark}");
+            assert_eq!(log.last_stable_offset(high_watermark), expected, "high watermark {high_watermark}");
         }
         self.high_watermark = end;
     }
@@ -428,9 +428,9 @@ impl Scenario {
     }
 
     fn recover_and_check(&mut self) {
-        let (dir, log) = self.open().unwrap_or_else(|error| panic!("the log does not open: {error}"));
+        let (dir, log) = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        assert!(end >= self.flushed, "{} was flushed, and the log ends at {end}", self.flushed);
+        assert!(end >= self.flushed, "{} was flushed, but the log ends at {end}", self.flushed);
         self.events.retain(|event| event.next() <= end);
         assert_eq!(self.end(), end);
         if !self.config.compact {

@@ -47,7 +47,7 @@ fn check_links(read: &[Bytes]) {
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
         let (before, own) = record.key.unwrap().split_at(8);
-        assert!(last.as_deref().is_none_or(|last: &[u8]| last == before), "two histories in one answer");
+        assert!(last.as_deref().is_none_or(|last: &[u8]| last == before), "one read mixes two log histories");
         last = Some(own.to_vec());
     }
 }
@@ -66,12 +66,12 @@ impl HeldRead {
 
     /// Asserts that the bytes are unchanged, both in memory and in the file used for zero-copy sends.
     fn check(&self) {
-        assert!(self.chunks.concat() == self.content, "bytes that were given out have changed");
+        assert!(self.chunks.concat() == self.content, "bytes returned to a reader changed");
         for chunk in &self.chunks {
             if let Some(location) = file_location(chunk) {
                 let mut sent = vec![0; chunk.len()];
                 location.file.read_exact_at(&mut sent, location.position).unwrap();
-                assert!(sent == chunk[..], "what is being sent has changed");
+                assert!(sent == chunk[..], "bytes being sent changed");
             }
         }
     }
@@ -100,7 +100,7 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
         }
         match log.offset_for_timestamp(NOW_MS + offset) {
             Ok(_) | Err(ReadError::OutOfRange { .. }) => {}
-            Err(other) => panic!("looking for {offset}: {other}"),
+            Err(other) => panic!("looking up {offset}: {other}"),
         }
         if held.len() > HELD_READS {
             held.swap_remove(rng.usize(..held.len())).check();

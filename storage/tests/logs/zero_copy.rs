@@ -87,7 +87,7 @@ fn sequential_non_blocking_reads_match_zero_copy_reads() {
     let (mut rng, path) = (fastrand::Rng::with_seed(seed), tempfile::tempdir().unwrap());
     let (_dir, log) = open(path.path());
     fill(&log, &mut rng);
-    assert!(log.try_read(0, 100_000, i64::MAX, true).is_none(), "nobody has read it yet");
+    assert!(log.try_read(0, 100_000, i64::MAX, true).is_none(), "the data is not cached yet");
     let (end, mut offset, mut non_blocking_reads, mut supports_nowait) = (log.log_end_offset(), 0, 0, false);
     while offset < end {
         let (max_bytes, upper) = (rng.usize(40_000..100_000), rng.i64(offset + 1..=end));
@@ -128,7 +128,7 @@ fn small_and_empty_reads_do_not_block() {
     let (end, mut offset, mut empty) = (log.log_end_offset(), 0, 0);
     for _ in 0..10 * BATCHES {
         let max_bytes = rng.usize(1..20_000);
-        let non_blocking = log.try_read(offset, max_bytes, end, false).expect("it is at hand").unwrap();
+        let non_blocking = log.try_read(offset, max_bytes, end, false).expect("the data is cached").unwrap();
         let read = log.read(offset, max_bytes, end, false).unwrap();
         let bytes = non_blocking.records.chunks().concat();
         assert!(bytes == read.records.chunks().concat(), "{max_bytes} bytes from {offset} on");
@@ -174,7 +174,7 @@ fn read_committed_of_small_batches_does_not_block_until_a_transaction_aborts() {
     }
     let mut offset = 0;
     while offset < end - 1_000 {
-        let non_blocking = log.try_read_committed(offset, 100_000, end, true).expect("it is at hand").unwrap();
+        let non_blocking = log.try_read_committed(offset, 100_000, end, true).expect("the data is cached").unwrap();
         let bytes = non_blocking.records.chunks().concat();
         assert!(bytes == log.read(offset, 100_000, end, true).unwrap().records.chunks().concat(), "from {offset} on");
         offset = batches(&bytes).last().unwrap().unwrap().next_offset();
@@ -188,10 +188,10 @@ fn read_committed_of_small_batches_does_not_block_until_a_transaction_aborts() {
     assert!(log.try_read(offset, 1 << 20, end, true).is_some());
     assert!(log.try_read_committed(offset, 1 << 20, end, true).is_none());
     let (read, aborted) = log.read_committed(offset, end, || log.read_zero_copy(offset, 1 << 20, end, true)).unwrap();
-    assert!(file_location(&read.records.chunks()[0]).is_some(), "the kernel sends it all the same");
+    assert!(file_location(&read.records.chunks()[0]).is_some(), "the read is still zero-copy");
     assert_eq!(aborted.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect::<Vec<_>>(), [(7, end - 2)]);
     let (_, aborted) = log.read_committed(offset, end, || log.read_zero_copy(offset, 50_000, end, true)).unwrap();
-    assert_eq!(aborted, [], "it has no records there");
+    assert_eq!(aborted, [], "no aborted records in this range");
 }
 
 #[test]

@@ -100,7 +100,7 @@ pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) 
         let mut state = Balances::replay(&statements(&context).await).unwrap_or_else(|error| panic!("{error}"));
         assert!(
             state.transfers >= last_committed,
-            "transfer {last_committed} was committed, and the last is {}",
+            "transfer {last_committed} was committed, but the latest is {}",
             state.transfers
         );
         while !context.is_stopped() {
@@ -110,7 +110,9 @@ pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) 
                 Ok(true) => state.apply(&next),
                 Ok(false) => {}
                 Err(StopReason::GaveUp) => break,
-                Err(StopReason::Rejected(api, code)) => panic!("nobody fenced the banker, and {api} says {code}"),
+                Err(StopReason::Rejected(api, code)) => {
+                    panic!("the producer was not fenced, but {api} returned {code}")
+                }
             }
             last_committed = state.transfers;
             // Abandon the transaction.
@@ -148,7 +150,7 @@ async fn statements(context: &ClientContext) -> Vec<Statement> {
         let Some(record) = poll_with_retries(&mut consumer, POLL_TIMEOUT).await else { continue };
         let text = std::str::from_utf8(record.value.as_deref().unwrap_or_default()).unwrap_or_default();
         let statement = RecordId::parse(text).and_then(|(_, payload)| Statement::parse(payload));
-        found.push(statement.unwrap_or_else(|| panic!("no statement: {record:?}")));
+        found.push(statement.unwrap_or_else(|| panic!("not a statement: {record:?}")));
     }
     found
 }
@@ -171,10 +173,10 @@ mod tests {
             |at: usize| good.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, s)| *s).collect::<Vec<_>>();
         (0..4).for_each(|at| assert!(Balances::replay(&without(at)).is_err(), "without {at}"));
         let with = |more: Statement| Balances::replay(&[&good[..], &[more]].concat());
-        assert!(with(statement(2, 0, 85)).is_err(), "twice");
-        assert!(with(statement(3, 0, 80)).is_err(), "half");
+        assert!(with(statement(2, 0, 85)).is_err(), "a duplicate statement");
+        assert!(with(statement(3, 0, 80)).is_err(), "a partial transfer");
         let other = [statement(1, 0, 90), statement(1, 1, 111)];
-        assert!(Balances::replay(&other).is_err(), "from nowhere");
-        assert!(Balances::replay(&good[1..2]).is_err(), "the first is missing");
+        assert!(Balances::replay(&other).is_err(), "an unbalanced transfer");
+        assert!(Balances::replay(&good[1..2]).is_err(), "the first statement is missing");
     }
 }

@@ -105,7 +105,7 @@ fn phantom_and_duplicate_records_are_detected() {
     assert_eq!(
         anomalies_after(|case| case.log_mut(A).all.push((11, value(0, 1)))),
         [Anomaly::Phantom],
-        "it was sent elsewhere"
+        "sent to another partition"
     );
     assert!(anomalies_after(|case| case.log_mut(A).all.push((11, value(4, 0)))).contains(&Anomaly::Duplicate));
     assert_eq!(anomalies_after(|case| case.history.record_read(2, A, 0, None)), [Anomaly::Phantom]);
@@ -141,7 +141,7 @@ fn atomicity_violations_are_detected() {
     assert_eq!(
         anomalies_after(|case| case.log_mut(B).committed.push((6, value(3, 1)))),
         [Anomaly::AbortedRead],
-        "left open"
+        "the transaction was left open"
     );
     // An acknowledged write must be in the log even if it was aborted.
     assert_eq!(
@@ -158,7 +158,11 @@ fn early_aborted_and_skipped_reads_are_detected() {
     assert_eq!(early, [Anomaly::EarlyRead]);
     assert!(anomalies_after(|case| case.history.record_read(2, B, 2, value(1, 1))).contains(&Anomaly::AbortedRead));
     assert_eq!(anomalies_after(|case| case.history.reads.retain(|read| read.offset > 0)), [Anomaly::SkippedRecord]);
-    assert_eq!(anomalies_after(|case| case.history.reads.swap(0, 1)), [Anomaly::SkippedRecord], "it went back");
+    assert_eq!(
+        anomalies_after(|case| case.history.reads.swap(0, 1)),
+        [Anomaly::SkippedRecord],
+        "the reads are out of order"
+    );
     let twice = anomalies_after(|case| case.history.record_read(1, A, 4, value(2, 0)));
     assert_eq!(twice, [Anomaly::SkippedRecord]);
 }
@@ -212,7 +216,7 @@ fn last_stable_offset_violations_are_detected() {
             case.history.record_lso(A, later, offset);
         })
     };
-    assert_eq!(probe(11), [Anomaly::LsoPassedOpenTransaction], "the first was asked before anything was open");
+    assert_eq!(probe(11), [Anomaly::LsoPassedOpenTransaction], "the first probe preceded any open transaction");
     assert_eq!(probe(10), [Anomaly::LsoDecreased]);
     assert_eq!(anomalies_after(|case| case.history.lso_probes[2].offset = 5), [Anomaly::LsoPassedOpenTransaction]);
     assert_eq!(anomalies_after(|case| case.history.lso_probes[2].offset = 1), [Anomaly::LsoDecreased]);
@@ -221,7 +225,7 @@ fn last_stable_offset_violations_are_detected() {
         case.history.lso_probes[3].offset = 7;
         case.history.transactions[3].may_time_out = true;
     });
-    assert_eq!(allowed, [], "the coordinator may have ended it");
+    assert_eq!(allowed, [], "the coordinator may have ended the transaction");
 }
 
 trait Sorted {

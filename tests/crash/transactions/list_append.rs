@@ -76,7 +76,7 @@ pub(crate) async fn append(context: ClientContext, transactional_id: String, mut
                 Ok(()) => {}
                 Err(StopReason::GaveUp) => continue 'instances,
                 Err(StopReason::Rejected(api, code)) => {
-                    panic!("{}: nobody fenced it, and {api} says {code}", config.transactional_id)
+                    panic!("{}: not fenced, but {api} returned {code}", config.transactional_id)
                 }
             }
             match plan.ending {
@@ -123,7 +123,7 @@ async fn replace_with_zombie(
         Ending::ZombieWrite => zombie.write(&BTreeMap::from([((LISTS_TOPIC, 0), vec![String::new()])])).await,
         _ => zombie.end(true).await,
     };
-    let rejected = result.expect_err("another instance has taken over");
+    let rejected = result.expect_err("a newer instance fenced the producer");
     assert!(is_fenced(rejected), "{}: {rejected:?}", config.transactional_id);
     producer
 }

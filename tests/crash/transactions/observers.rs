@@ -22,7 +22,7 @@ pub(crate) async fn consume_committed(context: ClientContext, reader: u32, parti
         let found = poll_with_retries(&mut consumer, Duration::from_millis(20)).await;
         let Some(record) = found else { continue };
         let key = partitions.iter().find(|(topic, index)| *topic == &*record.topic && *index == record.partition);
-        let key = *key.expect("what was assigned");
+        let key = *key.expect("the partition is assigned");
         context.with_history(|history| history.record_read(reader, key, record.offset, record_id(&record)));
     }
 }
@@ -66,6 +66,6 @@ pub(crate) async fn latest_offset(
     match found.error_code {
         ErrorCode::NONE => Some(found.offset),
         ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::LEADER_NOT_AVAILABLE => None,
-        code => panic!("{topic}-{partition_index} has no end: {code}"),
+        code => panic!("{topic}-{partition_index}: no end offset: {code}"),
     }
 }

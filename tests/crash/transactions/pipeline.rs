@@ -53,7 +53,7 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
     loop {
         let mut producer = Producer::init(context.with_own_connections().await, &config).await;
         let mut position = stable_offset(&context).await;
-        assert!(position >= committed, "{committed} was committed, and the group is at {position}");
+        assert!(position >= committed, "{committed} was committed, but the group is at {position}");
         let mut consumer = Consumer::new(&context.cluster).isolation(Isolation::ReadCommitted);
         consumer.assign_at(BTreeMap::from([(TopicPartition::new(INPUT_TOPIC, 0), position)]), None);
         loop {
@@ -72,7 +72,7 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
                 Ok(true) => (position, committed) = (last + 1, last + 1),
                 // Nothing is known to be committed; the next instance resumes from the committed offset.
                 Ok(false) | Err(StopReason::GaveUp) => break,
-                Err(StopReason::Rejected(api, code)) => panic!("nobody fenced the copier, and {api} says {code}"),
+                Err(StopReason::Rejected(api, code)) => panic!("the copier was not fenced, but {api} returned {code}"),
             }
         }
     }
@@ -89,7 +89,7 @@ async fn poll_numbers(consumer: &mut Consumer, count_max: u32) -> Vec<(i64, u64)
 
 fn number(value: Option<&[u8]>) -> u64 {
     let text = value.and_then(|value| std::str::from_utf8(value).ok());
-    text.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("no number: {text:?}"))
+    text.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("not a number: {text:?}"))
 }
 
 /// Runs one transaction and returns whether it committed.

@@ -142,7 +142,7 @@ impl Producer {
                     code => return Err(StopReason::Rejected(ProduceRequest::NAME, code)),
                 }
             }
-            assert!(started.elapsed() < DEADLINE, "{}: no end of being put off", self.config.transactional_id);
+            assert!(started.elapsed() < DEADLINE, "{}: retries timed out", self.config.transactional_id);
         }
         Ok(())
     }
@@ -161,7 +161,7 @@ impl Producer {
 
     fn record_ack(&mut self, pending: &mut Vec<Batch>, (topic, partition): (&str, i32), base_offset: i64) {
         let Some(at) = pending.iter().position(|batch| batch.key == (topic, partition)) else {
-            panic!("an answer about {topic}-{partition}, which was not asked");
+            panic!("a response for {topic}-{partition}, which was not requested");
         };
         let batch = pending.swap_remove(at);
         *self.sequences.entry(batch.key).or_insert(0) += batch.values.len() as i32;
@@ -261,7 +261,7 @@ impl Producer {
             }
             backoff().await;
         }
-        panic!("{} has no answer to {}", self.config.transactional_id, R::NAME)
+        panic!("{} got no response to {}", self.config.transactional_id, R::NAME)
     }
 }
 

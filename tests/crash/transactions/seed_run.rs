@@ -137,7 +137,9 @@ impl SeedRun {
         self.context.stop();
         self.stats.copied = (&mut self.feeder).await.unwrap();
         self.input_finished.store(true, Ordering::Release);
-        while let Some(ended) = tokio::time::timeout(2 * DEADLINE, self.clients.join_next()).await.expect("an end") {
+        while let Some(ended) =
+            tokio::time::timeout(2 * DEADLINE, self.clients.join_next()).await.expect("the clients finish")
+        {
             ended.unwrap();
         }
         let appenders = (0..APPENDERS).map(|appender| format!("appender-{appender}"));
@@ -214,7 +216,7 @@ async fn await_stable_end(context: &ClientContext, key: PartitionKey) -> (i64, i
         {
             return (stable, end);
         }
-        assert!(started.elapsed() < 2 * DEADLINE, "{key:?} is not led");
+        assert!(started.elapsed() < 2 * DEADLINE, "{key:?} has no leader");
         backoff().await;
     }
 }

@@ -64,7 +64,10 @@ impl RunStats {
     /// Asserts that the run did enough work. Full phase coverage is required only with several seeds.
     pub(crate) fn assert_sufficient_coverage(&self, seed_count: u64) {
         let each = [self.aborted, self.abandoned, self.transfers, self.copied, self.reads, self.probes];
-        assert!(each.iter().all(|count| *count >= seed_count) && self.committed > 20 * seed_count, "only {self:?}");
+        assert!(
+            each.iter().all(|count| *count >= seed_count) && self.committed > 20 * seed_count,
+            "low coverage: {self:?}"
+        );
         if seed_count > 3 {
             let missed = PHASES.iter().find(|phase| self.kills[**phase as usize] == 0);
             assert!(missed.is_none() && self.unknown > 0, "no kill in {missed:?}: {self:?}");

@@ -82,7 +82,7 @@ fn denial(resource_type: i8, name: &str, operation: i8) -> AclCreation {
 fn apply_to_both<R: Request>(pair: &mut BrokerPair, request: &R, version: i16) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, version, request);
-        assert!(matches!(side.receive::<R>(0, version), Outcome::Response(_)), "no answer");
+        assert!(matches!(side.receive::<R>(0, version), Outcome::Response(_)), "no response");
     }
 }
 
@@ -96,13 +96,13 @@ fn await_acl_result(pair: &mut BrokerPair, code: ErrorCode) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             side.send(0, 3, &grow);
-            let Outcome::Response(grown) = side.receive::<CreatePartitionsRequest>(0, 3) else { panic!("no answer") };
+            let Outcome::Response(grown) = side.receive::<CreatePartitionsRequest>(0, 3) else { panic!("no response") };
             side.send(0, 12, &metadata_request);
-            let Outcome::Response(seen) = side.receive::<MetadataRequest>(0, 12) else { panic!("no answer") };
+            let Outcome::Response(seen) = side.receive::<MetadataRequest>(0, 12) else { panic!("no response") };
             if grown.results[0].error_code == code && seen.topics[0].error_code == code {
                 break;
             }
-            assert!(Instant::now() < deadline, "the rules are not in force: {grown:?} {seen:?}");
+            assert!(Instant::now() < deadline, "the ACLs were not applied: {grown:?} {seen:?}");
             sleep(Duration::from_millis(20));
         }
     }

@@ -118,10 +118,10 @@ fn elections(pair: &mut BrokerPair) {
                 topic_partitions: None,
                 ..Default::default()
             });
-            let results = all.ottla.expect("an answer").replica_election_results;
+            let results = all.ottla.expect("a response").replica_election_results;
             assert!(
                 results.iter().all(|topic| topic.partition_result.is_empty()),
-                "all leaders are right: {results:?}"
+                "all leaders are preferred: {results:?}"
             );
         }
     }
@@ -196,7 +196,7 @@ fn log_dirs(pair: &mut BrokerPair) {
     const LOG_DIR_ALIAS: &str = "the log directory";
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, 4, &DescribeLogDirsRequest { topics: None });
-        let Outcome::Response(response) = side.receive::<DescribeLogDirsRequest>(0, 4) else { panic!("no answer") };
+        let Outcome::Response(response) = side.receive::<DescribeLogDirsRequest>(0, 4) else { panic!("no response") };
         assert_eq!(response.results.len(), 1, "one directory");
         side.set_name(LOG_DIR_ALIAS, &response.results[0].log_dir);
     }

@@ -34,7 +34,7 @@ pub(crate) fn wait_for_coordinator(pair: &mut BrokerPair) {
             let found = side.receive::<FindCoordinatorRequest>(0, 3);
             let group = HeartbeatRequest { group_id: "group".into(), member_id: "nobody".into(), ..Default::default() };
             side.send(0, 4, &group);
-            let Outcome::Response(response) = side.receive::<HeartbeatRequest>(0, 4) else { panic!("no answer") };
+            let Outcome::Response(response) = side.receive::<HeartbeatRequest>(0, 4) else { panic!("no response") };
             if !response.error_code.is_retriable() {
                 break;
             }

@@ -68,7 +68,7 @@ fn framing_cases() -> Vec<Case> {
     let two = [batch::plain(1), batch::plain(2)].concat().into();
     let corrupt = {
         let mut bytes = plain.to_vec();
-        *bytes.last_mut().expect("a batch has bytes") ^= 1;
+        *bytes.last_mut().expect("the batch is not empty") ^= 1;
         Bytes::from(bytes)
     };
     vec![
@@ -301,7 +301,7 @@ fn init_producer(pair: &mut BrokerPair, alias: &str) {
     super::setup::wait_for_producer_ids(pair);
     let both = pair.compare_latest("a producer id", |_| InitProducerIdRequest::default());
     for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
-        let response = response.expect("both give out producer ids");
+        let response = response.expect("both brokers allocate producer ids");
         assert_eq!(response.error_code, ErrorCode::NONE);
         side.set_number(alias, response.producer_id);
     }

@@ -32,7 +32,7 @@ pub(crate) fn create_topic(pair: &mut BrokerPair, name: &str, partitions: i32, c
     let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
     for side in [&mut pair.kafka, &mut pair.ottla] {
         side.send(0, 7, &request);
-        let Outcome::Response(response) = side.receive::<CreateTopicsRequest>(0, 7) else { panic!("no answer") };
+        let Outcome::Response(response) = side.receive::<CreateTopicsRequest>(0, 7) else { panic!("no response") };
         assert!(!response.topics[0].error_code.is_error(), "{name} was not created: {response:?}");
     }
     await_leaders(pair, name, partitions);
@@ -48,7 +48,7 @@ pub(crate) fn await_leaders(pair: &mut BrokerPair, name: &str, partitions: i32) 
                 side.set_topic_id(name, id);
                 break;
             }
-            assert!(Instant::now() < deadline, "{name} does not show");
+            assert!(Instant::now() < deadline, "{name} did not appear in metadata");
             sleep(Duration::from_millis(10));
         }
     }
@@ -63,7 +63,7 @@ fn is_leader(side: &mut BrokerClient, name: &str, partitions: i32) -> bool {
     });
     let topic = ListOffsetsTopic { name: name.to_string(), partitions: wanted.collect() };
     side.send(0, 4, &ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() });
-    let Outcome::Response(response) = side.receive::<ListOffsetsRequest>(0, 4) else { panic!("no answer") };
+    let Outcome::Response(response) = side.receive::<ListOffsetsRequest>(0, 4) else { panic!("no response") };
     response.topics[0].partitions.iter().all(|partition| !partition.error_code.is_error())
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn await_deleted(pair: &mut BrokerPair, name: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + TIMEOUT;
         while !describe(side, name).0.is_zero() {
-            assert!(Instant::now() < deadline, "{name} does not go");
+            assert!(Instant::now() < deadline, "{name} was not deleted");
             sleep(Duration::from_millis(10));
         }
     }
@@ -82,7 +82,7 @@ fn describe(side: &mut BrokerClient, name: &str) -> (Uuid, usize) {
     let topic = MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
     side.send(0, 12, &request);
-    let Outcome::Response(response) = side.receive::<MetadataRequest>(0, 12) else { panic!("no answer") };
+    let Outcome::Response(response) = side.receive::<MetadataRequest>(0, 12) else { panic!("no response") };
     let topic = &response.topics[0];
     let id = if topic.error_code.is_error() { Uuid::ZERO } else { topic.topic_id };
     (id, topic.partitions.iter().filter(|partition| partition.leader_id >= 0).count())
@@ -109,7 +109,9 @@ pub(crate) fn wait_for_producer_ids(pair: &mut BrokerPair) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             side.send(0, 4, &InitProducerIdRequest::default());
-            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
+            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else {
+                panic!("no response")
+            };
             if !response.error_code.is_error() {
                 break;
             }

@@ -64,13 +64,15 @@ pub(crate) fn init(pair: &mut BrokerPair, id: &str, alias: &str) {
             side.send(0, 4, &FindCoordinatorRequest { key_type: 1, coordinator_keys: keys, ..Default::default() });
             drop(side.receive::<FindCoordinatorRequest>(0, 4));
             side.send(0, 4, &init_request(id, 60_000, -1, -1));
-            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else { panic!("no answer") };
+            let Outcome::Response(response) = side.receive::<InitProducerIdRequest>(0, 4) else {
+                panic!("no response")
+            };
             if response.error_code == ErrorCode::NONE {
                 side.set_number(alias, response.producer_id);
                 side.set_number(&format!("{alias}.epoch"), i64::from(response.producer_epoch));
                 break;
             }
-            assert!(Instant::now() < deadline, "no producer: {response:?}");
+            assert!(Instant::now() < deadline, "no producer id: {response:?}");
             sleep(Duration::from_millis(20));
         }
     }
@@ -91,11 +93,11 @@ fn await_markers(pair: &mut BrokerPair, id: &str) {
         loop {
             side.send(0, 0, &DescribeTransactionsRequest { transactional_ids: vec![id.into()] });
             let found = side.receive::<DescribeTransactionsRequest>(0, 0);
-            let Outcome::Response(response) = found else { panic!("no answer") };
+            let Outcome::Response(response) = found else { panic!("no response") };
             if !response.transaction_states[0].transaction_state.starts_with("Prepare") {
                 break;
             }
-            assert!(Instant::now() < deadline, "it does not end: {response:?}");
+            assert!(Instant::now() < deadline, "the transaction did not end: {response:?}");
             sleep(Duration::from_millis(10));
         }
     }
@@ -217,7 +219,7 @@ fn transactional(side: &BrokerClient, alias: &str, partition: i32, sequence: i32
     let builder = BatchBuilder::new(0).producer(side.number(alias), epoch(side, alias), sequence).transactional();
     let mut request = produce_to(side, TOPIC, partition, &batch::records(builder, 0..2));
     request.transactional_id = Some(alias.into());
-    assert!(produce < 13, "by name");
+    assert!(produce < 13, "v13 needs topic ids");
     request
 }
 
@@ -247,7 +249,7 @@ fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce: i16, end_ver
         reads(pair, &label("when it has ended"), partition);
         if end_version >= 5 {
             for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
-                let response = response.expect("both end it");
+                let response = response.expect("both brokers end it");
                 side.set_number(&id, response.producer_id);
                 side.set_number(&format!("{id}.epoch"), i64::from(response.producer_epoch));
             }

@@ -25,7 +25,7 @@ pub(super) async fn fill(cluster: &Cluster) {
     };
     let mut member = GroupConsumer::new(cluster, group);
     for _ in 0..5 {
-        member.next(DEADLINE).await.unwrap().expect("there are more");
+        member.next(DEADLINE).await.unwrap().expect("another record");
     }
     member.commit().await.unwrap();
     member.leave().await.unwrap();

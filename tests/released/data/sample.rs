@@ -37,8 +37,8 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
 async fn create_release_samples() {
-    let program = PathBuf::from(std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN names the release's program"));
-    let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE names the release's version");
+    let program = PathBuf::from(std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN is set to the release's binary"));
+    let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE is set to the release's version");
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples").join(version);
     fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
     for ending in [STOPPED, KILLED] {
@@ -60,7 +60,7 @@ async fn create_sample(program: &Path, release: &Path, ending: &str) {
     }
     let stored = list_state(&cluster).await;
     let lost: Vec<_> = acknowledged.iter().filter(|line| stored.binary_search(line).is_err()).collect();
-    assert!(lost.is_empty(), "acknowledged, and not there: {lost:#?}");
+    assert!(lost.is_empty(), "acknowledged but missing: {lost:#?}");
 
     let sample = release.join(ending);
     if ending == STOPPED {

@@ -92,7 +92,7 @@ async fn generate_activity(cluster: &Cluster) {
 
     let group = GroupConfig { start: StartOffset::Earliest, ..GroupConfig::new("released", &[TOPIC]) };
     let mut member = GroupConsumer::new(cluster, group);
-    member.next(DEADLINE).await.unwrap().expect("there is a record");
+    member.next(DEADLINE).await.unwrap().expect("a record");
     member.commit().await.unwrap();
     // Create another partition now that the mutation quota applies.
     let topic = CreatableTopic { name: "more".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };

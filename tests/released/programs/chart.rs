@@ -31,7 +31,7 @@ pub(super) fn lines() -> Vec<String> {
         lines.push(format!("chart {path}: default={}", default.replace(char::is_whitespace, "_")));
     };
     for event in Parser::new_from_str(VALUES) {
-        match event.expect("Helm reads it too").0 {
+        match event.expect("the values file is valid YAML").0 {
             Event::Scalar(text, ..) => match open.last_mut().expect("the file is a map") {
                 map if map.is_map && map.next_key.is_none() => map.next_key = Some(text.into_owned()),
                 container => add_line(&container.next_path(), &text),
@@ -46,7 +46,7 @@ pub(super) fn lines() -> Vec<String> {
                 });
             }
             Event::MappingEnd | Event::SequenceEnd => {
-                let ended = open.pop().expect("it has begun");
+                let ended = open.pop().expect("a collection is open");
                 if ended.count == 0 {
                     add_line(&ended.path, if ended.is_map { "{}" } else { "[]" });
                 }

@@ -40,7 +40,7 @@ fn variables(script: &str) -> impl Iterator<Item = &str> {
 
 /// The runtime instructions of the Dockerfile's final stage, one per line.
 fn instructions(dockerfile: &str) -> Vec<String> {
-    let (_, stage) = dockerfile.split_once("FROM scratch\n").expect("the image begins with nothing");
+    let (_, stage) = dockerfile.split_once("FROM scratch\n").expect("the image is built FROM scratch");
     let is_runtime_instruction =
         |line: &&str| !line.starts_with([' ', '#']) && !line.starts_with("LABEL") && !line.starts_with("COPY");
     let line =

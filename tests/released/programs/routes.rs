@@ -69,7 +69,7 @@ fn console_routes() -> Vec<String> {
         Some(format!("{method} {}", parts.join("/")))
     };
     let routes: Vec<String> = MANUAL.split('`').filter_map(route).collect();
-    assert!(routes.len() > 5, "the manual is written as this test reads it: {routes:?}");
+    assert!(routes.len() > 5, "the manual has the format this test parses: {routes:?}");
     routes
 }
 

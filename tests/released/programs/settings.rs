@@ -93,6 +93,6 @@ fn variable_of(key: &str) -> Option<String> {
 /// The config keys and values that the variables set.
 fn settings_from_variables<'a>(variables: impl IntoIterator<Item = &'a str>) -> Vec<(String, String)> {
     let environment = variables.into_iter().map(|variable| (variable.to_owned(), VALUE.to_owned())).collect();
-    let settings = ConfigInput { environment, ..ConfigInput::default() }.settings().expect("it is no file");
+    let settings = ConfigInput { environment, ..ConfigInput::default() }.settings().expect("no variable names a file");
     settings.into_iter().collect()
 }

@@ -49,7 +49,7 @@ fn every_broker_in_metadata_is_checked() {
     let address = serve(&MockBroker::default(), two(), &other_brokers);
     let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
     assert_eq!(code, Some(1), "{printed}");
-    assert_eq!(lines(&printed, "ok    advertised").len(), 2, "those that are well are told of too: {printed}");
+    assert_eq!(lines(&printed, "ok    advertised").len(), 2, "healthy brokers are reported too: {printed}");
     for (broker, fragment) in [
         (3, "Connection refused"),
         (4, "requires TLS, but the client is not configured for it"),

@@ -84,7 +84,7 @@ fn lagging_group_without_members_gives_a_warning() {
     tool(&["produce", "t"], "a\nb\nc\n");
     tool(&["consume", "t", "--group", "slow", "--from-beginning", "-n", "1"], "");
     let (code, printed, _) = doctor(&broker.address, &["--lag", "2"]);
-    assert_eq!(code, Some(0), "a warning is no failure: {printed}");
+    assert_eq!(code, Some(0), "a warning is not a failure: {printed}");
     let warning = printed.lines().find(|line| line.starts_with("warn  groups")).unwrap_or_else(|| panic!("{printed}"));
     assert!(
         warning.contains("slow (Empty) has a lag of 2 records") && warning.contains("start its consumers"),
@@ -149,7 +149,7 @@ fn unreachable_bootstrap_address_is_reported_with_remedy() {
     let broker = Broker::start(&["broker"]);
     let both = format!("{},{}", unused_address(), broker.address);
     let (code, printed, _) = doctor(&both, &["--timeout-ms", TIMEOUT_MS]);
-    assert!(code == Some(1) && printed.contains("ok    advertised"), "the rest is looked at all the same: {printed}");
+    assert!(code == Some(1) && printed.contains("ok    advertised"), "the remaining checks still run: {printed}");
 }
 
 #[test]
@@ -192,5 +192,5 @@ fn failed_round_trip_reports_its_reason() {
     let line = failed_check(&broker.address, "roundtrip");
     assert!(line.contains("MESSAGE_TOO_LARGE"), "{line}");
     let listed = ottla().args(["topic", "list", "--internal", "-b", &broker.address]).output().unwrap();
-    assert!(!String::from_utf8(listed.stdout).unwrap().contains("doctor"), "it is removed all the same");
+    assert!(!String::from_utf8(listed.stdout).unwrap().contains("doctor"), "the test topic is still deleted");
 }

@@ -136,7 +136,7 @@ mod tests {
         };
         let layer = b"the layer ".repeat(100_000);
         let compressed = gzip(&layer).unwrap();
-        assert_eq!(compressed[3..8], [0; 5], "the header has no name and no time");
+        assert_eq!(compressed[3..8], [0; 5], "the header has no file name or mtime");
         let mut restored = Vec::new();
         flate2::read::GzDecoder::new(&compressed[..]).read_to_end(&mut restored).unwrap();
         assert!(restored == layer);

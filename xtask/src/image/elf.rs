@@ -62,7 +62,7 @@ mod tests {
         assert!(check(&program(X86_64, 1), Target::Aarch64).unwrap_err().contains("machine 62"));
         assert!(check(&program(X86_64, PT_INTERP), Target::X86_64).unwrap_err().contains("dynamically"));
         assert!(check(&program(X86_64, 1)[..70], Target::X86_64).is_ok());
-        assert!(check(&program(X86_64, 1)[..60], Target::X86_64).is_err(), "it ends before its table");
+        assert!(check(&program(X86_64, 1)[..60], Target::X86_64).is_err(), "the ELF header is truncated");
         assert!(check(b"#!/bin/sh", Target::X86_64).is_err());
     }
 }

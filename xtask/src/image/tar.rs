@@ -77,21 +77,21 @@ mod tests {
         let long = format!("{}/{}", "d".repeat(90), "f".repeat(90));
         let mut tar = Tar::new(1_000_000_000);
         let access = |mode| Access { mode, uid: 1001, gid: 0 };
-        tar.add("data", access(0o775), &Kind::Directory).expect("it fits");
-        tar.add("data/run", access(0o755), &Kind::File(b"#!/bin/sh\n")).expect("it fits");
-        tar.add("data/link", access(0o777), &Kind::Link("/data/run")).expect("it fits");
-        tar.add(&long, access(0o644), &Kind::File(&[7; 513])).expect("it fits");
+        tar.add("data", access(0o775), &Kind::Directory).expect("the entry is added");
+        tar.add("data/run", access(0o755), &Kind::File(b"#!/bin/sh\n")).expect("the entry is added");
+        tar.add("data/link", access(0o777), &Kind::Link("/data/run")).expect("the entry is added");
+        tar.add(&long, access(0o644), &Kind::File(&[7; 513])).expect("the entry is added");
         assert!(tar.add(&"x".repeat(101), access(0), &Kind::Directory).is_err());
         let mut child = Command::new("tar")
             .args(["-tv", "--numeric-owner", "--utc"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("tar is everywhere");
+            .expect("tar is installed");
         let bytes = tar.finish();
         assert_eq!(bytes.len() % 512, 0);
-        std::io::Write::write_all(&mut child.stdin.take().expect("piped"), &bytes).expect("tar reads");
-        let output = child.wait_with_output().expect("tar ends");
+        std::io::Write::write_all(&mut child.stdin.take().expect("stdin is piped"), &bytes).expect("tar reads stdin");
+        let output = child.wait_with_output().expect("tar exits");
         let listed = String::from_utf8_lossy(&output.stdout);
         let lines: Vec<Vec<&str>> = listed.lines().map(|line| line.split_whitespace().collect()).collect();
         assert_eq!(lines[0], ["drwxrwxr-x", "1001/0", "0", "2001-09-09", "01:46", "data/"]);

@@ -56,15 +56,21 @@ mod tests {
             fs::create_dir_all(from.join("debug").join(dir)).expect("a temporary directory");
         }
         for file in ["deps/libx.rlib", "deps/program", ".fingerprint/x/hash"] {
-            fs::write(from.join("debug").join(file), "x").expect("a file");
+            fs::write(from.join("debug").join(file), "x").expect("the file is written");
         }
         let long_ago = std::time::SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000);
         let library = from.join("debug/deps/libx.rlib");
-        File::options().append(true).open(&library).and_then(|file| file.set_modified(long_ago)).expect("a time");
-        copy(&from, &to).expect("both are ours");
-        let time = fs::metadata(to.join("debug/deps/libx.rlib")).and_then(|file| file.modified()).expect("a copy");
+        File::options()
+            .append(true)
+            .open(&library)
+            .and_then(|file| file.set_modified(long_ago))
+            .expect("the mtime is set");
+        copy(&from, &to).expect("the copy succeeds");
+        let time = fs::metadata(to.join("debug/deps/libx.rlib"))
+            .and_then(|file| file.modified())
+            .expect("the copy has an mtime");
         assert_eq!(time, long_ago);
         assert!(to.join("debug/.fingerprint/x/hash").exists() && !to.join("debug/deps/program").exists());
-        fs::remove_dir_all(&root).expect("it is ours");
+        fs::remove_dir_all(&root).expect("the directory is removed");
     }
 }

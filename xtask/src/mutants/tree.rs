@@ -82,13 +82,13 @@ mod tests {
     fn mutated_file_is_restored_on_drop() {
         let root = std::env::temp_dir().join(format!("xtask-tree-{}", std::process::id()));
         fs::create_dir_all(&root).expect("a temporary directory");
-        fs::write(root.join("a.rs"), "one two").expect("a file");
+        fs::write(root.join("a.rs"), "one two").expect("the file is written");
         let tree = Tree { root: root.clone() };
-        let mutation = tree.mutate("a.rs", "two", "three").expect("the file is there");
-        let text = || fs::read_to_string(root.join("a.rs")).expect("the file is there");
+        let mutation = tree.mutate("a.rs", "two", "three").expect("the file exists");
+        let text = || fs::read_to_string(root.join("a.rs")).expect("the file exists");
         assert_eq!(text(), "one three");
         drop(mutation);
         assert_eq!(text(), "one two");
-        fs::remove_dir_all(&root).expect("it is ours");
+        fs::remove_dir_all(&root).expect("the directory is removed");
     }
 }

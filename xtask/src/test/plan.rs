@@ -429,7 +429,7 @@ mod tests {
     fn explicitly_named_long_checks_are_selected() {
         let names = |tier, wanted: &[&str]| -> Vec<String> {
             let wanted: Vec<String> = wanted.iter().map(|&word| word.to_owned()).collect();
-            checks(tier, &wanted).expect("the table").into_iter().map(|check| check.name).collect()
+            checks(tier, &wanted).expect("the check table loads").into_iter().map(|check| check.name).collect()
         };
         assert!(!names(Tier::Standard, &[]).contains(&"mutants".to_owned()));
         assert!(names(Tier::Long, &[]).contains(&"mutants".to_owned()));

@@ -204,7 +204,7 @@ mod tests {
     fn timed_out_check_is_killed_with_its_children() {
         let child = Command::new("sh").args(["-c", "sleep 1000 & wait"]).spawn().expect("sh exists");
         let process_tree = descendants(child.id());
-        let ended = wait(child, Duration::from_millis(300)).expect("a child can be waited for");
+        let ended = wait(child, Duration::from_millis(300)).expect("waiting for the child succeeds");
         assert!(ended.is_none());
         let is_running =
             |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("sleep"));

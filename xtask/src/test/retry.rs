@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(failed_tests(FAILED_OUTPUT), None, "cargo was stopped");
         let crashed =
             format!("{FAILED_OUTPUT}error: test failed, to rerun pass `--test crashed`\nerror: 2 targets failed:\n");
-        assert_eq!(failed_tests(&crashed), None, "a binary was ended by a signal");
+        assert_eq!(failed_tests(&crashed), None, "a binary was killed by a signal");
         let broken = format!("{FAILED_OUTPUT}error: could not compile `x`\nerror: 1 target failed:\n");
         assert_eq!(failed_tests(&broken), None, "a binary is missing");
     }

@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn tests_and_mutants_named_in_the_invariants_page_exist() {
-        let violations = check(&paths::root()).expect("the page is there");
+        let violations = check(&paths::root()).expect("the page exists");
         assert!(violations.is_empty(), "{}", violations.join("\n"));
     }
 
@@ -79,6 +79,6 @@ mod tests {
         for expected in ["a/b.rs has no test gone", "there is no c/d.rs", "no mutant is named no-such-plant"] {
             assert!(violations.iter().any(|line| line.ends_with(expected)), "{expected}: {violations:?}");
         }
-        assert_eq!(violations.len(), 3 + mutants::names().count(), "and no row lists a mutant");
+        assert_eq!(violations.len(), 3 + mutants::names().count(), "every mutant is reported as unlisted");
     }
 }

@@ -96,7 +96,7 @@ impl Fixture {
             match start(broker, &connection, frame).await {
                 EncodedOutcome::Respond(response) => response,
                 EncodedOutcome::Deferred(response) => response.await,
-                _ => panic!("no answer"),
+                _ => panic!("no response"),
             }
         };
         timeout(TIMEOUT, response).await.unwrap().concat().into()

@@ -37,7 +37,7 @@ async fn assert_reveals_nothing(fixture: &Fixture, case: &ApiCase, version: i16,
     );
     let expected: BTreeSet<ErrorCode> = case.codes.iter().copied().collect();
     assert_eq!(case.error_codes(version, existing_response.clone()), expected, "{name}");
-    assert!(has_name || !contains(&existing_response, EXISTING.as_bytes()), "{name} names what there is");
+    assert!(has_name || !contains(&existing_response, EXISTING.as_bytes()), "{name} reveals a resource name");
     if version >= case.ids_since {
         // The existence of a topic id is not secret, but its name is.
         let unknown = BTreeSet::from([ErrorCode::UNKNOWN_TOPIC_ID]);
@@ -46,7 +46,7 @@ async fn assert_reveals_nothing(fixture: &Fixture, case: &ApiCase, version: i16,
         assert_eq!(
             renamed(&existing_response, &existing, &missing),
             missing_response,
-            "{name} tells whether there is such a thing"
+            "{name} reveals whether the resource exists"
         );
     }
 }
@@ -60,7 +60,10 @@ async fn no_api_reveals_resources_to_an_unauthorized_client() {
         for version in route.versions.clone() {
             let name = format!("{} v{version}", route.name);
             let applies = |case: &&ApiCase| case.key == route.key && case.versions.contains(&version);
-            assert!(cases.iter().any(|case| applies(&case)), "{name} has no row here: which rights does it ask for?");
+            assert!(
+                cases.iter().any(|case| applies(&case)),
+                "{name} has no test case: which permissions does it require?"
+            );
             for case in cases.iter().filter(applies) {
                 assert_reveals_nothing(&fixture, case, version, &name).await;
             }

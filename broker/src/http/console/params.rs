@@ -124,7 +124,7 @@ mod tests {
         let (path, query) = parse_target("groups/-/offsets", "name=..&topic=t").ok().unwrap();
         assert_eq!((path.join(" "), query.text("topic")), ("groups .. offsets".into(), Some("t")));
         assert!(query.allow_only(&["topic"]).is_ok());
-        assert_eq!(parse_target("groups/-", "").ok().unwrap().0, ["groups", "-"], "this is a name, too");
+        assert_eq!(parse_target("groups/-", "").ok().unwrap().0, ["groups", "-"], "a dash is also a valid name");
         assert!(parse_target("groups/-", "name=").is_err());
         let (_, query) = parse_target("acls/check", "name=t").ok().unwrap();
         assert_eq!(query.text("name"), Some("t"));

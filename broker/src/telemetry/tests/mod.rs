@@ -166,7 +166,7 @@ fn push_errors_match_kafka_codes_and_order() {
     assert_eq!(
         telemetry.get_subscription(&client(), ID, 12).as_ref(),
         Ok(&granted),
-        "who is refused for that asks at once"
+        "a rejected client may resubscribe immediately"
     );
     assert_eq!(telemetry.get_subscription(&client(), ID, 13), Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED));
     push.subscription_id = granted.subscription_id;
@@ -187,7 +187,7 @@ fn push_errors_match_kafka_codes_and_order() {
     assert_eq!(
         telemetry.get_subscription(&client(), ID, 2013),
         Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED),
-        "nothing changed"
+        "the subscription is unchanged"
     );
     telemetry.remove_instance(ID);
     assert_eq!(telemetry.get_subscription(&client(), ID, 2014), Ok(again));
@@ -215,7 +215,7 @@ fn oversized_or_malformed_payload_stores_nothing() {
     let good = payload(&[], &[gauge("g", 1.0, &[])]);
     let half = [&good[..], &good[..good.len() - 1]].concat();
     assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &half, 0), Err(ErrorCode::INVALID_RECORD));
-    assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &[], 1000), Ok(()), "nothing to tell is no error");
+    assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &[], 1000), Ok(()), "an empty payload is not an error");
     assert_eq!((exported(&telemetry).len(), telemetry.usage().series_bytes), (0, 0));
 }
 
@@ -240,7 +240,7 @@ fn series_stay_within_memory_budget() {
     let ids: BTreeSet<_> =
         exported(&telemetry).into_keys().map(|key| key.split('"').nth(3).unwrap().to_owned()).collect();
     let newest = (30 - usage.clients as u8..30).map(|number| id(number).to_string());
-    assert_eq!(ids, newest.collect(), "the oldest leave");
+    assert_eq!(ids, newest.collect(), "the oldest are evicted");
 
     // A greedy client gets only its share of the budget.
     let greedy = Uuid([99; 16]);
@@ -267,7 +267,11 @@ fn series_stay_within_memory_budget() {
             Ok(())
         );
     }
-    assert_eq!((telemetry.usage().series, telemetry.usage().dropped.limit), (2000, 2000), "a client's share");
+    assert_eq!(
+        (telemetry.usage().series, telemetry.usage().dropped.limit),
+        (2000, 2000),
+        "the per-client series limit"
+    );
 }
 
 #[test]
@@ -313,7 +317,7 @@ fn push_with_too_many_points_is_rejected() {
             AdmittedPush { client_instance_id: id, codec: Codec::None, payload: metrics.into(), expires_ms: 1 };
         assert_eq!(telemetry.store(&admitted, "c", usize::MAX, 0), expected, "{points}");
     }
-    assert_eq!(telemetry.usage().series, 1, "without the label that nobody can read");
+    assert_eq!(telemetry.usage().series, 1, "the unreadable label is dropped");
 }
 
 #[test]
@@ -339,7 +343,7 @@ fn stale_gauge_expires_but_counter_stays() {
     assert_eq!((after.series, after.clients), (2, 1));
     assert!(after.series_bytes < before.series_bytes);
     telemetry.expire(u64::MAX);
-    assert_eq!((telemetry.usage().series, telemetry.usage().series_bytes), (0, 0), "all is given back");
+    assert_eq!((telemetry.usage().series, telemetry.usage().series_bytes), (0, 0), "all memory is released");
 }
 
 #[test]

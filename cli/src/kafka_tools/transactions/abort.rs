@@ -120,6 +120,6 @@ mod tests {
         let found = open_at(&[idle.clone(), open], 40);
         assert_eq!(found, Some(OpenTransaction { producer_id: 2, producer_epoch: 3, coordinator_epoch: 0 }));
         assert_eq!(open_at(std::slice::from_ref(&idle), 40), None);
-        assert_eq!(open_at(&[idle], -1), None, "what is not open does not begin before the first offset");
+        assert_eq!(open_at(&[idle], -1), None, "offset -1 does not match an idle producer");
     }
 }

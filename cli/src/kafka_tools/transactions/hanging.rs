@@ -206,7 +206,7 @@ mod tests {
         assert!(!is_old(&open(1, 1_000), 500, 1_500));
         let ended = ProducerState { current_txn_start_offset: -1, ..open(1, 0) };
         assert!(!is_old(&ended, 500, 1_000_000));
-        assert!(is_old(&open(1, i64::MIN), 500, i64::MAX), "however odd a producer's clock is");
+        assert!(is_old(&open(1, i64::MIN), 500, i64::MAX), "extreme producer timestamps do not overflow");
     }
 
     #[test]

@@ -83,7 +83,7 @@ impl Encoder {
         let block_at = length_at + 4;
         self.out.resize(block_at + snap::raw::max_compress_len(block.len()), 0);
         let written = self.encoder.compress(block, &mut self.out[block_at..]);
-        let written = written.expect("the buffer has room for the largest block");
+        let written = written.expect("the buffer fits the largest block");
         self.out.truncate(block_at + written);
         self.out[length_at..block_at].copy_from_slice(&(written as u32).to_be_bytes());
     }

@@ -37,7 +37,7 @@ fn every_codec_round_trips() {
 fn higher_lz4_levels_compress_better() {
     let text = &samples()[3];
     let size = |level| compress(Codec::Lz4, level, text).len();
-    assert_eq!(size(None), size(Some(9)), "the default is the fast way, whatever its number");
+    assert_eq!(size(None), size(Some(9)), "the default level uses the fast compressor");
     assert!(size(Some(1)) < size(None), "{} {}", size(Some(1)), size(None));
     assert!(size(Some(4)) < size(Some(1)));
     assert!(size(Some(12)) <= size(Some(4)));

@@ -42,7 +42,7 @@ thread_local! {
 }
 
 pub(super) fn compress(level: Option<i32>, data: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(data, clamp_level(level)).expect("the buffer has room for the largest output")
+    zstd::bulk::compress(data, clamp_level(level)).expect("the buffer fits the largest output")
 }
 
 fn clamp_level(level: Option<i32>) -> i32 {

@@ -29,8 +29,8 @@ impl Golden {
 
     fn read(line: &'static str) -> Golden {
         let fields: Vec<&'static str> = line.split(' ').collect();
-        let [key, versions, kind, value, hex] = fields[..] else { panic!("five words: {line}") };
-        let number = |text: &str| text.parse::<i16>().unwrap_or_else(|_| panic!("a number: {line}"));
+        let [key, versions, kind, value, hex] = fields[..] else { panic!("expected five fields: {line}") };
+        let number = |text: &str| text.parse::<i16>().unwrap_or_else(|_| panic!("expected a number: {line}"));
         let (first, last) = versions.split_once("..").unwrap_or((versions, versions));
         Golden { key: number(key), versions: number(first)..=number(last), kind, value, bytes: from_hex(hex) }
     }

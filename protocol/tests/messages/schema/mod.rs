@@ -54,7 +54,7 @@ impl Versions {
     const NONE: Versions = Versions { first: 0, last: -1 };
 
     fn parse(text: &str) -> Versions {
-        let number = |text: &str| text.parse().unwrap_or_else(|_| panic!("a version: {text:?}"));
+        let number = |text: &str| text.parse().unwrap_or_else(|_| panic!("invalid version: {text:?}"));
         match (text, text.strip_suffix('+'), text.split_once('-')) {
             ("none", ..) => Versions::NONE,
             (_, Some(first), _) => Versions { first: number(first), last: i16::MAX },
@@ -124,7 +124,7 @@ impl Type {
 fn integer(text: &str) -> i64 {
     match text.strip_prefix("0x") {
         Some(digits) => i64::from_str_radix(digits, 16).expect("a number"),
-        None => text.parse().unwrap_or_else(|_| panic!("a number: {text:?}")),
+        None => text.parse().unwrap_or_else(|_| panic!("invalid number: {text:?}")),
     }
 }
 

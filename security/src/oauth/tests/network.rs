@@ -69,10 +69,10 @@ fn jwks_is_fetched_over_http_and_refreshed_for_unknown_key() {
 
     assert!(verifier.verify(&token("new"), NOW_MS).unwrap_err().contains("has [old]"));
     assert!(verifier.may_need_new_key(&token("new"), NOW_MS) && !verifier.may_need_new_key(&token("old"), NOW_MS));
-    assert!(!verifier.may_need_new_key(&token("new"), NOW_MS + 3_600_000), "no key helps an expired token");
+    assert!(!verifier.may_need_new_key(&token("new"), NOW_MS + 3_600_000), "a new key cannot fix an expired token");
     assert!(verifier.refresh(NOW_MS + 10_000).unwrap_err().ends_with("the request failed with status 503"));
     assert!(!verifier.needs_refresh(NOW_MS + 10_099) && verifier.needs_refresh(NOW_MS + 10_100));
-    assert!(verifier.verify(&token("old"), NOW_MS + 10_000).is_ok(), "what there was stays");
+    assert!(verifier.verify(&token("old"), NOW_MS + 10_000).is_ok(), "the cached keys are kept");
     verifier.refresh(NOW_MS + 10_100).unwrap();
     assert!(verifier.verify(&token("new"), NOW_MS + 10_100).is_ok());
     assert!(verifier.verify(&token("old"), NOW_MS + 10_100).is_err());
@@ -116,7 +116,7 @@ fn valid_responses_are_parsed_and_malformed_or_oversized_ones_fail() {
     let (address, _requests) =
         start_issuer(cases.iter().map(|(response, _): &(String, _)| response.clone()).collect(), None);
     let Ok(ResourceLocation::Http(url)) = ResourceLocation::parse("k", &format!("http://{address}/")) else {
-        panic!("no place")
+        panic!("not an HTTP location")
     };
     let request = HttpRequest { method: "GET", target: "/", authorization: None, body: None };
     for (response, expected) in cases {

@@ -113,7 +113,7 @@ impl Fixture {
 
 pub(super) fn assigned(response: &ConsumerHeartbeatResponse) -> Vec<(u8, Vec<i32>)> {
     assert_eq!((response.error, &response.error_message), (ErrorCode::NONE, &None));
-    let assignment = response.assignment.as_ref().expect("the member is told");
+    let assignment = response.assignment.as_ref().expect("the response has an assignment");
     assignment.iter().map(|(topic, partitions)| (topic.0[0], partitions.clone())).collect()
 }
 
@@ -144,10 +144,10 @@ fn first_member_is_assigned_all_partitions_immediately() {
     assert_eq!(assigned(&joined), [(1, vec![0, 1]), (2, vec![0])]);
     assert_eq!(fixture.consumer_state(), ConsumerGroupState::Stable);
     let again = fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics));
-    assert_eq!((again.member_epoch, again.assignment), (2, None), "nothing new");
+    assert_eq!((again.member_epoch, again.assignment), (2, None), "the assignment is unchanged");
     let old = fixture
         .consumer_heartbeat(ConsumerHeartbeatRequest { member_id: String::new(), ..join_request("", &["a"], &topics) });
-    assert_eq!(old.member_id.as_deref(), Some("fresh"), "version 0 lets the broker draw the id");
+    assert_eq!(old.member_id.as_deref(), Some("fresh"), "in version 0 the broker generates the id");
 }
 
 #[test]
@@ -156,24 +156,28 @@ fn partition_is_reassigned_only_after_revocation() {
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     let second = fixture.consumer_heartbeat(join_request("m2", &["a"], &topics));
     assert_eq!((second.member_epoch, assigned(&second)), (3, vec![]));
-    assert!(second.heartbeat_interval_ms < 200, "it waits, and comes back soon");
+    assert!(second.heartbeat_interval_ms < 200, "a waiting member heartbeats sooner");
     assert_eq!(fixture.consumer_state(), ConsumerGroupState::Reconciling);
 
     let first = fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics));
-    assert_eq!((first.member_epoch, assigned(&first)), (2, vec![(1, vec![0])]), "it stays until it has given back");
+    assert_eq!(
+        (first.member_epoch, assigned(&first)),
+        (2, vec![(1, vec![0])]),
+        "the epoch is unchanged until revocation"
+    );
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_request("m2", 3, &topics)).assignment,
         None,
-        "partition 1 is not free"
+        "partition 1 is not revoked yet"
     );
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[(1, &[0, 1])], &topics)).member_epoch,
         2,
-        "still reading it"
+        "m1 still owns the partition"
     );
     let group = fixture.consumer_group().unwrap();
     let read = |member: usize| group.members[member].assignment.get(&id(1)).cloned().unwrap_or_default();
-    assert_eq!((read(0), read(1)), (vec![0, 1], vec![]), "what is to be given back is told too");
+    assert_eq!((read(0), read(1)), (vec![0, 1], vec![]), "partitions pending revocation are included");
 
     let first = fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[(1, &[0])], &topics));
     assert_eq!((first.member_epoch, first.heartbeat_interval_ms), (3, 5_000));
@@ -194,7 +198,7 @@ fn wrong_member_epoch_is_fenced() {
     assert_eq!(
         fixture.heartbeat_error(heartbeat_request("m1", 3, &topics)),
         ErrorCode::FENCED_MEMBER_EPOCH,
-        "from the future"
+        "a future epoch"
     );
     fixture.consumer_heartbeat(join_request("m1", &["b"], &topics));
     let moved = fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[], &topics));
@@ -202,19 +206,19 @@ fn wrong_member_epoch_is_fenced() {
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[], &topics)).member_epoch,
         3,
-        "the answer was lost"
+        "a retry after a lost response"
     );
     assert_eq!(
         fixture.heartbeat_error(heartbeat_request("m1", 2, &topics)),
         ErrorCode::FENCED_MEMBER_EPOCH,
-        "it does not say what it reads"
+        "the heartbeat omits the owned partitions"
     );
     assert_eq!(
         fixture.heartbeat_error(heartbeat_owning("m1", 2, &[(1, &[0])], &topics)),
         ErrorCode::FENCED_MEMBER_EPOCH
     );
     let back = fixture.consumer_heartbeat(join_request("m1", &["b"], &topics));
-    assert_eq!((back.error, back.member_epoch), (ErrorCode::NONE, 3), "who joins anew has nothing");
+    assert_eq!((back.error, back.member_epoch), (ErrorCode::NONE, 3), "a rejoining member owns no partitions");
 }
 
 #[test]
@@ -233,7 +237,7 @@ fn session_and_rebalance_timeouts_remove_members() {
     assert_eq!(fixture.consumer_group().unwrap().members.len(), 2);
     fixture.advance_ms(1);
     let group = fixture.consumer_group().unwrap();
-    assert_eq!((group.members.len(), group.members[0].member_id.as_str()), (1, "m2"), "m1 did not give back in time");
+    assert_eq!((group.members.len(), group.members[0].member_id.as_str()), (1, "m2"), "m1 did not revoke in time");
     assert_eq!((group.state, group.epoch), (ConsumerGroupState::Assigning, 4));
     let second = fixture.consumer_heartbeat(heartbeat_request("m2", 3, &topics));
     assert_eq!((second.member_epoch, assigned(&second)), (4, vec![(1, vec![0, 1])]));
@@ -284,7 +288,7 @@ fn static_member_keeps_its_partitions_after_a_temporary_leave() {
     assert_eq!(fixture.heartbeat_error(as_static(heartbeat_request("m1", 2, &topics))), ErrorCode::FENCED_INSTANCE_ID);
     fixture.consumer_heartbeat(as_static(heartbeat_request("m2", -2, &topics)));
     fixture.advance_ms(SESSION_MS);
-    assert_eq!(fixture.consumer_state(), ConsumerGroupState::Empty, "it did not come back");
+    assert_eq!(fixture.consumer_state(), ConsumerGroupState::Empty, "the member did not rejoin");
 }
 
 #[test]
@@ -298,14 +302,14 @@ fn topic_changes_are_picked_up_by_the_next_heartbeat() {
     let grown = fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics(&[2])));
     assert_eq!((grown.member_epoch, assigned(&grown)), (3, vec![(1, vec![0, 1])]));
     let same = fixture.consumer_heartbeat(heartbeat_request("m1", 3, &topics(&[2])));
-    assert_eq!((same.member_epoch, same.assignment), (3, None), "another image, the same topics");
+    assert_eq!((same.member_epoch, same.assignment), (3, None), "a new image with the same topics");
     let matched = fixture.consumer_heartbeat(heartbeat_request("m1", 3, &topics(&[2, 1, 9])));
     assert_eq!((matched.member_epoch, assigned(&matched)), (4, vec![(1, vec![0, 1]), (2, vec![0])]));
     fixture.reload();
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_request("m1", 4, &topics(&[2, 1, 9]))).member_epoch,
         4,
-        "the log knows the hash"
+        "the hash is restored from the log"
     );
     let broken = ConsumerHeartbeatRequest {
         subscribed_topic_regex: Some("(".into()),
@@ -362,10 +366,10 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
     assert_eq!(commit_at(&mut fixture, "", -1, 0, true), ErrorCode::UNKNOWN_MEMBER_ID);
     fixture.consumer_heartbeat(join_request("m2", &["a"], &topics));
     fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics));
-    assert_eq!(commit_at(&mut fixture, "m1", 2, 1, true), ErrorCode::NONE, "what it is giving back");
+    assert_eq!(commit_at(&mut fixture, "m1", 2, 1, true), ErrorCode::NONE, "a partition pending revocation");
     fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[(1, &[0])], &topics));
-    assert_eq!(commit_at(&mut fixture, "m1", 2, 0, true), ErrorCode::NONE, "it has had it since epoch 2");
-    assert_eq!(commit_at(&mut fixture, "m1", 2, 1, true), ErrorCode::STALE_MEMBER_EPOCH, "it has it no more");
+    assert_eq!(commit_at(&mut fixture, "m1", 2, 0, true), ErrorCode::NONE, "assigned since epoch 2");
+    assert_eq!(commit_at(&mut fixture, "m1", 2, 1, true), ErrorCode::STALE_MEMBER_EPOCH, "the partition was revoked");
 
     let in_transaction = |fixture: &mut Fixture, epoch, partition| {
         let committer = Committer { generation_id: epoch, member_id: "m1".into(), group_instance_id: None };
@@ -379,7 +383,7 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
     };
     assert_eq!(in_transaction(&mut fixture, 2, 0), ErrorCode::NONE);
     // Producers would treat `STALE_MEMBER_EPOCH` as fatal.
-    assert_eq!(in_transaction(&mut fixture, 2, 1), ErrorCode::ILLEGAL_GENERATION, "it has it no more");
+    assert_eq!(in_transaction(&mut fixture, 2, 1), ErrorCode::ILLEGAL_GENERATION, "the partition was revoked");
     assert_eq!(in_transaction(&mut fixture, 4, 0), ErrorCode::ILLEGAL_GENERATION);
 
     let fetch_at = |fixture: &mut Fixture, member_id: Option<&str>, member_epoch| {
@@ -395,7 +399,7 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
     assert_eq!(fetch_at(&mut fixture, Some("m1"), 3), ErrorCode::NONE);
     assert_eq!(fetch_at(&mut fixture, Some("m1"), 2), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(fetch_at(&mut fixture, Some("m3"), 3), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(fetch_at(&mut fixture, None, -1), ErrorCode::NONE, "an administrator");
+    assert_eq!(fetch_at(&mut fixture, None, -1), ErrorCode::NONE, "an admin client");
 }
 
 /// A stale epoch error for one partition applies to the whole commit.
@@ -481,7 +485,7 @@ fn unsubscribed_offsets_and_empty_groups_expire() {
         assert_eq!(fixture.commit(request), ErrorCode::NONE);
     }
     fixture.advance_ms(2_000);
-    assert_eq!(fixture.machine.counts().offsets, 1, "a is read, b is not");
+    assert_eq!(fixture.machine.counts().offsets, 1, "a is subscribed, b is not");
     fixture.consumer_heartbeat(heartbeat_request("m1", -1, &topics));
     fixture.advance_ms(2_000);
     assert_eq!(fixture.machine.counts().groups, 0);

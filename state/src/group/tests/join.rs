@@ -37,12 +37,12 @@ fn rebalance_waits_for_pending_members() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(1);
     fixture.join(JoinRequest { require_known_member_id: true, ..legacy_join("new") });
-    assert_eq!(fixture.state(), ClassicGroupState::Stable, "it is not in yet");
+    assert_eq!(fixture.state(), ClassicGroupState::Stable, "the member has not joined yet");
     let leader = fixture.join(rejoin(&ids[0]));
     assert!(fixture.is_parked(leader));
     let new = fixture.join(rejoin("new"));
     assert_eq!(fixture.join_response(leader).members.len(), 2);
-    assert_eq!(fixture.join_response(new).members.len(), 0, "only the leader learns who is in");
+    assert_eq!(fixture.join_response(new).members.len(), 0, "only the leader gets the member list");
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn initial_rebalance_delay_is_extended_by_new_members() {
     fixture.advance_ms(2_900);
     let second = fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("b") });
     fixture.advance_ms(200);
-    assert!(fixture.is_parked(first), "b extended the wait");
+    assert!(fixture.is_parked(first), "b extended the delay");
     fixture.advance_ms(2_000);
     let third = fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("c") });
     fixture.advance_ms(900);
-    assert!(fixture.is_parked(first), "c extended it again, by the rest of the rebalance timeout");
+    assert!(fixture.is_parked(first), "c extended the delay by the rest of the rebalance timeout");
     fixture.join(JoinRequest { rebalance_timeout_ms: 7_000, ..legacy_join("d") });
     fixture.advance_ms(1_000);
     for request_id in [first, second, third] {
@@ -89,7 +89,7 @@ fn invalid_join_requests_are_rejected() {
         let mut fixture = Fixture::new();
         let request_id = fixture.join(request);
         assert_eq!(fixture.join_response(request_id).error, error);
-        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "nothing is left behind");
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "no state remains");
     }
 }
 
@@ -119,7 +119,7 @@ fn members_vote_for_the_protocol() {
         assert_eq!(
             fixture.join_response(request_id).protocol_name.as_deref(),
             Some("c"),
-            "a and x are not known to all"
+            "not all members support a and x"
         );
     }
 }

@@ -22,7 +22,7 @@ fn group_max_size_is_enforced() {
     assert_eq!(fixture.join_response(request_id).error, ErrorCode::GROUP_MAX_SIZE_REACHED);
     assert_eq!(fixture.state(), ClassicGroupState::Stable);
     let request_id = fixture.join(rejoin(&ids[1]));
-    assert_eq!(fixture.join_response(request_id).error, ErrorCode::NONE, "whoever is in may join again");
+    assert_eq!(fixture.join_response(request_id).error, ErrorCode::NONE, "an existing member may rejoin");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn members_of_all_groups_have_a_limit() {
     assert_eq!(fixture.join_response(request_id).error, ErrorCode::GROUP_MAX_SIZE_REACHED);
     fixture.advance_ms(3_000 + 10_000);
     let request_id = fixture.join(JoinRequest { group_id: "g9".into(), ..legacy_join("m") });
-    assert!(fixture.is_parked(request_id), "there is room again");
+    assert!(fixture.is_parked(request_id), "the count is below the limit again");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn offsets_have_a_limit() {
     let GroupResponse::OffsetCommit(topics) = fixture.call(GroupRequest::OffsetCommit(request)) else { panic!() };
     assert_eq!(topics[0].partitions, [(1, ErrorCode::NONE)]);
     assert_eq!(topics[1].partitions, [(2, ErrorCode::POLICY_VIOLATION)]);
-    assert_eq!(fixture.commit(commit("s", "t", 0, 2)), ErrorCode::NONE, "an old one may move");
+    assert_eq!(fixture.commit(commit("s", "t", 0, 2)), ErrorCode::NONE, "an existing offset can be updated");
 }
 
 #[test]

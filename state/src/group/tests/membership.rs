@@ -11,14 +11,14 @@ fn followers_wait_for_the_leaders_assignment() {
     let follower = fixture.sync("b", 1, &[]);
     assert!(fixture.is_parked(follower) && fixture.log.is_empty());
     let leader = fixture.sync("a", 1, &[("b", "yours"), ("stranger", "nobody's")]);
-    assert_eq!(fixture.log.len(), 1, "the generation is logged as a whole");
+    assert_eq!(fixture.log.len(), 1, "the generation is logged in one record");
     assert_eq!(fixture.sync_response(follower), (ErrorCode::NONE, Bytes::from_static(b"yours")));
     assert_eq!(fixture.sync_response(leader), (ErrorCode::NONE, Bytes::new()));
     let again = fixture.sync("b", 1, &[]);
     assert_eq!(
         fixture.sync_response(again),
         (ErrorCode::NONE, Bytes::from_static(b"yours")),
-        "a lost answer is repeated"
+        "a retry gets the same response"
     );
 }
 
@@ -77,7 +77,7 @@ fn leader_session_timeout_fails_parked_syncs() {
     fixture.assert_all_joined([a, b]);
     let follower = fixture.sync("b", 1, &[]);
     fixture.advance_ms(10_000);
-    assert_eq!(fixture.sync_response(follower).0, ErrorCode::REBALANCE_IN_PROGRESS, "the leader's session ended");
+    assert_eq!(fixture.sync_response(follower).0, ErrorCode::REBALANCE_IN_PROGRESS, "the leader's session expired");
     let request_id = fixture.join(rejoin("b"));
     assert_eq!((fixture.join_response(request_id).leader.as_str(), fixture.group().members.len()), ("b", 1));
 }
@@ -166,7 +166,7 @@ fn a_pending_member_may_leave() {
     let leader = fixture.join(rejoin(&ids[0]));
     assert!(fixture.is_parked(leader));
     assert_eq!(fixture.leave(&[("p", None)]), [ErrorCode::NONE]);
-    assert_eq!(fixture.join_response(leader).generation_id, 2, "nobody else is waited for");
+    assert_eq!(fixture.join_response(leader).generation_id, 2, "no other member is pending");
 }
 
 #[test]
@@ -217,6 +217,6 @@ fn session_that_lapsed_while_parked_restarts_with_the_response() {
     fixture.advance_ms(9_999);
     assert_eq!((fixture.group().members.len(), fixture.is_parked(follower)), (2, true));
     fixture.advance_ms(1);
-    assert_eq!(fixture.group().members.len(), 1, "the other one waits for us, this one is gone");
+    assert_eq!(fixture.group().members.len(), 1, "the leader expired, the parked follower did not");
     assert_eq!(fixture.sync_response(follower).0, ErrorCode::REBALANCE_IN_PROGRESS);
 }

@@ -97,7 +97,7 @@ impl Fixture {
         assert_eq!(
             assigned(&fixture.consumer_heartbeat(join_request("new", &["a"], topics))),
             [],
-            "they have everything"
+            "classic members own all partitions"
         );
         for id in [OLD, OTHER] {
             assert_eq!(fixture.heartbeat(id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -106,7 +106,7 @@ impl Fixture {
             assert_eq!(fixture.heartbeat(id, 2), ErrorCode::NONE);
         }
         let response = fixture.consumer_heartbeat(heartbeat_request("new", 2, topics));
-        assert_eq!(assigned(&response)[0].1.len(), 2, "and have given back what it shall have");
+        assert_eq!(assigned(&response)[0].1.len(), 2, "the classic members revoked the new member's share");
         assert_eq!(fixture.consumer_state(), ConsumerGroupState::Stable);
         fixture
     }
@@ -136,7 +136,7 @@ fn active_classic_group_is_upgraded_with_its_members() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
     fixture.assert_group_type("consumer");
-    assert_eq!(fixture.state(), ClassicGroupState::Dead, "DescribeGroups knows no such group any more");
+    assert_eq!(fixture.state(), ClassicGroupState::Dead, "DescribeGroups no longer finds the group");
     let group = fixture.consumer_group().unwrap();
     let classic: Vec<bool> = group.members.iter().map(|member| member.metadata.classic.is_some()).collect();
     assert_eq!(classic, [true, true, false]);
@@ -173,13 +173,17 @@ fn cooperative_member_revokes_before_its_epoch_advances() {
     let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
     fixture.form_classic_group(&[&[0, 1]], &topics);
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[0, 1], &topics)), Ok(1), "it still has all");
+    assert_eq!(
+        fixture.rejoin_generation(classic_join(OLD, &[0, 1], &topics)),
+        Ok(1),
+        "the member still owns all partitions"
+    );
     let kept = fixture.sync_assignment(OLD, 1, &topics).unwrap();
     assert_eq!(kept.len(), 1);
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_owning("new", 2, &[], &topics)).assignment,
         None,
-        "not given back yet"
+        "not revoked yet"
     );
     assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::REBALANCE_IN_PROGRESS);
     assert_eq!(fixture.rejoin_generation(classic_join(OLD, &kept, &topics)), Ok(2));
@@ -201,7 +205,7 @@ fn upgrade_does_not_reassign_partitions_a_cooperative_member_may_own() {
     assert_eq!(
         assigned(&fixture.consumer_heartbeat(heartbeat_request("new", 3, &topics)))[0].1.len(),
         1,
-        "it has given them back"
+        "the partitions were revoked"
     );
 }
 
@@ -215,10 +219,10 @@ fn classic_member_waits_for_revocation_by_a_consumer_member() {
     assert_eq!((response.error, response.member_id.as_str()), (ErrorCode::MEMBER_ID_REQUIRED, "old"));
     assert_eq!(fixture.rejoin_generation(classic_join("old", &[], &topics)), Ok(3));
     assert_eq!(fixture.sync_assignment("old", 3, &topics), Ok(vec![]));
-    assert_eq!(fixture.heartbeat("old", 3), ErrorCode::NONE, "there is nothing for it yet");
+    assert_eq!(fixture.heartbeat("old", 3), ErrorCode::NONE, "no partition is available yet");
     let kept = assigned(&fixture.consumer_heartbeat(heartbeat_request("new", 2, &topics)));
     fixture.consumer_heartbeat(heartbeat_owning("new", 2, &[(1, &kept[0].1)], &topics));
-    assert_eq!(fixture.heartbeat("old", 3), ErrorCode::REBALANCE_IN_PROGRESS, "now there is");
+    assert_eq!(fixture.heartbeat("old", 3), ErrorCode::REBALANCE_IN_PROGRESS, "a partition is now available");
     assert_eq!(fixture.rejoin_generation(classic_join("old", &[], &topics)), Ok(3));
     assert_eq!(fixture.sync_assignment("old", 3, &topics).unwrap().len(), 1);
 }
@@ -233,7 +237,7 @@ fn upgrade_fails_parked_requests() {
     let (again, fresh) = (fixture.join_response(again), fixture.join_response(fresh));
     assert_eq!((again.error, again.member_id.as_str()), (ErrorCode::REBALANCE_IN_PROGRESS, OLD));
     assert_eq!((fresh.error, fresh.member_id.as_str()), (ErrorCode::REBALANCE_IN_PROGRESS, ""));
-    assert_eq!(fixture.consumer_group().unwrap().members.len(), 3, "who does not know its id is not in");
+    assert_eq!(fixture.consumer_group().unwrap().members.len(), 3, "a pending member is not migrated");
     assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[], &topics)), Ok(2));
 
     let mut fixture = Fixture::with_patterns();
@@ -280,8 +284,8 @@ fn upgrade_requires_a_decodable_consumer_protocol() {
     let mut fixture = Fixture::with_patterns();
     fixture.form_stable_group(1);
     let rejected = fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
-    assert_eq!(rejected.error, ErrorCode::GROUP_ID_NOT_FOUND, "its assignment is something else");
-    assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::NONE, "and nothing has happened to it");
+    assert_eq!(rejected.error, ErrorCode::GROUP_ID_NOT_FOUND, "the assignment cannot be decoded");
+    assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::NONE, "the classic group is unchanged");
     fixture.assert_reload_preserves_state();
 
     let mut fixture = Fixture::with_patterns();
@@ -304,7 +308,7 @@ fn group_with_assignor_user_data_is_not_upgraded() {
     fixture.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(OLD, 2, &[]) }));
     let rejected = fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(rejected.error, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert!(rejected.error_message.unwrap().contains("custom assignor"), "Kafka Streams, say");
+    assert!(rejected.error_message.unwrap().contains("custom assignor"), "as with Kafka Streams");
     assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE);
 }
 
@@ -327,7 +331,7 @@ fn invalid_classic_requests_to_a_consumer_group_return_errors() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
     assert_eq!(fixture.heartbeat("nobody", 2), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(fixture.heartbeat("new", 2), ErrorCode::UNKNOWN_MEMBER_ID, "it speaks the consumer protocol");
+    assert_eq!(fixture.heartbeat("new", 2), ErrorCode::UNKNOWN_MEMBER_ID, "the member uses the consumer protocol");
     assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(fixture.heartbeat_as(OLD, 2, Some("x")), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(fixture.sync_assignment(OLD, 1, &topics), Err(ErrorCode::ILLEGAL_GENERATION));
@@ -409,7 +413,11 @@ fn classic_member_is_removed_on_session_join_or_sync_timeout() {
     fixture.advance_ms(9_000);
     assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE);
     fixture.advance_ms(1_000);
-    assert_eq!(fixture.heartbeat(OTHER, 2), ErrorCode::UNKNOWN_MEMBER_ID, "silent for a session of ten seconds");
+    assert_eq!(
+        fixture.heartbeat(OTHER, 2),
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        "no heartbeat within the 10 s session timeout"
+    );
     // The member heartbeats but does not rejoin, until its one-minute rebalance timeout expires.
     for _ in 0..60 {
         assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -421,7 +429,7 @@ fn classic_member_is_removed_on_session_join_or_sync_timeout() {
     let mut fixture = Fixture::mixed_group(&topics);
     assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[], &topics)), Ok(2));
     for _ in 0..60 {
-        assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE, "it never asks what it has");
+        assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE, "the member never sends SyncGroup");
         fixture.heartbeat(OTHER, 2);
         fixture.consumer_heartbeat(heartbeat_request("new", 2, &topics));
         fixture.advance_ms(1_000);
@@ -455,14 +463,18 @@ fn losing_the_last_consumer_member_downgrades_and_rebalances() {
             assert_eq!(fixture.state(), ClassicGroupState::PreparingRebalance);
             assert_eq!(fixture.group().members.len(), 2);
             assert_eq!(fixture.consumer_group(), None);
-            assert_eq!(fixture.fetch("g", "t", 0, false), (5, ErrorCode::NONE), "offsets are the group's");
+            assert_eq!(fixture.fetch("g", "t", 0, false), (5, ErrorCode::NONE), "the group keeps its offsets");
             for id in [OLD, OTHER] {
                 assert_eq!(fixture.heartbeat(id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
             }
             let joins = [OLD, OTHER].map(|id| fixture.join(classic_join(id, &[], &topics)));
             let responses = joins.map(|request_id| fixture.join_response(request_id));
             assert!(responses.iter().all(|response| (response.error, response.generation_id) == (ErrorCode::NONE, 3)));
-            assert_eq!(responses.iter().filter(|response| response.members.len() == 2).count(), 1, "one of them leads");
+            assert_eq!(
+                responses.iter().filter(|response| response.members.len() == 2).count(),
+                1,
+                "exactly one member is the leader"
+            );
             let leader = responses[0].leader.clone();
             fixture.sync(&leader, 3, &[]);
             assert_eq!(fixture.state(), ClassicGroupState::Stable);
@@ -476,7 +488,9 @@ fn downgrade_logs_current_assignments() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
     fixture.consumer_heartbeat(heartbeat_request("new", -1, &topics));
-    let Some(GroupRecord::GroupMetadata { value: Some(group), .. }) = fixture.log.last() else { panic!("not classic") };
+    let Some(GroupRecord::GroupMetadata { value: Some(group), .. }) = fixture.log.last() else {
+        panic!("not a classic group record")
+    };
     assert_eq!((group.generation_id, group.protocol.as_deref(), &group.leader), (2, Some("cooperative"), &None));
     for member in &group.members {
         let read: ConsumerProtocolAssignment = internal::decode(member.assignment.clone()).unwrap();
@@ -495,9 +509,11 @@ fn downgrade_does_not_assign_partitions_owned_by_others() {
     assert_eq!(
         fixture.sync_assignment("late", 3, &topics),
         Err(ErrorCode::REBALANCE_IN_PROGRESS),
-        "the other still reads both"
+        "the other member still owns both"
     );
-    let Some(GroupRecord::GroupMetadata { value: Some(group), .. }) = fixture.log.last() else { panic!("not classic") };
+    let Some(GroupRecord::GroupMetadata { value: Some(group), .. }) = fixture.log.last() else {
+        panic!("not a classic group record")
+    };
     let assignments: Vec<&Bytes> = group.members.iter().map(|member| &member.assignment).collect();
     assert_eq!(assignments, [&encoded_assignment(&[]), &encoded_assignment(&[0, 1])]);
 }
@@ -518,7 +534,7 @@ fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group(
     assert_eq!(fixture.rejoin_generation(instance("stranger")), Err(ErrorCode::FENCED_INSTANCE_ID));
     assert_eq!(fixture.rejoin_generation(instance("")), Ok(2));
     fixture.assert_group_type("classic");
-    assert_eq!(fixture.state(), ClassicGroupState::Stable, "nobody has to move");
+    assert_eq!(fixture.state(), ClassicGroupState::Stable, "no rebalance is needed");
     assert_eq!(fixture.group().members[0].member_id, "fresh");
     assert_eq!(fixture.sync_assignment("fresh", 2, &topics), Ok(vec![0, 1]));
     fixture.assert_reload_preserves_state();

@@ -49,7 +49,7 @@ impl Fixture {
         }
         for reply in out.replies {
             let to = reply.to.0;
-            assert!(self.replies.insert(to, reply).is_none(), "request {to} answered twice");
+            assert!(self.replies.insert(to, reply).is_none(), "request {to} got two responses");
         }
     }
 
@@ -68,7 +68,7 @@ impl Fixture {
 
     fn call(&mut self, request: GroupRequest) -> GroupResponse {
         let last_request_id = self.send(request);
-        self.take_response(last_request_id).expect("answered at once")
+        self.take_response(last_request_id).expect("an immediate response")
     }
 
     /// Advances the clock, calling `expire` at every deadline.
@@ -139,7 +139,7 @@ impl Fixture {
             member_id: member_id.into(),
             group_instance_id: instance.map(str::to_owned),
         }));
-        assert_eq!(self.replies[&last_request_id].when, SendWhen::Now, "a heartbeat waits for nothing");
+        assert_eq!(self.replies[&last_request_id].when, SendWhen::Now, "a heartbeat response is immediate");
         match self.take_response(last_request_id) {
             Some(GroupResponse::Heartbeat(error)) => error,
             other => panic!("{other:?}"),

@@ -20,7 +20,7 @@ fn committing_is_allowed_while_preparing_and_not_while_completing() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(2);
     let leader = fixture.join(rejoin(&ids[0]));
-    assert_eq!(fixture.commit_as(&ids[1], 1, 42), ErrorCode::NONE, "a consumer commits before it joins again");
+    assert_eq!(fixture.commit_as(&ids[1], 1, 42), ErrorCode::NONE, "a consumer commits before it rejoins");
     let follower = fixture.join(rejoin(&ids[1]));
     fixture.assert_all_joined([leader, follower]);
     assert_eq!(fixture.commit_as(&ids[1], 2, 43), ErrorCode::REBALANCE_IN_PROGRESS);
@@ -79,10 +79,10 @@ fn offset_metadata_length_is_measured_in_utf16_units() {
         request.topics[0].partitions[0].committed_metadata = Some(metadata);
         fixture.commit(request)
     };
-    assert_eq!(with("\u{e9}".repeat(4096)), ErrorCode::NONE, "8192 bytes, but 4096 units of UTF-16");
+    assert_eq!(with("\u{e9}".repeat(4096)), ErrorCode::NONE, "8192 bytes, but 4096 UTF-16 code units");
     assert_eq!(with("\u{e9}".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE);
     assert_eq!(with("\u{1f600}".repeat(2048)), ErrorCode::NONE);
-    assert_eq!(with("\u{1f600}".repeat(2049)), ErrorCode::OFFSET_METADATA_TOO_LARGE, "two units each");
+    assert_eq!(with("\u{1f600}".repeat(2049)), ErrorCode::OFFSET_METADATA_TOO_LARGE, "two code units each");
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn all_or_some_offsets_are_fetched() {
         metadata: String::new(),
         error: ErrorCode::NONE,
     };
-    assert_eq!(some[1], missing, "nothing committed is no error");
+    assert_eq!(some[1], missing, "a missing offset is not an error");
     assert_eq!((groups[2].topics.len(), groups[2].error), (0, ErrorCode::NONE));
 }
 
@@ -232,7 +232,7 @@ fn recreated_topic_inherits_no_offsets() {
             let GroupResponse::OffsetFetch(groups) = fixture.call(GroupRequest::OffsetFetch(request)) else { panic!() };
             let found = groups[0].topics[0].partitions.iter().filter(|partition| partition.committed_offset != -1);
             let found: Vec<i64> = found.map(|partition| partition.committed_offset).collect();
-            assert_eq!(found, [11, 12], "of the topic that is there, or from before topics were noted");
+            assert_eq!(found, [11, 12], "only offsets with the current topic id or with none");
         }
     }
     // The notification of the first topic's deletion arrives late.

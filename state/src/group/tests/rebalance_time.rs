@@ -57,9 +57,9 @@ fn run_until_balanced(fixture: &mut Fixture, consumers: &mut [Consumer], topics:
         {
             return fixture.now.monotonic_ms - start_ms;
         }
-        let next = consumers.iter_mut().min_by_key(|consumer| consumer.next_ms).expect("there are some");
+        let next = consumers.iter_mut().min_by_key(|consumer| consumer.next_ms).expect("there are consumers");
         fixture.advance_ms(next.next_ms.saturating_sub(fixture.now.monotonic_ms));
-        assert!(fixture.now.monotonic_ms < start_ms + 60_000, "it does not settle");
+        assert!(fixture.now.monotonic_ms < start_ms + 60_000, "the group did not stabilize");
         next.heartbeat(fixture, topics);
     }
 }

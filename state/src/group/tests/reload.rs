@@ -38,7 +38,7 @@ fn incomplete_rebalance_is_lost_on_reload() {
     }
     fixture.reload();
     assert_eq!(fixture.state(), ClassicGroupState::Stable);
-    assert_eq!(fixture.heartbeat(&ids[1], 2), ErrorCode::ILLEGAL_GENERATION, "it joins again");
+    assert_eq!(fixture.heartbeat(&ids[1], 2), ErrorCode::ILLEGAL_GENERATION, "the member must rejoin");
     assert_eq!(fixture.heartbeat(&ids[1], 1), ErrorCode::NONE);
 }
 

@@ -27,10 +27,10 @@ fn a_groups_offsets_expire_once_it_was_empty_for_long_enough() {
         fixture.advance_ms(10_000 - 1);
         assert_eq!(fixture.heartbeat(&ids[0], 1), ErrorCode::NONE);
     }
-    assert_eq!(fixture.fetch("g", "t", 0, false).0, 1, "the group is alive");
+    assert_eq!(fixture.fetch("g", "t", 0, false).0, 1, "the group is active");
     fixture.leave(&[(&ids[0], None)]);
     fixture.advance_ms(7 * DAY_MS - 10 * MINUTE_MS);
-    assert_eq!(fixture.fetch("g", "t", 0, false).0, 1, "it has not been empty for seven days yet");
+    assert_eq!(fixture.fetch("g", "t", 0, false).0, 1, "the group has not been empty for seven days");
     fixture.advance_ms(20 * MINUTE_MS);
     assert_eq!(fixture.state(), ClassicGroupState::Dead);
     assert!(matches!(fixture.log.last(), Some(GroupRecord::GroupMetadata { value: None, .. })));
@@ -136,7 +136,7 @@ fn expiration_scan_runs_in_bounded_steps() {
     fixture.now.monotonic_ms += 8 * DAY_MS;
     let mut steps = 0;
     while fixture.machine.counts().offsets > 0 {
-        assert!(fixture.machine.next_deadline_ms() <= Some(fixture.now.monotonic_ms), "it goes on at once");
+        assert!(fixture.machine.next_deadline_ms() <= Some(fixture.now.monotonic_ms), "the scan continues immediately");
         let out = fixture.machine.expire(fixture.now);
         assert!(!out.records.is_empty() && out.records.len() <= 1_000);
         fixture.apply_output(out);

@@ -25,7 +25,7 @@ fn returning_follower_keeps_its_assignment_without_a_rebalance() {
     assert_eq!(fixture.sync_response(request_id), (ErrorCode::NONE, Bytes::from_static(b"for B")));
     assert_eq!(fixture.state(), ClassicGroupState::Stable);
     assert_eq!(fixture.heartbeat_as("b", 1, Some("B")), ErrorCode::FENCED_INSTANCE_ID);
-    assert_eq!(fixture.log.len(), 2, "a new coordinator fences the old one too");
+    assert_eq!(fixture.log.len(), 2, "the replacement is logged for the next coordinator");
     fixture.reload();
     assert_eq!(fixture.heartbeat_as("b", 1, Some("B")), ErrorCode::FENCED_INSTANCE_ID);
     assert_eq!(fixture.heartbeat_as("b2", 1, Some("B")), ErrorCode::NONE);
@@ -37,7 +37,11 @@ fn a_returning_leader_does_not_assign_again() {
     form_static_group(&mut fixture);
     let request_id = fixture.join(static_join("a2", "A"));
     let old_client = fixture.join_response(request_id);
-    assert_eq!((old_client.leader.as_str(), old_client.members.len()), ("a", 0), "it takes itself for a follower");
+    assert_eq!(
+        (old_client.leader.as_str(), old_client.members.len()),
+        ("a", 0),
+        "an old client is treated as a follower"
+    );
     assert!(!old_client.skip_assignment);
 
     let request_id = fixture.join(JoinRequest { supports_skipping_assignment: true, ..static_join("a3", "A") });
@@ -93,7 +97,7 @@ fn static_rejoin_before_the_assignment_starts_a_rebalance() {
     let fenced = fixture.sync("b", 1, &[]);
     let b2 = fixture.join(static_join("b2", "B"));
     assert_eq!(fixture.sync_response(fenced).0, ErrorCode::FENCED_INSTANCE_ID);
-    assert!(fixture.is_parked(b2), "the leader has been told of b and must join again");
+    assert!(fixture.is_parked(b2), "the leader has the old id b and must rejoin");
     let a = fixture.join(JoinRequest { group_instance_id: Some("A".into()), ..rejoin("a") });
     assert_eq!((fixture.join_response(a).generation_id, fixture.join_response(b2).generation_id), (2, 2));
 }

@@ -67,7 +67,7 @@ fn transactional_commit_validates_the_member() {
     assert_eq!(txn_commit(&mut fixture, member(&ids[0], 1), 1), ErrorCode::NONE);
     assert_eq!(txn_commit(&mut fixture, member(&ids[0], 0), 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(txn_commit(&mut fixture, member("stranger", 1), 1), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(txn_commit(&mut fixture, non_member(), 1), ErrorCode::NONE, "old versions name no member");
+    assert_eq!(txn_commit(&mut fixture, non_member(), 1), ErrorCode::NONE, "old versions send no member id");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn pending_offset_limit_counts_all_transactions() {
     fixture.commit(commit("g", "t", 0, 1));
     let errors = [7, 8, 9].map(|producer_id| txn_commit_as(producer_id, &mut fixture, non_member(), 2));
     assert_eq!(errors, [ErrorCode::NONE, ErrorCode::NONE, ErrorCode::POLICY_VIOLATION]);
-    assert_eq!(txn_commit_as(8, &mut fixture, non_member(), 3), ErrorCode::NONE, "it has this one already");
+    assert_eq!(txn_commit_as(8, &mut fixture, non_member(), 3), ErrorCode::NONE, "this offset is already pending");
     end_transaction(&mut fixture, true);
-    assert_eq!(txn_commit_as(9, &mut fixture, non_member(), 4), ErrorCode::NONE, "another has ended");
+    assert_eq!(txn_commit_as(9, &mut fixture, non_member(), 4), ErrorCode::NONE, "another transaction has ended");
 }

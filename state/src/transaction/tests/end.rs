@@ -15,7 +15,7 @@ fn an_old_client_keeps_its_epoch() {
         assert_eq!(fixture.end(first, V0, committed), error_response(ErrorCode::CONCURRENT_TRANSACTIONS));
         let write = fixture.write_markers();
         assert_eq!((write.producer_epoch, write.committed, write.transaction_version), (0, committed, V0));
-        assert_eq!(fixture.end(first, V0, committed), first, "a repetition");
+        assert_eq!(fixture.end(first, V0, committed), first, "a retry");
         assert_eq!(fixture.end(first, V0, !committed), error_response(ErrorCode::INVALID_TXN_STATE));
     }
 }
@@ -26,11 +26,15 @@ fn old_client_can_end_only_its_ongoing_transaction() {
     assert_eq!(
         fixture.end(producer(1, 0), V0, true),
         error_response(ErrorCode::INVALID_PRODUCER_ID_MAPPING),
-        "not known"
+        "unknown producer"
     );
     let first = fixture.init();
     for committed in [true, false] {
-        assert_eq!(fixture.end(first, V0, committed), error_response(ErrorCode::INVALID_TXN_STATE), "nothing began");
+        assert_eq!(
+            fixture.end(first, V0, committed),
+            error_response(ErrorCode::INVALID_TXN_STATE),
+            "no transaction was started"
+        );
     }
     fixture.add(first, V0, 0);
     assert_eq!(fixture.end(producer(100, 1), V0, true), error_response(ErrorCode::PRODUCER_FENCED));
@@ -51,9 +55,9 @@ fn each_end_txn_bumps_the_epoch() {
         assert_eq!(next, producer(100, epoch));
         let write = fixture.write_markers();
         assert_eq!((write.producer_epoch, write.committed, write.transaction_version), (epoch, committed, V2));
-        assert_eq!(fixture.end(current, V2, committed), next, "a repetition");
+        assert_eq!(fixture.end(current, V2, committed), next, "a retry");
         assert_eq!(fixture.end(current, V2, !committed), error_response(ErrorCode::INVALID_TXN_STATE));
-        assert_eq!(fixture.add(current, V2, 0), ErrorCode::PRODUCER_FENCED, "what was sent before cannot count after");
+        assert_eq!(fixture.add(current, V2, 0), ErrorCode::PRODUCER_FENCED, "a request from the old epoch is fenced");
         current = next;
     }
 }
@@ -89,8 +93,8 @@ fn end_txn_without_an_ongoing_transaction_matches_kafka() {
         }
         let requester = producer(100, current.producer_epoch + epoch_back);
         assert_eq!(fixture.end(requester, V2, committed), expected, "{ended:?} {committed} {epoch_back}");
-        assert!(fixture.take_marker_writes().is_empty(), "nobody is to be told");
-        assert!(!fixture.state().is_open(), "with no partitions it is over at once");
+        assert!(fixture.take_marker_writes().is_empty(), "no markers are needed");
+        assert!(!fixture.state().is_open(), "an empty transaction completes immediately");
     }
 }
 
@@ -118,7 +122,7 @@ fn end_txn_rotates_the_producer_id_when_the_epoch_is_exhausted() {
     fixture.advance_ms(0);
     let write = fixture.write_markers();
     assert_eq!((write.producer_id, write.producer_epoch, write.committed), (100, i16::MAX, true));
-    assert_eq!(fixture.end(last, V2, true), next, "a repetition");
+    assert_eq!(fixture.end(last, V2, true), next, "a retry");
     assert_eq!(fixture.end(last, V2, false), error_response(ErrorCode::INVALID_TXN_STATE));
     assert_eq!(fixture.end(producer(100, i16::MAX), V2, true), error_response(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
     assert_eq!(fixture.add(next, V2, 0), ErrorCode::NONE);
@@ -132,5 +136,5 @@ fn late_end_txn_does_not_undo_a_timeout_abort() {
     fixture.advance_ms(u64::from(TIMEOUT_MS.unsigned_abs()) + 10_000);
     fixture.write_markers();
     assert_eq!(fixture.end(first, V2, true), error_response(ErrorCode::INVALID_TXN_STATE));
-    assert_eq!(fixture.end(first, V2, false), producer(100, 1), "that is what happened");
+    assert_eq!(fixture.end(first, V2, false), producer(100, 1), "an abort matches the outcome");
 }

@@ -12,7 +12,7 @@ fn each_instance_of_a_producer_gets_a_newer_epoch() {
     assert_eq!(fixture.init(), producer(100, 1));
     fixture.reload();
     assert_eq!(fixture.init(), producer(100, 2));
-    assert_eq!(fixture.metadata().last_producer_epoch, -1, "nobody may repeat another's request");
+    assert_eq!(fixture.metadata().last_producer_epoch, -1, "a new instance invalidates earlier retries");
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn init_with_current_id_and_epoch_bumps_the_epoch() {
     let mut fixture = Fixture::new();
     fixture.init();
     assert_eq!(fixture.init_after(100, 0), producer(100, 1));
-    assert_eq!(fixture.init_after(100, 0), producer(100, 1), "its answer was lost");
+    assert_eq!(fixture.init_after(100, 0), producer(100, 1), "a retry after a lost response");
     assert_eq!(fixture.init_after(100, 1), producer(100, 2));
     assert_eq!(fixture.init_after(100, 0), error_response(ErrorCode::PRODUCER_FENCED));
     assert_eq!(fixture.init_after(7, 2), error_response(ErrorCode::PRODUCER_FENCED), "another producer");
@@ -68,14 +68,14 @@ fn init_rotates_the_producer_id_when_the_epoch_is_exhausted() {
     fixture.init();
     fixture.skip_to_epoch(i16::MAX - 1);
     assert_eq!(fixture.init_after(100, i16::MAX - 1), producer(101, 0));
-    assert_eq!(fixture.init_after(100, i16::MAX - 1), producer(101, 0), "its answer was lost");
+    assert_eq!(fixture.init_after(100, i16::MAX - 1), producer(101, 0), "a retry after a lost response");
     assert_eq!(fixture.init_after(100, i16::MAX - 2), error_response(ErrorCode::PRODUCER_FENCED));
     fixture.skip_to_epoch(i16::MAX - 1);
     assert_eq!(fixture.init(), producer(102, 0));
     assert_eq!(
         fixture.init_after(101, i16::MAX - 1),
         error_response(ErrorCode::PRODUCER_FENCED),
-        "another instance has come"
+        "a newer instance exists"
     );
 }
 
@@ -97,7 +97,11 @@ fn init_aborts_an_ongoing_transaction_first() {
         assert_eq!(fixture.add(old, version, 0), ErrorCode::NONE);
         assert_eq!(fixture.init(), error_response(ErrorCode::CONCURRENT_TRANSACTIONS));
         assert_eq!(fixture.state(), TransactionState::PrepareAbort);
-        assert_eq!(fixture.init(), error_response(ErrorCode::CONCURRENT_TRANSACTIONS), "partitions do not know yet");
+        assert_eq!(
+            fixture.init(),
+            error_response(ErrorCode::CONCURRENT_TRANSACTIONS),
+            "the markers are not written yet"
+        );
         let write = fixture.write_markers();
         assert_eq!((write.producer_epoch, write.committed), (epochs, false));
         assert_eq!(fixture.init(), producer(100, epochs + 1));
@@ -155,5 +159,5 @@ fn transactional_ids_have_a_limit() {
     let other = InitProducerIdRequest { transactional_id: "other".into(), ..init_request() };
     let response = fixture.call(TransactionRequest::InitProducerId(other));
     assert_eq!(response, TransactionResponse::InitProducerId(error_response(ErrorCode::POLICY_VIOLATION)));
-    assert_eq!(fixture.init(), producer(100, 1), "the one that is in stays");
+    assert_eq!(fixture.init(), producer(100, 1), "an existing id is still accepted");
 }

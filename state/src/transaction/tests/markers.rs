@@ -26,7 +26,7 @@ fn transaction_completes_when_all_markers_are_written() {
     let not_leader = MarkerResult::Response(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     fixture.respond_each(&write, vec![result(0, WRITTEN), result(2, not_leader)]);
     assert_eq!(fixture.state(), TransactionState::PrepareCommit);
-    assert!(fixture.take_marker_writes().is_empty(), "after a pause");
+    assert!(fixture.take_marker_writes().is_empty(), "the retry waits for a backoff");
     fixture.advance_ms(100);
     let again = fixture.take_marker_write();
     assert_eq!(again.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([1, 2]))]));
@@ -41,7 +41,7 @@ fn marker_write_without_a_result_is_not_retried() {
     let mut fixture = Fixture::new();
     prepare_commit(&mut fixture, V0);
     fixture.advance_ms(3_600_000);
-    assert!(fixture.take_marker_writes().is_empty(), "it may still arrive");
+    assert!(fixture.take_marker_writes().is_empty(), "the result may still arrive");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn result_of_an_older_attempt_is_ignored() {
     assert_eq!(fixture.state(), TransactionState::CompleteCommit);
     let logged = fixture.log.len();
     fixture.respond(&second, WRITTEN);
-    assert_eq!(fixture.log.len(), logged, "answered twice");
+    assert_eq!(fixture.log.len(), logged, "a duplicate result is ignored");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn result_from_before_a_reload_is_ignored() {
     fixture.reload();
     fixture.advance_ms(0);
     let write = fixture.take_marker_write();
-    assert_eq!(write.partitions, before.partitions, "who knew of it is not in the log");
+    assert_eq!(write.partitions, before.partitions, "marker progress is not persisted");
     fixture.respond(&before, WRITTEN);
     assert_eq!(fixture.state(), TransactionState::PrepareCommit);
     fixture.respond(&write, WRITTEN);
@@ -112,7 +112,7 @@ fn fenced_coordinator_stops_writing_markers() {
     fixture.respond(&write, MarkerResult::Response(ErrorCode::TRANSACTION_COORDINATOR_FENCED));
     fixture.advance_ms(3_600_000);
     assert!(fixture.take_marker_writes().is_empty());
-    assert_eq!(fixture.state(), TransactionState::PrepareCommit, "the other one completes it");
+    assert_eq!(fixture.state(), TransactionState::PrepareCommit, "the new coordinator completes it");
 }
 
 #[test]

@@ -59,12 +59,12 @@ impl Fixture {
 
     fn call(&mut self, request: TransactionRequest) -> TransactionResponse {
         let out = self.machine.handle(self.now, ReplyTo(1), request);
-        self.apply_output(out).expect("answered at once")
+        self.apply_output(out).expect("an immediate response")
     }
 
     fn expire(&mut self) {
         let out = self.machine.expire(self.now);
-        assert!(self.apply_output(out).is_none(), "nobody asked");
+        assert!(self.apply_output(out).is_none(), "expiry sends no response");
     }
 
     /// Advances the clock, calling `expire` at every deadline.
@@ -88,7 +88,7 @@ impl Fixture {
         self.machine = TransactionCoordinator::new(self.config.clone(), COORDINATOR_EPOCH, self.loads);
         for record in &self.log {
             let (key, value) = record.encode(self.config.transaction_version);
-            let read = TransactionRecord::decode(&key, value.as_deref()).expect("it was written by us");
+            let read = TransactionRecord::decode(&key, value.as_deref()).expect("an encoded record decodes");
             self.machine.apply(&read);
         }
         self.effects.clear();
@@ -109,7 +109,7 @@ impl Fixture {
                 other => panic!("{other:?}"),
             }
         }
-        panic!("it has a producer id, and wants another");
+        panic!("the coordinator requested a second producer id");
     }
 
     fn fresh_producer_id(&mut self) -> i64 {
@@ -134,7 +134,7 @@ impl Fixture {
                 other => panic!("{other:?}"),
             }
         }
-        panic!("it has a producer id, and wants another");
+        panic!("the coordinator requested a second producer id");
     }
 
     /// Takes the marker writes requested since the last call.
@@ -193,7 +193,7 @@ impl Fixture {
     }
 
     fn metadata(&self) -> &TransactionMetadata {
-        self.machine.registry.metadata("id").expect("it is known")
+        self.machine.registry.metadata("id").expect("the transactional id exists")
     }
 
     fn state(&self) -> TransactionState {

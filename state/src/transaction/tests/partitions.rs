@@ -32,12 +32,12 @@ fn partitions_accumulate_and_duplicates_are_not_logged() {
 #[test]
 fn only_the_current_producer_can_add_partitions() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.add(producer(100, 0), V0, 0), ErrorCode::INVALID_PRODUCER_ID_MAPPING, "not known");
+    assert_eq!(fixture.add(producer(100, 0), V0, 0), ErrorCode::INVALID_PRODUCER_ID_MAPPING, "unknown producer");
     let old = fixture.init();
     let new = fixture.init();
     assert_eq!(fixture.add(old, V0, 0), ErrorCode::PRODUCER_FENCED);
     assert_eq!(fixture.add(producer(7, 1), V0, 0), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
-    assert_eq!(fixture.add(producer(100, 2), V0, 0), ErrorCode::PRODUCER_FENCED, "an epoch that was never given");
+    assert_eq!(fixture.add(producer(100, 2), V0, 0), ErrorCode::PRODUCER_FENCED, "an epoch that was never issued");
     let nameless = AddPartitionsRequest { transactional_id: String::new(), ..add_request(new, V0, 0) };
     let response = fixture.call(TransactionRequest::AddPartitions(nameless));
     assert_eq!(response, TransactionResponse::AddPartitions(ErrorCode::INVALID_REQUEST));
@@ -75,7 +75,7 @@ fn verification_reports_whether_a_partition_is_in_the_transaction() {
     assert_eq!(fixture.log.len(), logged + 1, "verification logs nothing");
     assert_eq!(verify(&mut fixture, producer, 0), ErrorCode::CONCURRENT_TRANSACTIONS);
     fixture.write_markers();
-    assert_eq!(verify(&mut fixture, producer, 0), ErrorCode::TRANSACTION_ABORTABLE, "it is over");
+    assert_eq!(verify(&mut fixture, producer, 0), ErrorCode::TRANSACTION_ABORTABLE, "the transaction has ended");
 }
 
 #[test]
@@ -86,5 +86,5 @@ fn adding_partitions_beyond_the_record_size_limit_is_rejected() {
     let rejected = results.find(|error| error.is_error());
     assert_eq!(rejected, Some(ErrorCode::UNKNOWN_SERVER_ERROR));
     assert!(fixture.log.iter().all(|record| record.encode(V2).1.unwrap().len() <= 400));
-    assert_eq!(fixture.end(producer, V0, true).error, ErrorCode::NONE, "what is in can be committed");
+    assert_eq!(fixture.end(producer, V0, true).error, ErrorCode::NONE, "the partitions already added can commit");
 }

@@ -14,11 +14,11 @@ fn a_transaction_that_runs_too_long_is_aborted() {
         fixture.add(producer, version, 0);
         fixture.advance_ms(59_999);
         fixture.add(producer, version, 1);
-        assert_eq!(fixture.state(), TransactionState::Ongoing, "more partitions do not give it more time");
+        assert_eq!(fixture.state(), TransactionState::Ongoing, "adding partitions does not extend the timeout");
         fixture.advance_ms(10_001);
         assert_eq!(fixture.state(), TransactionState::PrepareAbort);
         let write = fixture.write_markers();
-        assert_eq!((write.committed, write.producer_epoch), (false, 1), "its producer is fenced");
+        assert_eq!((write.committed, write.producer_epoch), (false, 1), "the producer is fenced");
         assert_eq!(fixture.machine.totals().timeouts, 1);
         assert_eq!(fixture.add(producer, version, 0), ErrorCode::PRODUCER_FENCED);
         assert!(fixture.end(producer, version, true).error.is_error());
@@ -59,7 +59,7 @@ fn timeout_abort_at_the_last_epoch_waits_for_a_new_producer_id() {
     assert_eq!((fixture.state(), fixture.effects.len()), (TransactionState::Ongoing, 1));
     assert_eq!(fixture.effects.pop(), Some(TransactionEffect::ProducerIdNeeded));
     fixture.advance_ms(10_000);
-    assert_eq!(fixture.effects.pop(), Some(TransactionEffect::ProducerIdNeeded), "asked for again");
+    assert_eq!(fixture.effects.pop(), Some(TransactionEffect::ProducerIdNeeded), "the id is requested again");
     assert_eq!(fixture.call(TransactionRequest::ProducerId(555)), TransactionResponse::Acknowledged);
     fixture.advance_ms(10_000);
     assert_eq!(fixture.write_markers().producer_epoch, i16::MAX);
@@ -99,7 +99,7 @@ fn idle_transactional_id_expires() {
     let producer = fixture.init();
     fixture.transact(producer, V2, true);
     fixture.advance_ms(7 * DAY_MS - 2 * 3_600_000);
-    assert_eq!(fixture.machine.counts().transactional_ids, 1, "it was used");
+    assert_eq!(fixture.machine.counts().transactional_ids, 1, "the id was used recently");
     fixture.advance_ms(3 * 3_600_000);
     assert_eq!(fixture.machine.counts().transactional_ids, 0);
     assert_eq!(fixture.log.last().map(|record| record.value.is_none()), Some(true), "a tombstone");

@@ -105,7 +105,7 @@ impl Model {
         assert_eq!(
             self.written.keys().next_back().map_or(start, |last| last + 1).max(start),
             end,
-            "the log's end moved"
+            "the log end offset changed"
         );
         let found = read(log);
         for (offset, record) in &found {
@@ -128,12 +128,15 @@ impl Model {
             };
             let is_last = latest_offsets[key.as_slice()] == *offset;
             let removable = self.removable.contains_key(offset);
-            assert!(!is_last || removable || found.contains_key(offset), "{offset}, the last of its key, is gone");
-            assert!(*offset < self.end || !is_exact || found.contains_key(offset), "{offset} is gone too early");
+            assert!(
+                !is_last || removable || found.contains_key(offset),
+                "{offset}, the latest for its key, was removed"
+            );
+            assert!(*offset < self.end || !is_exact || found.contains_key(offset), "{offset} was removed too early");
             if is_exact && *offset < self.end {
                 let is_old = last_cleaned[key.as_slice()] != *offset;
-                assert!(!is_old || !found.contains_key(offset), "{offset} is not the last of its key");
-                assert!(!removable || !found.contains_key(offset), "the tombstone {offset} is still there");
+                assert!(!is_old || !found.contains_key(offset), "{offset} is superseded but was kept");
+                assert!(!removable || !found.contains_key(offset), "tombstone {offset} was not removed");
             }
         }
         check_times(log, &found);
@@ -171,7 +174,7 @@ pub(crate) fn read(log: &PartitionLog) -> BTreeMap<i64, WrittenRecord> {
                     epoch: batch.partition_leader_epoch(),
                 };
                 if record.offset >= start {
-                    assert!(found.insert(record.offset, written).is_none(), "{} twice", record.offset);
+                    assert!(found.insert(record.offset, written).is_none(), "duplicate offset {}", record.offset);
                 }
             }
         }

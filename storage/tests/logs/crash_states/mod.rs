@@ -51,7 +51,7 @@ pub(crate) fn capture_states(seed: u64, to: &Path) -> Vec<CapturedState> {
         // Any error here is caused by the simulated power failure.
         let _ = scenario.run_workload();
         scenario.disk.restart(&mut scenario.rng);
-        let (dir, log) = scenario.open().unwrap_or_else(|error| panic!("seed {seed}: the log does not open: {error}"));
+        let (dir, log) = scenario.open().unwrap_or_else(|error| panic!("seed {seed}: failed to open the log: {error}"));
         let path = to.join(format!("{seed}-{failure}"));
         let (start, content) = (log.log_start_offset(), chunks(&log).concat());
         copy_to_real_files(&scenario.disk, Path::new(DATA), &path);

@@ -120,13 +120,13 @@ impl Model {
             }
             allowed.extend_from_slice(&batch.bytes);
         }
-        assert!(allowed.starts_with(got), "other bytes than were written, or more than were asked for");
+        assert!(allowed.starts_with(got), "the read returned wrong bytes or more than requested");
         let boundaries = self.batches_from(offset).scan(0, |sum, batch| {
             *sum += batch.bytes.len();
             Some(*sum)
         });
         let is_whole = got.is_empty() || boundaries.take_while(|sum| *sum <= got.len()).any(|sum| sum == got.len());
-        assert!(is_whole, "a batch is cut");
+        assert!(is_whole, "a batch is truncated");
         assert_eq!(got.is_empty(), allowed.is_empty(), "reading {offset} below {upper}");
     }
 

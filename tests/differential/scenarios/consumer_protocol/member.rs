@@ -70,7 +70,7 @@ impl SimulatedMember<'_> {
 
     /// The last epoch that the member received.
     pub(crate) fn epoch(&self, side: &BrokerClient) -> i32 {
-        i32::try_from(side.number(&self.epoch_key())).expect("epochs are of 32 bits")
+        i32::try_from(side.number(&self.epoch_key())).expect("the epoch fits in i32")
     }
 
     /// Sends a heartbeat to both brokers and stores the returned epoch and assignment.

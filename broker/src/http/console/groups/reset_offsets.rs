@@ -189,7 +189,7 @@ mod tests {
         };
         assert_eq!(outcome(Some(15), 12), (12, Some(3), Some(0)));
         assert_eq!(outcome(Some(15), 99), (20, Some(0), Some(5)));
-        assert_eq!(outcome(Some(2), 0), (10, Some(0), Some(0)), "what retention has taken is not read again");
+        assert_eq!(outcome(Some(2), 0), (10, Some(0), Some(0)), "records deleted by retention are not counted");
         assert_eq!(outcome(None, 20), (20, None, None));
     }
 

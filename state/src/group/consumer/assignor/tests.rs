@@ -47,7 +47,11 @@ impl Group {
         for (member_id, (_, assignment)) in &self.members {
             for (topic, partitions) in assignment {
                 for partition in partitions {
-                    assert_eq!(owners.insert((*topic, *partition), member_id.as_str()), None, "owned twice");
+                    assert_eq!(
+                        owners.insert((*topic, *partition), member_id.as_str()),
+                        None,
+                        "a partition has two owners"
+                    );
                 }
             }
         }
@@ -149,7 +153,7 @@ fn heterogeneous_assignment_cannot_be_improved_by_one_move() {
             group.check_balanced();
             let settled = group.clone();
             group.assign(Assignor::Uniform);
-            assert_eq!(settled.owners(), group.owners(), "what is even stays");
+            assert_eq!(settled.owners(), group.owners(), "a balanced assignment is unchanged");
         }
     }
 }
@@ -193,7 +197,8 @@ fn timed(group: &mut Group, assignor: Assignor, label: &str) {
         group.assign(assignor);
         (started.elapsed(), group)
     };
-    let (took, assigned) = (0..ATTEMPTS).map(|_| attempt()).min_by_key(|(took, _)| *took).expect("there are some");
+    let (took, assigned) =
+        (0..ATTEMPTS).map(|_| attempt()).min_by_key(|(took, _)| *took).expect("ATTEMPTS is not zero");
     *group = assigned;
     println!("{label}: {} members, 10000 partitions: {took:?}", group.members.len());
     group.check_complete();
