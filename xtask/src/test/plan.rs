@@ -167,7 +167,7 @@ const TABLE: &[Row] = &[
             "--workspace",
             "--no-fail-fast",
             "--test",
-            "stalled",
+            "stalled_fsync",
             "--test",
             "crash",
             "--",

@@ -19,7 +19,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         find: "        decoder.charge(count.saturating_mul(size_of::<T>()))?;\n",
         replace: "",
         package: "protocol",
-        target: "hostile",
+        target: "malformed_messages",
         test: "huge_counts_stay_within_the_memory_bound",
         consequence: "a small request takes all memory",
     },

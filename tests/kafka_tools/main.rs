@@ -2,7 +2,7 @@
 //! broker and must print the same output.
 //!
 //! `script.rs` lists the command lines in order, `apache_tools.rs` runs Kafka's tools in one JVM, and `normalize.rs` masks
-//! permitted differences. Run with `cargo test --test faces`; `FACES_SHOW=1` prints all output.
+//! permitted differences. Run with `cargo test --test kafka_tools`; `KAFKA_TOOLS_SHOW=1` prints all output.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -166,7 +166,7 @@ fn tools_print_same_output_as_apache_kafka_tools() {
     let ottla_output =
         run_all_scripts(|step, arguments| run_tool(&format!("kafka-{}", step.tool), arguments, &step.input));
     let kafka = kafka.join().unwrap();
-    let shows = std::env::var("FACES_SHOW").is_ok();
+    let shows = std::env::var("KAFKA_TOOLS_SHOW").is_ok();
     let mut different = 0;
     for ((line, ottla_output), (_, kafka)) in ottla_output.into_iter().zip(kafka) {
         let step = Step::parse(&line);
@@ -215,7 +215,7 @@ fn every_tool_starts_fast_and_prints_help() {
         took.push(best);
     }
     took.sort_unstable();
-    println!("start-up of {} faces: median {:?}, slowest {:?}", took.len(), took[took.len() / 2], took[took.len() - 1]);
+    println!("startup of {} tools: median {:?}, slowest {:?}", took.len(), took[took.len() / 2], took[took.len() - 1]);
 }
 
 fn baseline_startup() -> Duration {

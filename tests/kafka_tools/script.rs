@@ -31,7 +31,7 @@ pub(crate) fn split_args(arguments: &str, address: &str) -> Vec<String> {
     let word = |word: &str| match word {
         "@" => vec!["--bootstrap-server".into(), address.into()],
         "@C" => vec!["--bootstrap-controller".into(), address.into()],
-        word => vec![word.replace('^', " ").replace("DIR", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faces"))],
+        word => vec![word.replace('^', " ").replace("DIR", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kafka_tools"))],
     };
     arguments.split_whitespace().flat_map(word).collect()
 }

@@ -48,7 +48,7 @@ impl ApacheTools {
         let root = env!("CARGO_MANIFEST_DIR");
         let mut process = Command::new(env!("CARGO"))
             .args(["xtask", "oracle", "tool", "run-class"])
-            .arg(format!("{root}/tests/faces/Tools.java"))
+            .arg(format!("{root}/tests/kafka_tools/Tools.java"))
             .current_dir(root)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) fn leave_open(address: &str, id: &str, topic: &str) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        let cluster = Cluster::connect(address, "faces").await.unwrap();
+        let cluster = Cluster::connect(address, "kafka-tools-test").await.unwrap();
         let mut producer = TransactionalProducer::new(&cluster, Codec::None, id, TIMEOUT).await.unwrap();
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
         let value = Some(id.as_bytes().to_vec().into());
