@@ -1,7 +1,7 @@
 //! Runs the SASL fuzz target's checks a bounded number of times, on random mutations of valid messages and settings.
 
 #[allow(unreachable_pub, reason = "the fuzzer's seeds are written elsewhere")]
-#[path = "../../fuzz/src/login.rs"]
+#[path = "../../tests/fuzz/src/login.rs"]
 mod login;
 
 #[test]

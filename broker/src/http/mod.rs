@@ -12,7 +12,7 @@ mod cors;
 mod exchange;
 mod framing;
 #[cfg(test)]
-#[path = "../../../fuzz/src/http.rs"]
+#[path = "../../../tests/fuzz/src/http.rs"]
 mod fuzzed;
 mod guard;
 mod head;

@@ -7,7 +7,7 @@ use std::env;
 use std::ops::Range;
 
 #[allow(unreachable_pub, reason = "it is a library elsewhere")]
-#[path = "../../../fuzz/src/lib.rs"]
+#[path = "../../../tests/fuzz/src/lib.rs"]
 mod checks;
 
 use crate::golden::corpus;

@@ -1,10 +1,10 @@
 //! The checks of the TLS fuzz targets, on their seeds and on seeded mutations of them.
 
 #[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
-#[path = "../../../fuzz/src/certificate_chain.rs"]
+#[path = "../../../tests/fuzz/src/certificate_chain.rs"]
 mod certificate_chain;
 #[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
-#[path = "../../../fuzz/src/tls_records.rs"]
+#[path = "../../../tests/fuzz/src/tls_records.rs"]
 mod tls_records;
 
 use fastrand::Rng;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 struct Row {
     name: &'static str,
+    dir: &'static str,
     /// Workspace crates that the crate may depend on.
     may_import: &'static [&'static str],
     /// Strings that must not occur in the crate's code or as dependency names.
@@ -19,9 +20,15 @@ const HTTP_CLIENT: &str = "security/src/http/mod.rs";
 
 /// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
 const TABLE: &[Row] = &[
-    Row { name: "protocol", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row {
+        name: "protocol",
+        dir: "protocol",
+        may_import: &[],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
     Row {
         name: "state",
+        dir: "state",
         may_import: &["protocol"],
         forbidden: &[
             "tokio",
@@ -35,30 +42,68 @@ const TABLE: &[Row] = &[
             CLOCKS[1],
         ],
     },
-    Row { name: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
-    Row { name: "simdisk", may_import: &["storage"], forbidden: &["tokio", "std::net", "std::fs"] },
-    Row { name: "raft", may_import: &["protocol", "storage", "state", "security"], forbidden: &[] },
-    Row { name: "security", may_import: &[], forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "client", may_import: &["protocol", "security"], forbidden: &[] },
-    Row { name: "declared", may_import: &[], forbidden: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "re2", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row { name: "storage", dir: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
+    Row {
+        name: "simdisk",
+        dir: "storage/simdisk",
+        may_import: &["storage"],
+        forbidden: &["tokio", "std::net", "std::fs"],
+    },
+    Row { name: "raft", dir: "raft", may_import: &["protocol", "storage", "state", "security"], forbidden: &[] },
+    Row {
+        name: "security",
+        dir: "security",
+        may_import: &[],
+        forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
+    },
+    Row { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
+    Row {
+        name: "declared",
+        dir: "libs/config-files",
+        may_import: &[],
+        forbidden: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
+    Row {
+        name: "re2",
+        dir: "libs/re2",
+        may_import: &[],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
     Row {
         name: "readable",
+        dir: "libs/record-view",
         may_import: &["protocol", "security"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "schemas", may_import: &["re2"], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
+    Row {
+        name: "schemas",
+        dir: "schema-registry/formats",
+        may_import: &["re2"],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
     Row {
         name: "registry",
+        dir: "schema-registry/api",
         may_import: &["schemas"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "console", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "snippets", may_import: &[], forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]] },
-    Row { name: "load", may_import: &["protocol", "security", "client"], forbidden: &[] },
-    Row { name: "benches", may_import: &["protocol", "security", "client", "load"], forbidden: &[] },
+    Row {
+        name: "console",
+        dir: "broker/console",
+        may_import: &[],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
+    Row {
+        name: "snippets",
+        dir: "libs/client-snippets",
+        may_import: &[],
+        forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
+    },
+    Row { name: "load", dir: "libs/loadgen", may_import: &["protocol", "security", "client"], forbidden: &[] },
+    Row { name: "benches", dir: "benches", may_import: &["protocol", "security", "client", "load"], forbidden: &[] },
     Row {
         name: "broker",
+        dir: "broker",
         may_import: &[
             "protocol", "state", "storage", "raft", "security", "client", "declared", "re2", "registry", "schemas",
             "console", "readable", "snippets",
@@ -67,24 +112,25 @@ const TABLE: &[Row] = &[
     },
     Row {
         name: "cli",
+        dir: "cli",
         may_import: &[
             "protocol", "raft", "security", "client", "declared", "re2", "readable", "schemas", "snippets", "load",
         ],
         forbidden: &[],
     },
-    Row { name: "xtask", may_import: &[], forbidden: &["tokio"] },
+    Row { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 
 /// Compares the manifests with the table.
 pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
     let mut violations = Vec::new();
     for row in TABLE {
-        let manifest = root.join(row.name).join("Cargo.toml");
+        let manifest = root.join(row.dir).join("Cargo.toml");
         let text = fs::read_to_string(&manifest).map_err(|e| format!("{}: {e}", manifest.display()))?;
         for dependency in dependencies(&text) {
             let is_workspace_crate = TABLE.iter().any(|other| other.name == dependency);
             if is_workspace_crate && !row.may_import.contains(&dependency) || row.forbidden.contains(&dependency) {
-                violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", row.name, row.name));
+                violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", row.dir, row.name));
             }
         }
     }
@@ -94,15 +140,15 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
 
 /// Checks one source file for its crate's forbidden strings.
 pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
-    let Some((crate_name, _)) = file.split_once("/src/") else { return };
-    let Some(row) = TABLE.iter().find(|row| row.name == crate_name) else { return };
+    let Some((dir, _)) = file.split_once("/src/") else { return };
+    let Some(row) = TABLE.iter().find(|row| row.dir == dir) else { return };
     // xtask's own tables contain the forbidden strings.
-    if crate_name == "xtask" || file == HTTP_CLIENT {
+    if row.name == "xtask" || file == HTTP_CLIENT {
         return;
     }
     for (number, line) in source.code_lines() {
         for word in row.forbidden.iter().filter(|word| line.contains(**word)) {
-            violations.push(format!("{file}:{number}: {crate_name} must not use {word}"));
+            violations.push(format!("{file}:{number}: {} must not use {word}", row.name));
         }
     }
 }
@@ -124,10 +170,10 @@ fn dependencies(manifest: &str) -> Vec<&str> {
 /// Reports workspace members that have no row in the table.
 fn unknown_members(root: &Path) -> Result<Vec<String>, String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).map_err(|e| format!("Cargo.toml: {e}"))?;
-    let members = manifest.lines().find_map(|line| line.strip_prefix("members = [")).unwrap_or_default();
-    let names = members.split('"').filter(|name| !name.is_empty() && !name.contains([',', ']', ' ']));
-    let unknown = names.filter(|name| TABLE.iter().all(|row| row.name != *name));
-    Ok(unknown.map(|name| format!("{name}: no row in the import table of xtask tidy")).collect())
+    let members = manifest.split_once("members = [").and_then(|(_, rest)| rest.split_once(']'));
+    let (members, _) = members.ok_or("Cargo.toml: the workspace has no list of members")?;
+    let unknown = members.split('"').skip(1).step_by(2).filter(|dir| TABLE.iter().all(|row| row.dir != *dir));
+    Ok(unknown.map(|dir| format!("{dir}: no row in the import table of xtask tidy")).collect())
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../../schemas/tests/support/heap.rs"]
+#[path = "../../formats/tests/support/heap.rs"]
 mod heap;
 
 use heap::{freed_bytes, peak_bytes};

@@ -3,8 +3,8 @@
 use registry::{Outcome, Registry, Request, Response, Settings};
 use schemas::document::Value;
 
-const TOPIC: &str = include_str!("../../registry/tests/registry/topic.txt");
-const CONVERSATION: &str = include_str!("../../registry/tests/registry/conversation.txt");
+const TOPIC: &str = include_str!("../../../schema-registry/api/tests/registry/topic.txt");
+const CONVERSATION: &str = include_str!("../../../schema-registry/api/tests/registry/conversation.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// Number of records and of requests in each seed.
 const LINES_PER_SEED: usize = 24;

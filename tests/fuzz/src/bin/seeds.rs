@@ -5,11 +5,11 @@ use std::path::Path;
 use std::{fs, io};
 
 #[allow(dead_code)]
-#[path = "../../../protocol/tests/messages/golden/mod.rs"]
+#[path = "../../../../protocol/tests/messages/golden/mod.rs"]
 mod golden;
 
 #[allow(dead_code)]
-#[path = "../../../broker/src/http/framing.rs"]
+#[path = "../../../../broker/src/http/framing.rs"]
 mod framing;
 
 #[allow(dead_code)]
@@ -55,7 +55,7 @@ fn main() -> io::Result<()> {
 
 /// The keystores of the TLS tests.
 fn keystores() -> io::Result<Vec<Vec<u8>>> {
-    let keystores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../security/tests/tls/stores");
+    let keystores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../security/tests/tls/stores");
     fs::read_dir(keystores)?.map(|entry| fs::read(entry?.path())).collect()
 }
 

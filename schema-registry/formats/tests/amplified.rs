@@ -3,7 +3,7 @@
 //! `INPUT_MAX_BYTES=1048576` runs the shapes up to the maximum schema size, and `--nocapture` shows the memory use of
 //! each.
 
-#[path = "../../fuzz/src/generated.rs"]
+#[path = "../../../tests/fuzz/src/generated.rs"]
 mod generated;
 #[path = "support/heap.rs"]
 mod heap;

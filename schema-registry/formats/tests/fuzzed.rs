@@ -1,6 +1,6 @@
 //! Runs the fuzz target on a bounded number of random mutations of the golden files.
 
-#[path = "../../fuzz/src/schemas.rs"]
+#[path = "../../../tests/fuzz/src/schemas.rs"]
 mod inputs;
 
 /// Takes one or two seconds in total.

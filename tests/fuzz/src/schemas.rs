@@ -10,8 +10,8 @@ use schemas::{Schema, SchemaKind, Strictness};
 const SEPARATOR: u8 = 0xff;
 /// Starts an input that names one of [`generated::GENERATORS`] in one byte, and its size in two.
 const GENERATED: u8 = b'G';
-const JSON: &str = include_str!("../../schemas/tests/golden/json_schema.jsonl");
-const PROTOBUF: &str = include_str!("../../schemas/tests/protobuf/golden.jsonl");
+const JSON: &str = include_str!("../../../schema-registry/formats/tests/golden/json_schema.jsonl");
+const PROTOBUF: &str = include_str!("../../../schema-registry/formats/tests/protobuf/golden.jsonl");
 const AVRO: [&str; 7] = [
     r#"{"type":"record","name":"Order","namespace":"com.acme","fields":[{"name":"id","type":"long"},
         {"name":"next","type":["null","Order"],"default":null},{"name":"n","type":"int","default":-1,"aliases":["m"]}]}"#,

@@ -1,6 +1,6 @@
 //! Runs the fuzz target on a bounded number of randomly mutated records and requests.
 
-#[path = "../../../fuzz/src/registry.rs"]
+#[path = "../../../../tests/fuzz/src/registry.rs"]
 mod inputs;
 
 const COUNT: u64 = 1000;
