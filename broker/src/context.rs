@@ -106,7 +106,7 @@ impl ConnectionInfo {
             principal: OnceLock::new(),
             server_name: OnceLock::new(),
             authenticator: Arc::clone(authenticator),
-            session: authenticator.session(peer).map(Box::new),
+            session: SaslSession::new(authenticator, peer).map(Box::new),
             software: OnceLock::new(),
             client_id: OnceLock::new(),
             produce_latency: OnceLock::new(),

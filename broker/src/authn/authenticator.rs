@@ -10,7 +10,6 @@ use tracing::info;
 use super::accounts::ListenerAccounts;
 use super::certificates::ListenerCertificates;
 use super::failure_tracker::{FailureOutcome, FailureTracker};
-use super::sasl_session::SaslSession;
 use crate::clock::Clock;
 use crate::config::Listener;
 use crate::instruments::ListenerTraffic;
@@ -36,12 +35,6 @@ impl Authenticator {
     /// Returns the TLS configuration for a new connection, if the listener uses TLS.
     pub(crate) fn tls(&self) -> Option<Arc<ServerTls>> {
         self.certificates.as_ref().map(|certificates| certificates.tls())
-    }
-
-    /// Creates the SASL session for a new connection, if the listener uses SASL.
-    pub(crate) fn session(self: &Arc<Self>, peer: SocketAddr) -> Option<SaslSession> {
-        let accounts = Arc::clone(self.accounts.as_ref()?);
-        Some(SaslSession::new(Arc::clone(self), accounts, peer))
     }
 
     /// Returns the principal for a client certificate. It is anonymous if there is no certificate or the listener uses

@@ -107,13 +107,11 @@ pub(crate) enum SaslReply {
 }
 
 impl SaslSession {
-    pub(super) fn new(
-        authenticator: Arc<Authenticator>,
-        accounts: Arc<ListenerAccounts>,
-        peer: SocketAddr,
-    ) -> SaslSession {
-        SaslSession {
-            authenticator,
+    /// Creates the session for a new connection, or returns `None` if the listener does not use SASL.
+    pub(crate) fn new(authenticator: &Arc<Authenticator>, peer: SocketAddr) -> Option<SaslSession> {
+        let accounts = Arc::clone(authenticator.accounts.as_ref()?);
+        Some(SaslSession {
+            authenticator: Arc::clone(authenticator),
             accounts,
             peer,
             expires_ms: AtomicU64::new(UNAUTHENTICATED),
@@ -121,7 +119,7 @@ impl SaslSession {
             exchange_state: Mutex::default(),
             reauthenticated_ms: AtomicU64::new(0),
             seen_index: AtomicU64::new(0),
-        }
+        })
     }
 
     /// Whether the client has authenticated at least once.

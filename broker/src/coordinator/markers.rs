@@ -11,9 +11,9 @@ use storage::TxnMarker;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::partition_codes::each_partition;
 use super::remote;
 use super::transaction::TransactionCoordinators;
-use super::verification::each_partition;
 use crate::error::{AppendRejection, append_failure};
 use crate::partition::{DurabilityResult, append_markers};
 

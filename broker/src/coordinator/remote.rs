@@ -14,7 +14,7 @@ use storage::TxnMarker;
 use tracing::debug;
 
 use super::coordinators::leader_for_id;
-use super::verification::{PartitionCodes, each_partition, same_code_for_all};
+use super::partition_codes::{PartitionCodes, each_partition, same_code_for_all};
 use crate::cluster::{Cluster, LatencyClass};
 
 /// Sends a marker to the leader of `partitions`. Returns each partition's error code, or an empty list if the outcome

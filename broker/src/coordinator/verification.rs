@@ -4,7 +4,6 @@
 //! A marker written in between invalidates the guard. Older clients add the partition beforehand and it is only
 //! verified; newer clients add it implicitly by writing.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
@@ -13,6 +12,7 @@ use state::transaction::{
 };
 use storage::{TransactionCheck, Verification, VerificationRequest};
 
+use super::partition_codes::{PartitionCodes, same_code_for_all};
 use super::remote;
 use super::transaction::TransactionCoordinators;
 use crate::disk_pool::WriterClass;
@@ -42,9 +42,6 @@ pub(crate) struct TxnProducer {
 
 /// The check to pass to the append, or the reason for rejecting the records.
 pub(crate) type VerificationResult = Result<TransactionCheck, ErrorCode>;
-
-/// Error codes by topic and partition index.
-pub(crate) type PartitionCodes = BTreeMap<(String, i32), ErrorCode>;
 
 impl TransactionCoordinators {
     /// Verifies or adds each partition, given the first sequence number to be written to it. Waits up to
@@ -138,16 +135,6 @@ impl TransactionCoordinators {
             Err(code) => for_all_partitions(code),
         }
     }
-}
-
-/// Iterates over (topic, index) pairs.
-pub(crate) fn each_partition(partitions: &Partitions) -> impl Iterator<Item = (&str, i32)> {
-    partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic.as_str(), *index)))
-}
-
-/// The same code for each partition.
-pub(super) fn same_code_for_all(partitions: &Partitions, code: ErrorCode) -> PartitionCodes {
-    each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect()
 }
 
 /// Maps a coordinator's error code to the one that producers expect from a partition leader.

@@ -13,7 +13,7 @@ use state::cluster::{Image, is_internal};
 use state::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
 
 use crate::context::{Context, HandlerOutcome};
-use crate::coordinator::{PartitionCodes, each_partition};
+use crate::coordinator::{PartitionCodes, each_partition, same_code_for_all};
 
 const FIRST_FENCED_VERSION: i16 = 2;
 const FIRST_BATCHED_VERSION: i16 = 4;
@@ -78,7 +78,7 @@ fn validate_partitions(context: &Context, transactional_id: &str, partitions: &P
     let image = context.broker.image();
     let from_client = context.version < FIRST_BATCHED_VERSION;
     if from_client && let Err(code) = context.check(Operation::Write, Resource::transactional_id(transactional_id)) {
-        return Some(each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect());
+        return Some(same_code_for_all(partitions, code));
     }
     // Clients write to internal topics only through TxnOffsetCommit, and add them with AddOffsetsToTxn.
     let may_write = |topic: &str| !is_internal(topic) && context.authorize(Operation::Write, Resource::topic(topic));

@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use super::framing::HttpRejection;
 use super::head::RequestHead;
+use super::pools::Pool;
 use super::response::{HttpResponse, ResponseBody};
-use super::routes::{HttpClient, Pool, Request};
+use super::routes::{HttpClient, Request};
 use super::slots::{Phase, Resource, Slot, now_or_never};
 use super::{ListenerState, cors};
 use crate::memory::BytePermit;

@@ -10,8 +10,9 @@ use state::acl::Operation;
 use tokio::sync::mpsc;
 
 use super::console;
+use super::pools::Pool;
 use super::response::HttpResponse;
-use super::routes::{AuthRequirement, Guard, Pool, Request, ResponseFuture, RoutePolicy, Routes};
+use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
 use crate::config::{HttpListener, Listener, Roles};
 use crate::health::Health;
 use crate::{metrics, panics};

@@ -17,6 +17,7 @@ mod fuzzed;
 mod guard;
 mod head;
 mod main_routes;
+mod pools;
 mod registry_routes;
 mod response;
 mod routes;
@@ -32,7 +33,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
@@ -42,7 +42,7 @@ use crate::health::Health;
 use crate::memory::ByteBudget;
 use crate::server;
 
-use routes::Pool;
+use pools::PoolPermits;
 use slots::Slots;
 
 pub(crate) use main_routes::MainRoutes;
@@ -55,9 +55,6 @@ const MEMORY_PER_CONNECTION_BYTES: u64 = 512 << 10;
 const CONNECTIONS_RANGE: RangeInclusive<usize> = 64..=1024;
 /// A listener's request bodies may take the memory limit divided by this, and so may its buffered responses.
 const BODY_MEMORY_DIVISOR: u64 = 32;
-/// The same as the limit in `metrics`, where waiting requests could not be evicted.
-const MAX_SCRAPES: usize = 2;
-const MAX_AUTHENTICATIONS: usize = 16;
 /// The backoff after an accept error such as "too many open files".
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -82,44 +79,6 @@ struct ListenerState {
     /// Separate from the budgets of the Kafka listeners, so that neither protocol's clients can stall the other's.
     request_budget: Arc<ByteBudget>,
     response_budget: Arc<ByteBudget>,
-}
-
-/// The semaphores that limit concurrent requests, one per `Pool`.
-struct PoolPermits {
-    authentications: Arc<Semaphore>,
-    console: Arc<Semaphore>,
-    tails: Arc<Semaphore>,
-    searches: Arc<Semaphore>,
-    scrapes: Arc<Semaphore>,
-    schema_writes: Arc<Semaphore>,
-    large_schema_reads: Arc<Semaphore>,
-}
-
-impl PoolPermits {
-    fn new(max_connections: usize) -> PoolPermits {
-        let permits = |count| Arc::new(Semaphore::new(count));
-        PoolPermits {
-            authentications: permits(MAX_AUTHENTICATIONS.min(max_connections / 8)),
-            console: permits(max_connections / 4),
-            tails: permits(max_connections / 4),
-            searches: permits(max_connections / 4),
-            scrapes: permits(MAX_SCRAPES),
-            schema_writes: permits(max_connections / 4),
-            large_schema_reads: permits(max_connections / 4),
-        }
-    }
-
-    fn semaphore(&self, pool: Pool) -> &Arc<Semaphore> {
-        match pool {
-            Pool::Authentications => &self.authentications,
-            Pool::Console => &self.console,
-            Pool::Tails => &self.tails,
-            Pool::Searches => &self.searches,
-            Pool::Scrapes => &self.scrapes,
-            Pool::SchemaWrites => &self.schema_writes,
-            Pool::LargeSchemaReads => &self.large_schema_reads,
-        }
-    }
 }
 
 /// Binds the port and starts serving. Returns `None` if a default port, rather than a configured one, cannot be bound.

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use registry::Response as RegistryResponse;
 
+use super::pools::Pool;
 use super::response::HttpResponse;
-use super::routes::{AuthRequirement, Guard, HostCheck, Pool, Request, ResponseFuture, RoutePolicy, Routes};
+use super::routes::{AuthRequirement, Guard, HostCheck, Request, ResponseFuture, RoutePolicy, Routes};
 use crate::health::Health;
 use crate::schema_registry::RawRequest;
 

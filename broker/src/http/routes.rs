@@ -12,6 +12,7 @@ use bytes::Bytes;
 use state::acl::{Operation, Resource};
 
 use super::head::RequestHead;
+use super::pools::Pool;
 use super::response::HttpResponse;
 use crate::authz::{AccessControl, Caller, HTTP_API_KEY};
 use crate::principal::Principal;
@@ -47,24 +48,6 @@ pub(crate) struct RoutePolicy {
     pub(crate) guard: Guard,
     /// The limit on concurrent requests that applies, if any.
     pub(crate) pool: Option<Pool>,
-}
-
-/// Each kind of slow request has its own limit on concurrency. Together the limits leave connections free for probes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pool {
-    /// Password checks, including the delay after a failed one.
-    Authentications,
-    /// Console requests, which may wait for other brokers.
-    Console,
-    /// Streams of new records, which have no end.
-    Tails,
-    /// Streams of existing records: pages, searches and downloads.
-    Searches,
-    Scrapes,
-    /// Registry requests other than reads, which parse schemas or wait for the leader.
-    SchemaWrites,
-    /// Registry reads with a large response.
-    LargeSchemaReads,
 }
 
 impl RoutePolicy {

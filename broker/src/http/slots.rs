@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::routes::Pool;
+use super::pools::Pool;
 use crate::mutex::lock;
 
 /// The timeout for the TLS handshake and a connection's first byte, and for a head once its first byte has arrived.

@@ -14,8 +14,9 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
+use super::pools::Pool;
 use super::response::HttpResponse;
-use super::routes::{AuthRequirement, Guard, Pool, Request, ResponseFuture, RoutePolicy, Routes};
+use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
 use super::{HttpServer, fuzzed, serve};
 use crate::config::{ConfigInput, ConfigSource};
 use crate::health::{Health, Phase};

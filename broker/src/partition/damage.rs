@@ -4,9 +4,9 @@
 //! A damaged log is offline and untouched until the controller knows of the loss. It is then reopened if it has only lost its
 //! end. Otherwise it is set aside and fetched again, as soon as another replica leads the partition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
@@ -14,37 +14,13 @@ use state::cluster::{Loss, NO_LEADER, PartitionState, Topic};
 use storage::{StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
-use super::{PartitionKey, Partitions};
+use super::{PartitionKey, Partitions, RepairStage};
+use crate::disk_pool::{self, WriterClass};
 use crate::instruments::REPAIRED_REPLICAS;
 use crate::mutex::lock;
 
 /// Logs whose files are checked in one round.
 const FILE_CHECKS_MAX: usize = 1_000;
-
-/// The repair stage of an offline replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RepairStage {
-    /// The controller does not know of the loss yet.
-    Unreported,
-    /// The controller knows, and the log cannot be opened.
-    Unreadable {
-        /// The offset after its last intact record.
-        end_offset: i64,
-        /// Whether the files are at fault, so that opening them again cannot help.
-        is_damaged: bool,
-    },
-}
-
-/// The state of this broker's replica repairs.
-#[derive(Default)]
-pub(super) struct Repairs {
-    /// Logs with corruption that opening them does not find.
-    corrupt: Mutex<BTreeSet<PartitionKey>>,
-    /// Reopened logs that have not rejoined the ISR yet.
-    refetching: Mutex<BTreeSet<PartitionKey>>,
-    /// Where the next round of file checks begins.
-    next_file_check: Mutex<usize>,
-}
 
 /// Whether an error is a property of the log's files. A lack of space, permissions or file descriptors is not.
 fn is_damage(error: &StorageError) -> bool {
@@ -64,6 +40,16 @@ fn topic_partition(topic: &Topic, index: i32) -> TopicPartition {
 }
 
 impl Partitions {
+    /// Runs a check or repair step that blocks on the disk. Returns `None` if it panicked, which the panic hook has
+    /// reported.
+    pub(crate) async fn run_disk_work<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Partitions) -> T + Send + 'static,
+    ) -> Option<T> {
+        let partitions = Arc::clone(self);
+        disk_pool::run(WriterClass::Followers, move || work(&partitions)).await.ok()
+    }
+
     /// Reports that an open log has a damaged record. The replica keeps serving until another replica can take over; then it
     /// leaves the ISR and is fetched again. Does not block, and may be called repeatedly.
     pub(crate) fn report_corruption(&self, topic_id: Uuid, index: i32, reason: &str) {

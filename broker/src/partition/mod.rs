@@ -20,6 +20,7 @@ mod leadership_transfer;
 mod metadata;
 mod read;
 mod registry;
+mod repair_state;
 mod replication_queues;
 #[cfg(test)]
 mod replication_tests;
@@ -46,7 +47,6 @@ pub(crate) use append::{AppendJob, append_batches, try_append_inline};
 pub(crate) use change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use checkpoints::run_checkpointer;
 pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
-pub(crate) use damage::RepairStage;
 pub(crate) use disk_space::DiskSpace;
 pub(crate) use disk_stall::run_disk_watchdog;
 pub(crate) use flusher::{FLUSH_STATS, Flusher};
@@ -57,6 +57,7 @@ pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
 pub(crate) use registry::Partitions;
+pub(crate) use repair_state::RepairStage;
 pub(crate) use replication_queues::{IsrProposal, ReplicationQueues};
 pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
 pub(crate) use total_retention::TotalRetention;

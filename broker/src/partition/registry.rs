@@ -18,7 +18,7 @@ use state::cluster::{Image, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{debug, error, info, warn};
 
-use super::damage::{RepairStage, Repairs};
+use super::repair_state::{RepairStage, Repairs};
 use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk, TotalRetention};
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};

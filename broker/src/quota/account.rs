@@ -2,16 +2,9 @@
 
 use std::sync::Arc;
 
-use super::limits::QuotaType;
+use super::limits::{QuotaClient, QuotaType};
 use super::{FetchQuotaDecision, Mute, Quotas};
 use crate::clock::Clock;
-
-/// A quota identity: the authenticated user (or `ANONYMOUS`) and the client ID.
-#[derive(Clone, Debug)]
-pub(crate) struct QuotaClient {
-    pub(crate) user: Arc<str>,
-    pub(crate) client_id: Arc<str>,
-}
 
 /// The client to charge for a request, and the connection to mute when it exceeds its quota.
 #[derive(Clone)]

@@ -6,7 +6,12 @@ use std::sync::Arc;
 
 use state::cluster::{CLIENT_ID, IP, Image, QuotaEntity, USER};
 
-use super::QuotaClient;
+/// A quota identity: the authenticated user (or `ANONYMOUS`) and the client ID.
+#[derive(Clone, Debug)]
+pub(crate) struct QuotaClient {
+    pub(crate) user: Arc<str>,
+    pub(crate) client_id: Arc<str>,
+}
 
 /// A resource that is limited per user and client ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

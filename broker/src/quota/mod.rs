@@ -28,9 +28,9 @@ use state::cluster::Image;
 use crate::config::{QuotaWindows, SampleWindows};
 use crate::mutex::lock;
 
-pub(crate) use account::{QuotaAccount, QuotaClient};
+pub(crate) use account::QuotaAccount;
 pub(crate) use connections::ConnectionLimiter;
-pub(crate) use limits::{QUOTA_TYPES, QuotaKey, QuotaType};
+pub(crate) use limits::{QUOTA_TYPES, QuotaClient, QuotaKey, QuotaType};
 pub(crate) use mutations::MutationQuota;
 pub(crate) use mute::Mute;
 pub(crate) use replication::ReplicationQuota;

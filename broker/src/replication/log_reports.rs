@@ -11,7 +11,7 @@ use state::cluster::{
 use tokio::time::Instant;
 use tracing::error;
 
-use super::repair::{partition_id, run_disk_work, send_reports};
+use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
 use crate::partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
@@ -54,7 +54,7 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         }
         found
     };
-    run_disk_work(cluster, check_all).await.unwrap_or_default()
+    cluster.partitions().run_disk_work(check_all).await.unwrap_or_default()
 }
 
 /// The partitions without a leader of which `node_id` has a replica.

@@ -11,6 +11,7 @@ mod leader_offsets;
 mod log_reports;
 mod preferred_leader;
 mod repair;
+mod replica_reports;
 mod throttle;
 
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ use fetcher::ReplicaFetcher;
 
 pub(crate) use follower_sessions::{FollowerSessionRequest, FollowerSessions, SentOffsets, SessionFetch};
 pub(crate) use log_reports::pending_election;
-pub(crate) use repair::REPORTS_PER_COMMAND;
+pub(crate) use replica_reports::REPORTS_PER_COMMAND;
 pub(crate) use throttle::{ReplicaThrottle, ReplicationSide};
 
 /// Starts the replication tasks. They run until `stop` changes and are idle while every partition has a single

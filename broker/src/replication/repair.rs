@@ -5,20 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use state::cluster::{
-    Command, Finding, Image, Loss, MetadataVersion, NO_LEADER, PartitionId, PartitionState, ReplicaReport,
-};
+use state::cluster::{Finding, Image, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaReport};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::disk_failover::resign_partitions;
 use super::log_reports::LogReporter;
+use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
-use crate::disk_pool::{self, WriterClass};
 use crate::partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};
 
-/// Bounds the size of a command.
-pub(crate) const REPORTS_PER_COMMAND: usize = 200;
 /// The interval between attempts while work is pending.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -46,33 +42,8 @@ pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver
     }
 }
 
-pub(super) fn partition_id((topic_id, partition): PartitionKey) -> PartitionId {
-    PartitionId { topic_id, partition }
-}
-
 fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> {
     image.topic_by_id(key.0)?.partition(key.1)
-}
-
-/// Proposes the reports and returns the partitions whose report was accepted. The caller retries the others.
-pub(super) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
-    let mut accepted = Vec::new();
-    for reports in reports.chunks(REPORTS_PER_COMMAND) {
-        let command = Command::ReportReplicas { replica: cluster.incarnation(), reports: reports.to_vec() };
-        let Ok(applied) = cluster.propose(command).await else { break };
-        let outcomes = reports.iter().zip(applied.into_items()).filter(|(_, outcome)| outcome.is_ok());
-        accepted.extend(outcomes.map(|(report, _)| (report.partition.topic_id, report.partition.partition)));
-    }
-    accepted
-}
-
-pub(super) async fn run_disk_work<T: Send + 'static>(
-    cluster: &Cluster,
-    work: impl FnOnce(&Partitions) -> T + Send + 'static,
-) -> Option<T> {
-    let partitions = Arc::clone(cluster.partitions());
-    // The panic hook has reported a panic.
-    disk_pool::run(WriterClass::Followers, move || work(&partitions)).await.ok()
 }
 
 /// Takes corrupt replicas offline if their partition can spare them. The last in-sync replica keeps serving.
@@ -89,7 +60,7 @@ async fn close_corrupt(cluster: &Arc<Cluster>) {
             false => state.leader != NO_LEADER,
         };
         if is_released {
-            run_disk_work(cluster, move |partitions| partitions.take_offline(key)).await;
+            cluster.partitions().run_disk_work(move |partitions| partitions.take_offline(key)).await;
         }
     }
 }
@@ -132,10 +103,11 @@ async fn repair_offline(cluster: &Arc<Cluster>) {
             };
             unreported.into_iter().filter_map(report).collect::<Vec<_>>()
         };
-        reported.extend(send_reports(cluster, &run_disk_work(cluster, assess).await.unwrap_or_default()).await);
+        let reports = cluster.partitions().run_disk_work(assess).await.unwrap_or_default();
+        reported.extend(send_reports(cluster, &reports).await);
     }
     for key in reported {
-        run_disk_work(cluster, move |partitions| partitions.repair(key)).await;
+        cluster.partitions().run_disk_work(move |partitions| partitions.repair(key)).await;
     }
 }
 

@@ -20,9 +20,10 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
-use super::frame_reader::{FrameReader, ReadError, ReadHalf};
+use super::frame_reader::FrameReader;
 use super::poll_once::now_or_never;
 use super::protocol_mismatch::{ProtocolMismatch, sniff};
+use super::read_half::{ReadError, ReadHalf};
 use super::response_queue::{QueuedResponse, ResponseQueue};
 use super::socket_writer::{CountedSocket, WriteHalf};
 use super::tls_halves::split;

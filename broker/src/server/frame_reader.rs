@@ -11,16 +11,15 @@
 
 use std::cell::Cell;
 use std::future::{Future, pending, poll_fn};
-use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::net::tcp::OwnedReadHalf;
+use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
 use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
@@ -35,55 +34,10 @@ const BLOCK_MIN_FREE_BYTES: usize = 2 * 1024;
 const GROWTH_FACTOR: usize = 8;
 /// The next frame is assumed to be as large as the last, up to this size, which avoids copying while the buffer grows.
 const MAX_PREDICTED_BYTES: usize = 1 << 20;
-/// How long a partially received frame may stall. It holds budget that other connections need.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 thread_local! {
     /// The unused part of this thread's block.
     static BLOCK: Cell<BytesMut> = Cell::default();
-}
-
-/// The read half of a connection. Reading and all methods below must be cancel-safe.
-pub(crate) trait ReadHalf: AsyncRead + Unpin + Send {
-    /// Waits until the stream is readable or has ended. May wake spuriously.
-    fn readable(&mut self) -> impl Future<Output = io::Result<()>> + Send;
-
-    /// Waits for data or the end of the stream, and returns whether there is data.
-    fn has_more(&mut self) -> impl Future<Output = io::Result<bool>> + Send;
-}
-
-impl ReadHalf for OwnedReadHalf {
-    async fn readable(&mut self) -> io::Result<()> {
-        OwnedReadHalf::readable(self).await
-    }
-
-    async fn has_more(&mut self) -> io::Result<bool> {
-        Ok(self.peek(&mut [0]).await? > 0)
-    }
-}
-
-/// Why no further frame can be read.
-#[derive(Debug)]
-pub(crate) enum ReadError {
-    /// The peer closed between frames.
-    Closed,
-    /// The peer closed mid-frame, after sending `got` of `announced` bytes.
-    Truncated {
-        announced: usize,
-        got: usize,
-    },
-    /// The read timed out, either `mid_frame` a frame or between frames.
-    Idle {
-        mid_frame: bool,
-    },
-    NegativeSize(i32),
-    TooLarge {
-        announced: usize,
-        limit: usize,
-    },
-    Io(io::Error),
-    /// The request fits neither in memory nor in a spill file.
-    Spill(io::Error),
 }
 
 pub(crate) struct FrameReader<S> {

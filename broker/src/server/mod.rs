@@ -5,6 +5,7 @@ mod frame_reader;
 mod listener;
 mod poll_once;
 mod protocol_mismatch;
+mod read_half;
 mod response_queue;
 mod scratch_buffer;
 mod socket_writer;

@@ -8,8 +8,8 @@ use storage::spill::SpillFile;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-use super::frame_reader::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::poll_once::now_or_never;
+use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use crate::memory::{Memory, blocking};
 
 /// How much is copied from the socket to the file at a time.

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use super::frame_reader::ReadHalf;
+use super::read_half::ReadHalf;
 use super::scratch_buffer::{return_scratch, take_scratch};
 use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf};
 use super::tls_stream::{PIECE_BYTES, TlsStream};

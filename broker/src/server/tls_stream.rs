@@ -146,7 +146,8 @@ mod tests {
 
     use super::*;
     use crate::memory::ByteBudget;
-    use crate::server::frame_reader::{FrameReader, ReadError, ReadHalf};
+    use crate::server::frame_reader::FrameReader;
+    use crate::server::read_half::{ReadError, ReadHalf};
     use crate::server::socket_writer::WriteHalf;
     use crate::server::socket_writer::tests::{file_backed_chunks, send_all};
     use crate::server::tls_halves::split;

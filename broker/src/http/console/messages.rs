@@ -15,7 +15,7 @@ use super::ApiError;
 use super::params::Query;
 use super::payload::PayloadView;
 use super::record::{OutputFormat, SearchCriteria, line};
-use super::search::{Direction, Search};
+use super::search::{Direction, SORTED_MAX_BYTES, Search};
 use super::session::{ConsoleSession, EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED};
 use crate::http::response::HttpResponse;
 
@@ -42,8 +42,6 @@ const MAX_LIMIT: usize = 10_000;
 /// The default number of bytes shown of a key or value.
 const DEFAULT_SHOWN_BYTES: usize = 4096;
 const SHOWN_MAX_BYTES: usize = 1 << 20;
-/// The maximum total size of the records held for sorting.
-pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
 
 /// The start position of a search.
 #[derive(Clone, Copy)]

@@ -31,8 +31,9 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 
+use super::pools::Pool;
 use super::response::HttpResponse;
-use super::routes::{Pool, Request};
+use super::routes::Request;
 use crate::broker::Broker;
 use crate::health::Health;
 use crate::schema_registry::RawRequest;

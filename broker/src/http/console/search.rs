@@ -14,7 +14,6 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::ApiError;
-use super::messages::SORTED_MAX_BYTES;
 use super::record::{OutputFormat, SearchCriteria, line};
 use super::session::{ConsoleSession, LATEST, unavailable};
 use crate::health::Phase;
@@ -26,6 +25,8 @@ const INITIAL_WINDOW: i64 = 500;
 const MAX_WINDOW: i64 = 100_000;
 /// The bytes of matches buffered before they are sent, if the order allows sending early. One record may exceed it.
 const ROUND_MAX_BYTES: usize = 4 << 20;
+/// The maximum total size of the records held for sorting.
+pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
 /// Lines are charged to the response budget in groups of this size.
 const UNCHARGED_MAX_BYTES: usize = 32 << 10;
 /// The interval between progress updates.

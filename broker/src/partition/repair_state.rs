@@ -1,0 +1,31 @@
+//! What the partition registry records about damaged replicas while `damage.rs` repairs them.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use super::PartitionKey;
+
+/// The repair stage of an offline replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RepairStage {
+    /// The controller does not know of the loss yet.
+    Unreported,
+    /// The controller knows, and the log cannot be opened.
+    Unreadable {
+        /// The offset after its last intact record.
+        end_offset: i64,
+        /// Whether the files are at fault, so that opening them again cannot help.
+        is_damaged: bool,
+    },
+}
+
+/// The state of this broker's replica repairs.
+#[derive(Default)]
+pub(super) struct Repairs {
+    /// Logs with corruption that opening them does not find.
+    pub(super) corrupt: Mutex<BTreeSet<PartitionKey>>,
+    /// Reopened logs that have not rejoined the ISR yet.
+    pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
+    /// Where the next round of file checks begins.
+    pub(super) next_file_check: Mutex<usize>,
+}

@@ -1,0 +1,27 @@
+//! Sends findings about this broker's replicas to the controller.
+
+use std::sync::Arc;
+
+use state::cluster::{Command, PartitionId, ReplicaReport};
+
+use crate::cluster::Cluster;
+use crate::partition::PartitionKey;
+
+/// Bounds the size of a command.
+pub(crate) const REPORTS_PER_COMMAND: usize = 200;
+
+pub(super) fn partition_id(key: PartitionKey) -> PartitionId {
+    PartitionId { topic_id: key.0, partition: key.1 }
+}
+
+/// Proposes the reports and returns the partitions whose report was accepted. The caller retries the others.
+pub(super) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
+    let mut accepted = Vec::new();
+    for reports in reports.chunks(REPORTS_PER_COMMAND) {
+        let command = Command::ReportReplicas { replica: cluster.incarnation(), reports: reports.to_vec() };
+        let Ok(applied) = cluster.propose(command).await else { break };
+        let outcomes = reports.iter().zip(applied.into_items()).filter(|(_, outcome)| outcome.is_ok());
+        accepted.extend(outcomes.map(|(report, _)| (report.partition.topic_id, report.partition.partition)));
+    }
+    accepted
+}
