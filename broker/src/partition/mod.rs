@@ -266,7 +266,7 @@ impl Partition {
             Ok(durable_offset) => {
                 self.durability_waiters.resolve(durable_offset);
                 if self.is_replicated() {
-                    self.update_leader_state(|_, _| ());
+                    self.advance_high_watermark();
                 }
                 if self.log.uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
                     self.disk.checkpoint_due.notify_one();

@@ -3,7 +3,7 @@
 //! With a single replica, appends do not take the role lock, because everything in the log is committed.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 
 use protocol::ErrorCode;
 use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
@@ -102,7 +102,7 @@ impl Partition {
             Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
         });
         // The new leader may need to propose an ISR change immediately.
-        self.update_leader_state(|_, _| ());
+        self.advance_high_watermark();
         Ok(())
     }
 
@@ -173,18 +173,38 @@ impl Partition {
         complete_waiters(failed);
     }
 
-    /// Runs `update` on the leader state, then advances the high watermark, notifies waiters and proposes ISR changes.
-    /// Returns `None` unless this broker leads a replicated partition.
-    pub(super) fn update_leader_state<T>(
-        self: &Arc<Self>,
-        update: impl FnOnce(&mut LeaderState, u64) -> T,
-    ) -> Option<T> {
-        let replicas = &self.disk.replicas;
-        let now_ms = replicas.clock.monotonic_ms();
+    /// Runs `update` on the leader state, then does what [`Partition::advance_high_watermark`] does under the same
+    /// lock. Returns `None` unless this broker leads a replicated partition.
+    fn update_leader_state<T>(self: &Arc<Self>, update: impl FnOnce(&mut LeaderState, u64) -> T) -> Option<T> {
+        let now_ms = self.disk.replicas.clock.monotonic_ms();
         let mut role = lock(&self.role);
-        let Role::Leader(leader_state) = &mut *role else { return None };
+        let result = update(self.refresh_leader_state(&mut role, now_ms)?, now_ms);
+        self.advance_high_watermark_and_unlock(role, now_ms);
+        Some(result)
+    }
+
+    /// Advances the high watermark as far as the log and the ISR allow, completes the acks and wakes the fetches that
+    /// waited for it, and proposes any ISR change that is due. Does nothing unless this broker leads a replicated
+    /// partition.
+    pub(super) fn advance_high_watermark(self: &Arc<Self>) {
+        let now_ms = self.disk.replicas.clock.monotonic_ms();
+        let mut role = lock(&self.role);
+        if self.refresh_leader_state(&mut role, now_ms).is_some() {
+            self.advance_high_watermark_and_unlock(role, now_ms);
+        }
+    }
+
+    /// Returns the leader state, if `role` has one, after giving it the log's current range.
+    fn refresh_leader_state<'a>(&self, role: &'a mut Role, now_ms: u64) -> Option<&'a mut LeaderState> {
+        let Role::Leader(leader_state) = role else { return None };
         leader_state.update_log_range(now_ms, self.log_range(self.leader_epoch()));
-        let result = update(leader_state, now_ms);
+        Some(leader_state)
+    }
+
+    /// Takes the guard so that waiters are notified after the role lock is released.
+    fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
+        let replicas = &self.disk.replicas;
+        let Role::Leader(leader_state) = &mut *role else { return };
         let change = leader_state.next_isr_change(now_ms);
         let high_watermark = leader_state.leader.high_watermark();
         let before = self.high_watermark();
@@ -207,7 +227,6 @@ impl Partition {
         if has_uncommitted_records && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
             replicas.queue_lag_check(Arc::clone(self));
         }
-        Some(result)
     }
 
     /// Sets the high watermark of a replicated partition.
@@ -315,7 +334,7 @@ impl Partition {
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
         let start = self.log.advance_log_start_offset(offset, wall_ms())?;
         if self.is_replicated() {
-            self.update_leader_state(|_, _| ());
+            self.advance_high_watermark();
             self.feeds.notify(self.key());
         }
         Ok(start)
