@@ -19,7 +19,7 @@ use super::verification::{TxnProducer, TxnSupport, VerificationResult};
 use crate::broker::Broker;
 use crate::config::{ConfigInput, ConfigSource};
 use crate::disk_pool::WriterClass;
-use crate::partition::{AppendJob, Partition, append_batches};
+use crate::partition::{AppendJob, Partition, ResponseIndex, append_batches};
 use crate::start::{RunningBroker, start};
 
 const TRANSACTIONAL_ID: &str = "transactional";
@@ -158,7 +158,10 @@ impl Fixture {
             .producer(producer.producer_id, producer.producer_epoch, FIRST_SEQUENCE)
             .transactional();
         builder.append(crate::clock::wall_ms(), None, Some(b"value"), &[]);
-        let job = AppendJob { check, ..AppendJob::new(self.partition(index), builder.build().into(), (0, 0)) };
+        let job = AppendJob {
+            check,
+            ..AppendJob::new(self.partition(index), builder.build().into(), ResponseIndex::default())
+        };
         append_batches(vec![job], true).await.remove(0).result.unwrap().is_ok()
     }
 }

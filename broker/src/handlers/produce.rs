@@ -29,7 +29,9 @@ use crate::conversion::may_produce_message_sets;
 use crate::coordinator::{TxnProducer, TxnSupport};
 use crate::disk_pool::WriterClass;
 use crate::error::{AppendFailure, AppendRejection, append_failure};
-use crate::partition::{AppendJob, DurabilityResult, Partition, Partitions, append_batches, try_append_inline};
+use crate::partition::{
+    AppendJob, DurabilityResult, Partition, Partitions, ResponseIndex, append_batches, try_append_inline,
+};
 use current_leader::add_current_leaders;
 use producer_limit::admit_producer;
 use schema_validation::check_schemas;
@@ -48,8 +50,7 @@ const ACKS_LEADER: i16 = 1;
 
 /// An append that must be committed before the response is sent.
 struct PendingCommit {
-    /// The topic and partition positions in the response.
-    response_index: (usize, usize),
+    response_index: ResponseIndex,
     committed: oneshot::Receiver<DurabilityResult>,
     /// Whether the commit depends on followers, which may take indefinitely.
     is_replicated: bool,
@@ -66,7 +67,7 @@ pub(crate) fn handle(
     let needs_schemas = jobs.iter().any(|job| job.partition.needs_schema_check());
     let is_ready = transactional_id.is_none() && !may_produce_message_sets(context.version) && !needs_schemas;
     if is_ready && (jobs.is_empty() || try_append_inline(&mut jobs, acks == ACKS_ALL)) {
-        return HandlerStart::Ready(respond(&context, response, jobs, (acks, timeout_ms)));
+        return HandlerStart::Ready(respond(&context, response, jobs, acks, timeout_ms));
     }
     HandlerStart::Pending(async move {
         let mut response = response;
@@ -82,7 +83,7 @@ pub(crate) fn handle(
         if !jobs.is_empty() && (is_ready || !try_append_inline(&mut jobs, acks == ACKS_ALL)) {
             jobs = append_batches(jobs, acks == ACKS_ALL).await;
         }
-        respond(&context, response, jobs, (acks, timeout_ms))
+        respond(&context, response, jobs, acks, timeout_ms)
     })
 }
 
@@ -91,7 +92,8 @@ fn respond(
     context: &Context,
     mut response: ProduceResponse,
     jobs: Vec<AppendJob>,
-    (acks, timeout_ms): (i16, i32),
+    acks: i16,
+    timeout_ms: i32,
 ) -> HandlerOutcome<ProduceResponse> {
     let mut pending_commits = Vec::new();
     for mut job in jobs {
@@ -137,11 +139,8 @@ fn respond(
     })
 }
 
-fn partition_response_mut(
-    response: &mut ProduceResponse,
-    (topic, partition): (usize, usize),
-) -> &mut PartitionProduceResponse {
-    &mut response.responses[topic].partition_responses[partition]
+fn partition_response_mut(response: &mut ProduceResponse, index: ResponseIndex) -> &mut PartitionProduceResponse {
+    &mut response.responses[index.topic].partition_responses[index.partition]
 }
 
 fn record_append_result(entry: &mut PartitionProduceResponse, job: AppendJob, version: i16) -> Option<PendingCommit> {
@@ -207,7 +206,7 @@ fn resolve(
             Some(failure) => Err(failure.clone()),
             None => context.check_topic(Operation::Write, &data.name, data.topic_id).map_err(AppendFailure::code),
         };
-        let resolve_entry = |(response_index, partition): (usize, PartitionProduceData)| {
+        let resolve_entry = |(position, partition): (usize, PartitionProduceData)| {
             let (index, records) = (partition.index, partition.records);
             let mut entry = PartitionProduceResponse { index, base_offset: -1, ..Default::default() };
             let resolved = match &permitted {
@@ -217,7 +216,8 @@ fn resolve(
             match resolved {
                 Ok((partition, batch)) => {
                     let is_in_place = batch.len() > context.buffer_bytes / 2;
-                    jobs.push(AppendJob { is_in_place, ..AppendJob::new(partition, batch, (topic, response_index)) });
+                    let response_index = ResponseIndex { topic, partition: position };
+                    jobs.push(AppendJob { is_in_place, ..AppendJob::new(partition, batch, response_index) });
                 }
                 Err(failure) => set_error(&mut entry, failure, -1),
             }
@@ -489,7 +489,10 @@ mod tests {
     async fn write(fixture: &Fixture, epoch: i16, check: TransactionCheck, version: i16) -> ErrorCode {
         let mut builder = BatchBuilder::new(0).producer(PRODUCER, epoch, 0).transactional();
         builder.append(crate::clock::wall_ms(), None, Some(b"value"), &[]);
-        let job = AppendJob { check, ..AppendJob::new(Arc::clone(&fixture.partition), builder.build().into(), (0, 0)) };
+        let job = AppendJob {
+            check,
+            ..AppendJob::new(Arc::clone(&fixture.partition), builder.build().into(), ResponseIndex::default())
+        };
         let job = append_batches(vec![job], false).await.remove(0);
         let mut entry = PartitionProduceResponse::default();
         record_append_result(&mut entry, job, version);

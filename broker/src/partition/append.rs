@@ -27,6 +27,28 @@ const INLINE_MAX_BYTES: usize = 1 << 20;
 /// Validating compressed records costs about as much as writing this many times their size.
 const COMPRESSED_WEIGHT: usize = 8;
 
+/// What must happen to appended records before they are acknowledged.
+#[derive(Clone, Copy)]
+pub(super) struct AckCondition {
+    /// The records must be committed and meet the topic's durability setting.
+    acks_all: bool,
+    /// The records must be flushed locally, regardless of the topic's durability setting.
+    needs_flush: bool,
+}
+
+impl AckCondition {
+    pub(super) const COMMITTED: AckCondition = AckCondition { acks_all: true, needs_flush: false };
+    /// For coordinator records and transaction markers.
+    pub(super) const COMMITTED_AND_FLUSHED: AckCondition = AckCondition { acks_all: true, needs_flush: true };
+}
+
+/// The position of a partition's entry in a Produce request and its response.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ResponseIndex {
+    pub(crate) topic: usize,
+    pub(crate) partition: usize,
+}
+
 /// A client's batch for one partition, and the result of appending it.
 pub(crate) struct AppendJob {
     pub(crate) partition: Arc<Partition>,
@@ -37,14 +59,13 @@ pub(crate) struct AppendJob {
     pub(crate) is_in_place: bool,
     /// The verification that allows the batch to start a transaction in the partition.
     pub(crate) check: TransactionCheck,
-    /// The topic and partition positions in the request and response.
-    pub(crate) response_index: (usize, usize),
+    pub(crate) response_index: ResponseIndex,
     /// `None` until the append has been attempted.
     pub(crate) result: Option<AppendResult>,
 }
 
 impl AppendJob {
-    pub(crate) fn new(partition: Arc<Partition>, batch: Bytes, response_index: (usize, usize)) -> AppendJob {
+    pub(crate) fn new(partition: Arc<Partition>, batch: Bytes, response_index: ResponseIndex) -> AppendJob {
         AppendJob {
             partition,
             batch,
@@ -95,7 +116,7 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
     for job in jobs.iter_mut().filter(|job| job.result.is_none()) {
         let original = std::mem::take(&mut job.batch);
         let batch = if job.is_in_place { original } else { Bytes::copy_from_slice(&original) };
-        match append_from_client(&job.partition, batch, (origin, job.check), acks_all) {
+        match append_from_client(&job.partition, batch, origin, job.check, acks_all) {
             Err(AppendRejection::Log(AppendError::NeedsBlockingThread(batch))) => {
                 // The returned batch needs no further copy.
                 (job.batch, job.is_in_place) = (batch, true);
@@ -110,14 +131,15 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
 fn append_from_client(
     partition: &Arc<Partition>,
     batch: Bytes,
-    origin: (AppendOrigin, TransactionCheck),
+    origin: AppendOrigin,
+    check: TransactionCheck,
     acks_all: bool,
 ) -> AppendResult {
     let size_bytes = batch.len();
     let appended = if partition.disk.space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
-        append(partition, (size_bytes, leader_epoch), (false, acks_all), |log| {
-            log.append(batch, leader_epoch, origin.0, origin.1, wall_ms())
+        append(partition, size_bytes, leader_epoch, AckCondition { acks_all, needs_flush: false }, |log| {
+            log.append(batch, leader_epoch, origin, check, wall_ms())
         })
     } else {
         // Wake housekeeping, which removes files that are pending deletion.
@@ -135,16 +157,16 @@ fn append_from_client(
     appended
 }
 
-/// Appends as leader. With `is_coordinator_write` (coordinator records), the append is flushed before it is acknowledged,
-/// regardless of the topic's durability setting.
+/// Appends as leader. `write` puts `size_bytes` of records into the log.
 fn append(
     partition: &Arc<Partition>,
-    (size_bytes, leader_epoch): (usize, i32),
-    (is_coordinator_write, acks_all): (bool, bool),
+    size_bytes: usize,
+    leader_epoch: i32,
+    condition: AckCondition,
     write: impl FnOnce(&PartitionLog) -> Result<LogAppendInfo, AppendError>,
 ) -> Result<PendingAppend, AppendRejection> {
     if partition.is_replicated() {
-        if acks_all {
+        if condition.acks_all {
             partition.check_acks_all().map_err(|_| AppendRejection::NotEnoughReplicas)?;
         } else if partition.is_in_leadership_transfer() || partition.disk.is_image_stale.load(Ordering::Acquire) {
             // The next leader might lack these records, and without acks=all the producer would not resend them.
@@ -165,9 +187,9 @@ fn append(
         new_bytes: if appended.duplicate { 0 } else { size_bytes },
         ends_transaction: false,
     };
-    let needs_flush = is_coordinator_write || partition.is_flush_due();
+    let needs_flush = condition.needs_flush || partition.is_flush_due();
     // A duplicate may still have to wait, because the original may not be committed yet.
-    let receiver = partition.publish_append(&leader_append, acks_all, needs_flush);
+    let receiver = partition.publish_append(&leader_append, AckCondition { needs_flush, ..condition });
     Ok((appended, receiver))
 }
 
@@ -186,14 +208,13 @@ pub(super) struct LeaderAppend {
 impl Partition {
     /// Notifies consumers and followers of an append and schedules its flush.
     ///
-    /// Returns a receiver if the caller must wait. It resolves once the records meet the topic's durability setting
-    /// (with `acks_all`) and are flushed locally (with `needs_flush`).
+    /// Returns a receiver if the caller must wait. It resolves once the records meet `condition`.
     pub(super) fn publish_append(
         self: &Arc<Self>,
         leader_append: &LeaderAppend,
-        acks_all: bool,
-        needs_flush: bool,
+        condition: AckCondition,
     ) -> Option<oneshot::Receiver<DurabilityResult>> {
+        let AckCondition { acks_all, needs_flush } = condition;
         let mut committed = None;
         if self.is_replicated() {
             let waiter = acks_all.then(|| {
@@ -228,7 +249,7 @@ impl Partition {
             return None;
         }
         let leader_append = LeaderAppend { leader_epoch, end_offset, new_bytes: 0, ends_transaction: false };
-        self.publish_append(&leader_append, true, false)
+        self.publish_append(&leader_append, AckCondition::COMMITTED)
     }
 
     /// Appends a coordinator's records, provided that this broker still leads in `leader_epoch`. In a later epoch the
@@ -271,7 +292,7 @@ impl Partition {
     ) -> Result<oneshot::Receiver<DurabilityResult>, AppendError> {
         let partition = Arc::clone(self);
         let appended = disk_pool::run(WriterClass::Coordinators, move || {
-            append(&partition, (size_bytes, leader_epoch), (true, true), write)
+            append(&partition, size_bytes, leader_epoch, AckCondition::COMMITTED_AND_FLUSHED, write)
         })
         .await;
         match appended {

@@ -90,7 +90,7 @@ mod tests {
     use storage::AppendError;
 
     use super::super::replication_tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
-    use super::super::{AppendJob, append_batches, fixture};
+    use super::super::{AppendJob, ResponseIndex, append_batches, fixture};
     use super::*;
     use crate::error::AppendRejection;
 
@@ -117,7 +117,7 @@ mod tests {
     async fn with_a_stale_image_only_acks_all_is_accepted() {
         let brokers = TestCluster::start(&[KAFKA_DURABILITY]);
         let append = async |acks_all| {
-            let job = AppendJob::new(brokers.partition(1), fixture::record(), (0, 0));
+            let job = AppendJob::new(brokers.partition(1), fixture::record(), ResponseIndex::default());
             append_batches(vec![job], acks_all).await.remove(0).result.unwrap()
         };
         brokers.nodes[&1].partitions.set_image_stale(true);

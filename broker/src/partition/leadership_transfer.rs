@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::append::LeaderAppend;
+use super::append::{AckCondition, LeaderAppend};
 use super::{Partition, Partitions};
 
 /// How long followers may take to catch up.
@@ -59,11 +59,8 @@ impl Partition {
 async fn wait_for_followers(led: &[Arc<Partition>]) -> bool {
     let commit_receiver = |partition: &Arc<Partition>| {
         let (leader_epoch, end_offset) = (partition.leader_epoch(), partition.log_end_offset());
-        partition.publish_append(
-            &LeaderAppend { leader_epoch, end_offset, new_bytes: 0, ends_transaction: false },
-            true,
-            false,
-        )
+        let log_end = LeaderAppend { leader_epoch, end_offset, new_bytes: 0, ends_transaction: false };
+        partition.publish_append(&log_end, AckCondition::COMMITTED)
     };
     let waits: Vec<_> = led.iter().filter_map(commit_receiver).collect();
     let all = async {
@@ -80,7 +77,7 @@ mod tests {
     use storage::AppendError;
 
     use super::super::replication_tests::{KAFKA_DURABILITY, TestCluster};
-    use super::super::{AppendJob, append_batches, fixture};
+    use super::super::{AppendJob, ResponseIndex, append_batches, fixture};
     use super::*;
     use crate::error::AppendRejection;
 
@@ -90,7 +87,7 @@ mod tests {
         brokers.replicate_until_converged().await;
         let leader = brokers.partition(1);
         let append = async || {
-            let job = AppendJob::new(Arc::clone(&leader), fixture::record(), (0, 0));
+            let job = AppendJob::new(Arc::clone(&leader), fixture::record(), ResponseIndex::default());
             append_batches(vec![job], false).await.remove(0).result.unwrap()
         };
         assert!(append().await.is_ok());

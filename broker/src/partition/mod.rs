@@ -43,7 +43,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::config::{SchemaValidation, TopicConfig};
 
-pub(crate) use append::{AppendJob, append_batches, try_append_inline};
+pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
 pub(crate) use change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use checkpoints::run_checkpointer;
 pub(crate) use cleaner::{CLEANER_STATS, Cleaner};

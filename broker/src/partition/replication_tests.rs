@@ -122,7 +122,7 @@ impl TestCluster {
         builder.append(crate::clock::wall_ms(), None, Some(value.as_bytes()), &[]);
         let partition = self.nodes[&broker].partitions.leader_by_name(TOPIC, 0);
         let partition = partition.map_err(|_| crate::error::AppendRejection::Log(storage::AppendError::NotLeader))?;
-        let job = AppendJob::new(partition, builder.build().into(), (0, 0));
+        let job = AppendJob::new(partition, builder.build().into(), ResponseIndex::default());
         let job = append_batches(vec![job], true).await.remove(0);
         job.result.unwrap().map(|(_, receiver)| receiver.expect("the append waits for replication"))
     }
@@ -320,7 +320,7 @@ async fn controlled_shutdown_waits_for_followers_to_catch_up() {
     brokers.replicate_until_converged().await;
     let append_one = |acks_all| {
         let leader = brokers.nodes[&1].partitions.leader_by_name(TOPIC, 0).unwrap();
-        append_batches(vec![AppendJob::new(leader, super::fixture::record(), (0, 0))], acks_all)
+        append_batches(vec![AppendJob::new(leader, super::fixture::record(), ResponseIndex::default())], acks_all)
     };
     assert!(append_one(false).await.remove(0).result.unwrap().is_ok());
     brokers.partition(1).flush().unwrap();

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::error::AppendRejection;
 
 fn job(fixture: &Fixture, batch: bytes::Bytes) -> AppendJob {
-    AppendJob::new(Arc::clone(&fixture.partition), batch, (0, 0))
+    AppendJob::new(Arc::clone(&fixture.partition), batch, ResponseIndex::default())
 }
 
 /// Appends inline if possible, like the Produce handler.
@@ -109,7 +109,7 @@ async fn awaited_flush_does_not_queue_behind_a_background_flush() {
     append(&fixture, record(), false).await;
     fixture.partition.request_flush(FlushReason::Backlog);
     fixture.disk.wait_for_blocked_flushes(1);
-    let mut jobs = vec![AppendJob::new(fixture.open_partition(1), record(), (0, 0))];
+    let mut jobs = vec![AppendJob::new(fixture.open_partition(1), record(), ResponseIndex::default())];
     jobs = append_batches(jobs, true).await;
     assert!(jobs.remove(0).result.unwrap().unwrap().1.is_some());
     fixture.disk.wait_for_blocked_flushes(2);

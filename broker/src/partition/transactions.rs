@@ -5,7 +5,7 @@ use std::sync::Arc;
 use storage::{AppendError, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot;
 
-use super::append::LeaderAppend;
+use super::append::{AckCondition, LeaderAppend};
 use super::{DurabilityResult, Partition};
 use crate::clock::wall_ms;
 use crate::disk_pool::{self, WriterClass};
@@ -55,7 +55,7 @@ fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32
         LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
     // The coordinator forgets the transaction afterwards, so the marker is flushed regardless of the topic's
     // durability setting.
-    partition.publish_append(&written, true, true).ok_or(AppendError::Closed)
+    partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED).ok_or(AppendError::Closed)
 }
 
 impl Partition {

@@ -176,8 +176,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "marker-told-before-the-flush",
         file: "broker/src/partition/transactions.rs",
-        find: "    partition.publish_append(&written, true, true).ok_or(AppendError::Closed)\n",
-        replace: "    let _ = partition.publish_append(&written, true, true);\n    let (sender, receiver) = oneshot::channel();\n    let _ = sender.send(Ok(()));\n    Ok(receiver)\n",
+        find: "    partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED).ok_or(AppendError::Closed)\n",
+        replace: "    let _ = partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED);\n    let (sender, receiver) = oneshot::channel();\n    let _ = sender.send(Ok(()));\n    Ok(receiver)\n",
         package: "broker",
         target: "lib",
         test: "partition::transactions::tests::marker_is_acknowledged_only_after_flush",
