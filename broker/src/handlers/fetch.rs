@@ -66,19 +66,23 @@ pub(crate) fn handle(
     let started = Instant::now();
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let wait = if context.may_wait { wait } else { wait.min(SHORT_WAIT) };
-    let result = match follower_incarnation(&context, &request) {
+    let pending = match follower_incarnation(&context, &request) {
         Some(_) if !context.authorize(Operation::ClusterAction, Resource::CLUSTER) => {
-            Err(authorization::unauthorized_response(request))
+            return HandlerOutcome::Respond(authorization::unauthorized_response(request));
         }
-        Some(incarnation) => follower::start(context, request, incarnation)
-            .map(|fetch| PendingFetch::Follower(Box::pin(fetch.run(started + wait))))
-            .map_err(error_response),
-        None => start_consumer_fetch(context, request),
+        Some(incarnation) => match follower::start(context, request, incarnation) {
+            Ok(fetch) => PendingFetch::Follower(Box::pin(fetch.run(started + wait))),
+            Err(code) => return HandlerOutcome::Respond(error_response(code)),
+        },
+        None => match ConsumerFetch::new(context, request) {
+            Ok(fetch) => match fetch.try_immediate() {
+                Some(response) => return HandlerOutcome::Respond(response),
+                None => PendingFetch::Consumer(fetch),
+            },
+            Err(code) => return HandlerOutcome::Respond(error_response(code)),
+        },
     };
-    match result {
-        Ok(pending) => HandlerOutcome::Deferred(pending.run(started, wait)),
-        Err(response) => HandlerOutcome::Respond(response),
-    }
+    HandlerOutcome::Deferred(pending.run(started, wait))
 }
 
 fn error_response(error_code: ErrorCode) -> FetchResponse {
@@ -102,26 +106,6 @@ fn follower_incarnation(context: &Context, request: &FetchRequest) -> Option<Bro
         broker_id,
         broker_epoch: if broker_epoch < 0 { registered_epoch() } else { broker_epoch },
     })
-}
-
-/// Starts a consumer fetch. `Err` carries a response that is ready immediately, successful or not.
-fn start_consumer_fetch(context: Context, request: FetchRequest) -> Result<PendingFetch, FetchResponse> {
-    let (min_bytes, max_bytes, rack) = (request.min_bytes, request.max_bytes, request.rack_id.clone());
-    let read_committed = request.isolation_level == READ_COMMITTED;
-    let plan = plan(&context, request).map_err(error_response)?;
-    let mut limit = usize::try_from(max_bytes).unwrap_or(0).min(context.broker.config().fetch_max_bytes);
-    if let Some(account) = context.quota_account() {
-        limit = limit.min(account.fetch_max_bytes());
-    }
-    // Do not wait for more bytes than the response may contain.
-    let min_bytes = usize::try_from(min_bytes).unwrap_or(0).min(limit);
-    let preferred_replicas = read_replica::preferred_replicas(&context, &plan.targets, &rack);
-    let has_rack = !rack.is_empty();
-    let fetch = ConsumerFetch { context, plan, limit, min_bytes, read_committed, has_rack, preferred_replicas };
-    match fetch.try_immediate() {
-        Some(response) => Err(response),
-        None => Ok(PendingFetch::Consumer(fetch)),
-    }
 }
 
 impl PendingFetch {
@@ -173,6 +157,22 @@ struct ConsumerFetch {
 }
 
 impl ConsumerFetch {
+    /// Fails if the request does not match its fetch session.
+    fn new(context: Context, request: FetchRequest) -> Result<ConsumerFetch, ErrorCode> {
+        let (min_bytes, max_bytes, rack) = (request.min_bytes, request.max_bytes, request.rack_id.clone());
+        let read_committed = request.isolation_level == READ_COMMITTED;
+        let plan = plan(&context, request)?;
+        let mut limit = usize::try_from(max_bytes).unwrap_or(0).min(context.broker.config().fetch_max_bytes);
+        if let Some(account) = context.quota_account() {
+            limit = limit.min(account.fetch_max_bytes());
+        }
+        // Do not wait for more bytes than the response may contain.
+        let min_bytes = usize::try_from(min_bytes).unwrap_or(0).min(limit);
+        let preferred_replicas = read_replica::preferred_replicas(&context, &plan.targets, &rack);
+        let has_rack = !rack.is_empty();
+        Ok(ConsumerFetch { context, plan, limit, min_bytes, read_committed, has_rack, preferred_replicas })
+    }
+
     /// Returns the response if it needs neither waiting nor disk I/O. Most consumers read either the in-memory tail or
     /// sequentially from the page cache.
     fn try_immediate(&self) -> Option<FetchResponse> {
