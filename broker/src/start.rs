@@ -147,7 +147,7 @@ pub(crate) async fn start_cancellable(
         serve_http(config.http.as_ref(), |http| MainRoutes::new(&health, http), &health, &certificates, memory_bytes)?;
     let registry =
         serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
-    let joining = join_cluster(source, (&config, certificates), members, &listeners, &health);
+    let joining = join_cluster(source, &config, certificates, members, &listeners, &health);
     let JoinedBroker { broker, session, flusher, flusher_thread, stop } = match membership {
         None => joining.await?,
         Some(nodes) => {
@@ -233,7 +233,8 @@ struct JoinedBroker {
 /// Joins the metadata quorum, registers, opens the logs and waits to be unfenced. A single node is never fenced.
 async fn join_cluster(
     source: ConfigSource,
-    (config, certificates): (&BrokerConfig, Vec<Arc<ListenerCertificates>>),
+    config: &BrokerConfig,
+    certificates: Vec<Arc<ListenerCertificates>>,
     members: Option<MultiNodeConfig>,
     listeners: &[BoundListener],
     health: &Arc<Health>,

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use client::partition_for_id;
 use dashmap::{DashMap, Entry};
-use protocol::{ErrorCode, Uuid};
+use protocol::ErrorCode;
 use state::cluster::{Image, NO_LEADER, Topic};
 use state::machine::Machine;
 
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture};
 use super::runtime::PartitionLeadership;
 use crate::cluster::Cluster;
-use crate::partition::Partition;
+use crate::partition::{Partition, PartitionKey};
 
 /// Starts a coordinator on a partition with the current configuration.
 type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> + Send + Sync;
@@ -23,7 +23,7 @@ pub(super) struct Coordinators<M: Machine> {
     /// The name of the internal topic.
     topic: &'static str,
     start: Box<StartFn<M>>,
-    running: DashMap<(Uuid, i32), CoordinatorHandle<M>>,
+    running: DashMap<PartitionKey, CoordinatorHandle<M>>,
 }
 
 impl<M: Machine> Coordinators<M> {
@@ -139,13 +139,14 @@ impl<M: Machine> Coordinators<M> {
     }
 
     /// Whether this broker leads a partition in this epoch.
-    fn leads(&self, image: &Image, (topic_id, index): (Uuid, i32), leader_epoch: i32) -> bool {
+    fn leads(&self, image: &Image, key: PartitionKey, leader_epoch: i32) -> bool {
+        let (topic_id, index) = key;
         let partition = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
         partition.is_some_and(|state| (state.leader, state.leader_epoch) == (self.cluster.node_id(), leader_epoch))
     }
 
     /// Stops a partition's coordinator unless it belongs to a later epoch.
-    fn stop_coordinator(&self, key: (Uuid, i32), leader_epoch: i32) {
+    fn stop_coordinator(&self, key: PartitionKey, leader_epoch: i32) {
         let ended = self.running.remove_if(&key, |_, running| running.term.leader_epoch <= leader_epoch);
         if let Some((_, coordinator)) = ended {
             coordinator.term.end();

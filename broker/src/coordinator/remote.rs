@@ -44,7 +44,7 @@ pub(super) async fn send_markers(
         transaction_version: marker.transaction_version,
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
-    let Ok(response) = send(&cluster, (broker_id, LatencyClass::AwaitsCommit), &request, leads_any).await else {
+    let Ok(response) = send(&cluster, broker_id, LatencyClass::AwaitsCommit, &request, leads_any).await else {
         return Vec::new();
     };
     let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
@@ -78,7 +78,7 @@ pub(super) async fn add_or_verify(
     let is_coordinator = move |image: &Image| {
         image.topic(TRANSACTIONS_TOPIC).and_then(|topic| leader_for_id(topic, &id)) == Some(broker_id)
     };
-    let response = match send(cluster, (broker_id, LatencyClass::Immediate), &wire_request, is_coordinator).await {
+    let response = match send(cluster, broker_id, LatencyClass::Immediate, &wire_request, is_coordinator).await {
         Ok(response) if response.error_code == ErrorCode::NONE => response,
         Ok(response) => return same_code_for_all(&request.partitions, response.error_code),
         Err(_) => return same_code_for_all(&request.partitions, ErrorCode::COORDINATOR_NOT_AVAILABLE),
@@ -94,7 +94,8 @@ pub(super) async fn add_or_verify(
 /// Sends a request and abandons it once `is_still_target` turns false, so that a partitioned broker cannot block the caller.
 async fn send<R: Request>(
     cluster: &Cluster,
-    (broker_id, latency_class): (i32, LatencyClass),
+    broker_id: i32,
+    latency_class: LatencyClass,
     request: &R,
     is_still_target: impl Fn(&Image) -> bool,
 ) -> Result<R::Response, ClientError> {

@@ -105,7 +105,7 @@ where
                 let (guard_tx, mut guards_dropped) = mpsc::channel(1);
                 let effect_guard = EffectGuard { _sender: guard_tx };
                 let perform = |effect| perform(effect, &weak_handle, effect_guard.clone());
-                match Driver::new((&leadership, &work_term), &clock, &codec, machine, &perform).run(requests).await {
+                match Driver::new(&leadership, &work_term, &clock, &codec, machine, &perform).run(requests).await {
                     StopReason::AppendFailed(error) => {
                         warn!(partition = %leadership.partition, %error, "coordinator append failed; reloading");
                         drop(effect_guard);
@@ -201,7 +201,8 @@ struct Driver<'a, M: Machine, C> {
 
 impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
     fn new(
-        (leadership, term): (&'a PartitionLeadership, &'a Arc<Term>),
+        leadership: &'a PartitionLeadership,
+        term: &'a Arc<Term>,
         clock: &'a Clock,
         codec: &'a C,
         machine: M,

@@ -141,7 +141,8 @@ impl TransactionCoordinators {
     /// completes. Returns the last result once `max_wait` has passed.
     pub(crate) async fn retry_while_concurrent<T, F: Future<Output = T>>(
         &self,
-        (backoff, max_wait): (Duration, Duration),
+        backoff: Duration,
+        max_wait: Duration,
         attempt: impl Fn() -> F,
         is_blocked: impl Fn(&T) -> bool,
     ) -> T {

@@ -58,7 +58,8 @@ impl TransactionCoordinators {
         let attempt = || self.try_verify(producer, targets);
         let is_completing =
             |results: &Vec<VerificationResult>| results.contains(&Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-        self.retry_while_concurrent(self.cluster.config().add_partitions_backoff, attempt, is_completing).await
+        let (backoff, max_wait) = self.cluster.config().add_partitions_backoff;
+        self.retry_while_concurrent(backoff, max_wait, attempt, is_completing).await
     }
 
     async fn try_verify(&self, producer: &TxnProducer, targets: &[(Arc<Partition>, i32)]) -> Vec<VerificationResult> {

@@ -28,17 +28,17 @@ const NO_TIMESTAMP: i64 = -1;
 /// Creates a token for the requester, or for another owner if authorized.
 pub(crate) async fn create(context: Context, request: CreateDelegationTokenRequest) -> CreateDelegationTokenResponse {
     let requester = context.connection.principal().name().to_owned();
-    let owner = match request.owner_principal_name.as_deref() {
+    let (owner_type, owner_name) = match request.owner_principal_name.as_deref() {
         None | Some("") => (USER.to_owned(), requester.clone()),
         Some(name) => (request.owner_principal_type.clone().unwrap_or_default(), name.to_owned()),
     };
-    let created = create_token(&context, &owner, request).await;
+    let created = create_token(&context, &owner_type, &owner_name, request).await;
     let token = created.as_ref().ok();
     let time = |field: fn(&DelegationToken) -> i64| token.map_or(NO_TIMESTAMP, |(token, _)| field(token));
     CreateDelegationTokenResponse {
         error_code: created.as_ref().err().copied().unwrap_or_default(),
-        principal_type: owner.0,
-        principal_name: owner.1,
+        principal_type: owner_type,
+        principal_name: owner_name,
         token_requester_principal_type: USER.to_owned(),
         token_requester_principal_name: requester,
         issue_timestamp_ms: time(|token| token.issue_timestamp_ms),
@@ -52,17 +52,18 @@ pub(crate) async fn create(context: Context, request: CreateDelegationTokenReque
 
 async fn create_token(
     context: &Context,
-    (owner_type, owner): &(String, String),
+    owner_type: &str,
+    owner_name: &str,
     request: CreateDelegationTokenRequest,
 ) -> Result<(DelegationToken, Bytes), ErrorCode> {
     check_token_request_allowed(context)?;
-    let (requester, owner) = (context.connection.principal().as_str(), format!("{owner_type}:{owner}"));
+    let (requester, owner) = (context.connection.principal().as_str(), format!("{owner_type}:{owner_name}"));
     if owner != requester && !context.authorize(Operation::CreateTokens, Resource::user(&owner)) {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
     // Every authenticated principal is a user, so an owner of another type would authenticate as the user of that
     // name.
-    let renewer_types = request.renewers.iter().map(|renewer| &renewer.principal_type);
+    let renewer_types = request.renewers.iter().map(|renewer| renewer.principal_type.as_str());
     if [owner_type].into_iter().chain(renewer_types).any(|kind| kind != USER) {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
     }

@@ -18,7 +18,8 @@ use crate::coordinator::expect_response;
 const FIRST_FENCED_VERSION: i16 = 4;
 /// The backoff and timeout for waiting on the previous transaction. Most complete within milliseconds, whereas a
 /// client retry takes 100 ms.
-const CONCURRENT_TXN_RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const CONCURRENT_TXN_BACKOFF: Duration = Duration::from_millis(20);
+const CONCURRENT_TXN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns a new id with epoch 0, or the transaction coordinator's response. Waits for the previous transaction to
 /// complete.
@@ -49,7 +50,9 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
             Ok(TransactionResponse::InitProducerId(producer)) => producer.error == ErrorCode::CONCURRENT_TRANSACTIONS,
             _ => false,
         };
-        let result = transactions.retry_while_concurrent(CONCURRENT_TXN_RETRY, attempt, is_completing).await;
+        let result = transactions
+            .retry_while_concurrent(CONCURRENT_TXN_BACKOFF, CONCURRENT_TXN_TIMEOUT, attempt, is_completing)
+            .await;
         response(expect_response!(result, TransactionResponse::InitProducerId).unwrap_or_else(ProducerResponse::failed))
     })
 }

@@ -72,16 +72,19 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiv
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let mut out = Exposition::new(|chunk| sender.blocking_send(chunk).is_ok());
-        write(&health, set, (&groups, transactions.as_ref()), &mut out);
+        write(&health, set, &groups, transactions.as_ref(), &mut out);
         out.finish();
     });
     receiver
 }
 
-/// The data collected from the group and transaction coordinators.
-type CoordinatorViews<'a> = (&'a GroupViews, Option<&'a TransactionView>);
-
-fn write(health: &Health, set: MetricSet, (groups, transactions): CoordinatorViews<'_>, out: &mut Exposition<'_>) {
+fn write(
+    health: &Health,
+    set: MetricSet,
+    groups: &GroupViews,
+    transactions: Option<&TransactionView>,
+    out: &mut Exposition<'_>,
+) {
     let broker = health.broker();
     let view = broker.as_deref().map(|broker| ScrapeView::new(broker, groups));
     match set {

@@ -192,7 +192,7 @@ fn read_each(
     let mut is_first = true;
     for (targets, found) in targets.iter().zip(found) {
         let Some(partition) = &found.partition else { continue };
-        match read_partition(targets, partition, (left, is_first), limits, cached_only) {
+        match read_partition(targets, partition, left, is_first, limits, cached_only) {
             Ok(Some(slice)) => found.slice = slice,
             Ok(None) => return false,
             Err(code) => (found.error_code, found.slice) = (code, LogSlice::UNKNOWN),
@@ -213,7 +213,8 @@ fn read_each(
 fn read_partition(
     target: &FetchTarget,
     partition: &Partition,
-    (left, at_least_one): (usize, bool),
+    left_bytes: usize,
+    at_least_one: bool,
     limits: ReadLimits,
     cached_only: bool,
 ) -> Result<Option<LogSlice>, ErrorCode> {
@@ -229,7 +230,7 @@ fn read_partition(
     if slice.diverging.is_some() {
         return Ok(Some(slice));
     }
-    let max_bytes = usize::try_from(target.max_bytes).unwrap_or(0).min(left);
+    let max_bytes = usize::try_from(target.max_bytes).unwrap_or(0).min(left_bytes);
     let upper_bound = match limits {
         ReadLimits { is_follower: true, .. } => partition.log_end_offset(),
         ReadLimits { read_committed: true, .. } => slice.last_stable_offset,

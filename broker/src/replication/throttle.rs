@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use protocol::Uuid;
 use state::cluster::Image;
 
 use crate::cluster::Cluster;
@@ -44,7 +45,7 @@ impl ReplicaThrottle<'_> {
             }
         };
         let (limit, image) = (limit?, cluster.image());
-        let replicas = throttled_replicas(&image, key, partition)?;
+        let replicas = throttled_replicas(&image, key, partition.0)?;
         contains_replica(&replicas, partition.1, cluster.node_id()).then(|| ReplicaThrottle {
             quota,
             limit,
@@ -64,12 +65,13 @@ impl ReplicaThrottle<'_> {
     }
 }
 
-fn throttled_replicas(image: &Image, key: &str, (topic, _): PartitionKey) -> Option<String> {
-    image.topic_configs(&image.topic_by_id(topic)?.name)?.get(key).cloned()
+fn throttled_replicas(image: &Image, key: &str, topic_id: Uuid) -> Option<String> {
+    image.topic_configs(&image.topic_by_id(topic_id)?.name)?.get(key).cloned()
 }
 
-fn is_in_sync(image: &Image, (topic, index): PartitionKey, replica: i32) -> bool {
-    let partition = image.topic_by_id(topic).and_then(|topic| topic.partition(index));
+fn is_in_sync(image: &Image, key: PartitionKey, replica: i32) -> bool {
+    let (topic_id, index) = key;
+    let partition = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
     partition.is_some_and(|partition| partition.isr.contains(&replica))
 }
 

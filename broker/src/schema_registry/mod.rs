@@ -90,6 +90,13 @@ impl SchemaLookup {
     }
 }
 
+/// Whether a request may produce records. Only the leader of `_schemas` allows it, while it holds the write lock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    ReadOnly,
+    ReadWrite,
+}
+
 /// The request cannot be handled now and should be retried.
 struct RetryLater;
 
@@ -152,7 +159,7 @@ impl SchemaRegistry {
         if let Some(replica) = self.cluster.partitions().get_open(topic.id, 0) {
             let loaded = self.loaded(topic, Some(&replica));
             loaded.catch_up(&replica).await?;
-            if let Outcome::Respond(response) = self.execute(&loaded, raw_request, caller, false).await {
+            if let Outcome::Respond(response) = self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
                 if response.status == 200 && raw_request.is_id_lookup() {
                     return Ok(response);
                 }
@@ -186,7 +193,7 @@ impl SchemaRegistry {
     /// Handles a request while `_schemas` does not exist. Only a write creates the topic.
     async fn handle_without_topic(&self, raw_request: &RawRequest, caller: Caller<'_>) -> Result<Response, RetryLater> {
         let empty = LoadedState::new(protocol::Uuid::default(), self.settings(), self.cluster.memory());
-        if let Outcome::Respond(response) = self.execute(&empty, raw_request, caller, false).await {
+        if let Outcome::Respond(response) = self.execute(&empty, raw_request, caller, Access::ReadOnly).await {
             return Ok(response);
         }
         match uncontained(self.cluster.internal_topic(SCHEMAS_TOPIC)).await {
@@ -209,12 +216,12 @@ impl SchemaRegistry {
     ) -> Result<Response, RetryLater> {
         let loaded = self.loaded(topic, Some(partition));
         loaded.catch_up(partition).await?;
-        if let Outcome::Respond(mut response) = self.execute(&loaded, raw_request, caller, false).await {
+        if let Outcome::Respond(mut response) = self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
             if response.status >= 400 && partition.high_watermark() < partition.log_end_offset() {
                 // A new leader's high watermark may not yet cover the last committed records.
                 self.wait_until_committed(partition).await?;
                 loaded.catch_up(partition).await?;
-                match self.execute(&loaded, raw_request, caller, false).await {
+                match self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
                     Outcome::Respond(settled) => response = settled,
                     _ => return Err(RetryLater),
                 }
@@ -240,11 +247,11 @@ impl SchemaRegistry {
             );
             return Ok(Response::error(500, 50003, &reason));
         }
-        match self.execute(&loaded, raw_request, caller, true).await {
+        match self.execute(&loaded, raw_request, caller, Access::ReadWrite).await {
             Outcome::Respond(response) => Ok(response),
             Outcome::ForwardToLeader => Err(RetryLater),
             Outcome::Write { records, response } => {
-                let rejection = self.write(partition, (next_offset, leader_epoch), &records, write_guard).await?;
+                let rejection = self.write(partition, next_offset, leader_epoch, &records, write_guard).await?;
                 loaded.catch_up(partition).await?;
                 Ok(rejection.unwrap_or(response))
             }
@@ -263,7 +270,8 @@ impl SchemaRegistry {
     async fn write(
         &self,
         partition: &Arc<Partition>,
-        (next_offset, leader_epoch): (i64, i32),
+        next_offset: i64,
+        leader_epoch: i32,
         records: &[Record],
         write_guard: OwnedMutexGuard<()>,
     ) -> Result<Option<Response>, RetryLater> {
@@ -331,9 +339,9 @@ impl SchemaRegistry {
         loaded: &LoadedState,
         raw_request: &RawRequest,
         caller: Caller<'_>,
-        can_write: bool,
+        access: Access,
     ) -> Outcome {
-        self.workers.run(loaded, raw_request, || self.execute_blocking(loaded, raw_request, caller, can_write)).await
+        self.workers.run(loaded, raw_request, || self.execute_blocking(loaded, raw_request, caller, access)).await
     }
 
     fn execute_blocking(
@@ -341,7 +349,7 @@ impl SchemaRegistry {
         loaded: &LoadedState,
         raw_request: &RawRequest,
         caller: Caller<'_>,
-        can_write: bool,
+        access: Access,
     ) -> Outcome {
         if registry::changes_mode(&raw_request.as_request(None)) && !self.cluster.config().is_registry_mode_mutable() {
             let reason = "Mode changes are not allowed: ottla.registry.mode.mutability is false";
@@ -350,7 +358,7 @@ impl SchemaRegistry {
         let authorizer = self.cluster.access();
         let registry = loaded.registry();
         let handle = |request: &registry::Request<'_>| {
-            limits::handle(&registry, request, can_write, &loaded.account, self.cluster.memory())
+            limits::handle(&registry, request, access == Access::ReadWrite, &loaded.account, self.cluster.memory())
         };
         if authorizer.is_disabled() {
             return handle(&raw_request.as_request(None));

@@ -58,9 +58,12 @@ pub(crate) async fn serve(
     let info = Arc::new(ConnectionInfo::new(peer, local, &authenticator));
     let deadline = Instant::now() + AUTHN_TIMEOUT;
     match authenticator.tls() {
-        None => serve_stream(broker, info, stream.into_split(), deadline, stop).await,
+        None => {
+            let (reader, writer) = stream.into_split();
+            serve_stream(broker, info, reader, writer, deadline, stop).await;
+        }
         // Boxed, so that the TLS state does not enlarge every connection's future.
-        Some(tls) => Box::pin(serve_tls(broker, info, (tls, stream), deadline, stop)).await,
+        Some(tls) => Box::pin(serve_tls(broker, info, tls, stream, deadline, stop)).await,
     }
 }
 
@@ -68,7 +71,8 @@ pub(crate) async fn serve(
 async fn serve_tls(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
-    (tls, stream): (Arc<ServerTls>, TcpStream),
+    tls: Arc<ServerTls>,
+    stream: TcpStream,
     deadline: Instant,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -102,14 +106,16 @@ async fn serve_tls(
         authenticator.count_success();
     }
     drop(tls);
-    serve_stream(broker, info, split(stream), deadline, stop).await;
+    let (reader, writer) = split(stream);
+    serve_stream(broker, info, reader, writer, deadline, stop).await;
 }
 
 /// Serves requests from `reader` until it ends or `stop` changes.
 async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
-    (reader, writer): (R, W),
+    reader: R,
+    writer: W,
     deadline: Instant,
     mut stop: watch::Receiver<bool>,
 ) {

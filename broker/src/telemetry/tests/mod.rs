@@ -9,7 +9,7 @@ use protocol::records::compress;
 use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
 
 use super::*;
-use payload::{delta, gauge, gauge_with_empty_and_integer_points, gauge_with_points, histogram, payload, sum};
+use payload::{SumKind, delta, gauge, gauge_with_empty_and_integer_points, gauge_with_points, histogram, payload, sum};
 
 const ID: Uuid = Uuid([7; 16]);
 const BUDGET_BYTES: usize = 1 << 20;
@@ -82,8 +82,8 @@ fn pushed_metrics_are_exported_under_prometheus_names() {
         &[
             delta(name, 5.0, &[]),
             delta("org.apache.kafka.producer.topic.record.send", 2.0, &[("topic", "a\"b\\\n")]),
-            sum("org.apache.kafka.consumer.bytes.total", true, false, 70.0, &[]),
-            sum("up.and.down", false, true, 3.0, &[]),
+            sum("org.apache.kafka.consumer.bytes.total", SumKind::MonotonicCumulative, 70.0, &[]),
+            sum("up.and.down", SumKind::UpDownDelta, 3.0, &[]),
             gauge("org.apache.kafka.producer.record.size.avg", 1.5, &[("node.id", "1"), ("", "x"), ("__name__", "y")]),
             gauge_with_empty_and_integer_points("whole", -4),
             histogram("seconds"),
@@ -93,8 +93,8 @@ fn pushed_metrics_are_exported_under_prometheus_names() {
         &[("client_rack", "r")],
         &[
             delta(name, 6.0, &[]),
-            sum("org.apache.kafka.consumer.bytes.total", true, false, 90.0, &[]),
-            sum("up.and.down", false, true, -5.0, &[]),
+            sum("org.apache.kafka.consumer.bytes.total", SumKind::MonotonicCumulative, 90.0, &[]),
+            sum("up.and.down", SumKind::UpDownDelta, -5.0, &[]),
             gauge("org.apache.kafka.producer.record.size.avg", 2.5, &[("node.id", "1")]),
             delta(name, -100.0, &[]),
         ],

@@ -45,14 +45,23 @@ pub(super) fn gauge_with_points(name: &str, points: usize) -> Vec<u8> {
     metric(name, bytes(5, &point(1.0, &[]).repeat(points)))
 }
 
-pub(super) fn sum(name: &str, is_monotonic: bool, is_delta: bool, value: f64, attributes: &[(&str, &str)]) -> Vec<u8> {
-    let temporality = if is_delta { 1 } else { 2 };
+/// The combinations of monotonicity and temporality that the tests send.
+#[derive(Clone, Copy)]
+pub(super) enum SumKind {
+    MonotonicDelta,
+    MonotonicCumulative,
+    UpDownDelta,
+}
+
+pub(super) fn sum(name: &str, kind: SumKind, value: f64, attributes: &[(&str, &str)]) -> Vec<u8> {
+    let temporality = if matches!(kind, SumKind::MonotonicCumulative) { 2 } else { 1 };
+    let is_monotonic = !matches!(kind, SumKind::UpDownDelta);
     let sum = [point(value, attributes), varint(2, temporality), varint(3, is_monotonic.into())].concat();
     metric(name, bytes(7, &sum))
 }
 
 pub(super) fn delta(name: &str, value: f64, attributes: &[(&str, &str)]) -> Vec<u8> {
-    sum(name, true, true, value, attributes)
+    sum(name, SumKind::MonotonicDelta, value, attributes)
 }
 
 pub(super) fn histogram(name: &str) -> Vec<u8> {

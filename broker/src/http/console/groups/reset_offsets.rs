@@ -133,7 +133,7 @@ async fn plan(
                 ResetTarget::SinceMs(_) => Some(at(&since, partition).ok_or_else(offline)?.min(end)),
                 ResetTarget::By(count) => from.map(|from| from.saturating_add(count)),
             };
-            changes.extend(to.map(|to| OffsetChange::new(&topic.name, partition, from, to, (first, end))));
+            changes.extend(to.map(|to| OffsetChange::new(&topic.name, partition, from, to, first, end)));
         }
     }
     Ok(changes)
@@ -141,7 +141,7 @@ async fn plan(
 
 impl OffsetChange {
     /// Clamps the target between the log start and end offsets.
-    fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, (first, end): (i64, i64)) -> OffsetChange {
+    fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, first: i64, end: i64) -> OffsetChange {
         let to = to.min(end).max(first);
         let forward = from.map(|from| to - from.min(end).max(first));
         let (again, skipped) = (forward.map(|count| (-count).max(0)), forward.map(|count| count.max(0)));
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn reset_is_clamped_to_the_log_and_counts_existing_records() {
         let outcome = |from, to| {
-            let change = OffsetChange::new(&"t".into(), 0, from, to, (10, 20));
+            let change = OffsetChange::new(&"t".into(), 0, from, to, 10, 20);
             (change.to, change.again, change.skipped)
         };
         assert_eq!(outcome(Some(15), 12), (12, Some(3), Some(0)));
