@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use state::machine::Now;
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, sleep_until};
 
 /// The largest forward jump between two readings that is trusted immediately.
 const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
@@ -80,6 +80,14 @@ fn wall_offset_ms(now: Now) -> i64 {
 /// Milliseconds since 1970-01-01 UTC; 0 on a clock set before that.
 pub(crate) fn wall_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
+}
+
+/// Sleeps until `deadline`, or forever if there is none.
+pub(crate) async fn sleep_until_some(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
 }
 
 #[cfg(test)]

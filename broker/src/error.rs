@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use protocol::ErrorCode;
 use raft::ProposeError;
+use state::cluster::ApiError;
 use storage::{AppendError, ReadError, RecordError, StorageError};
 use tracing::{error, warn};
 
@@ -129,4 +130,14 @@ pub(crate) fn propose_code(error: &ProposeError) -> ErrorCode {
         // An overloaded controller is reported as a timeout.
         ProposeError::OutcomeUnknown | ProposeError::Busy => ErrorCode::REQUEST_TIMED_OUT,
     }
+}
+
+/// The error for each item of a metadata proposal that failed with `code`.
+pub(crate) fn not_committed(code: ErrorCode) -> ApiError {
+    ApiError::new(code, "the change could not be committed to the metadata log")
+}
+
+/// The error for an item that is missing from the result of a committed proposal.
+pub(crate) fn no_controller_result() -> ApiError {
+    ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result")
 }

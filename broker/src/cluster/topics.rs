@@ -16,6 +16,7 @@ use super::{Cluster, new_id};
 use crate::config::{
     BrokerConfig, BrokerConfigChange, InitialTopic, no_effect_changes, validate_group_configs, validate_topic_configs,
 };
+use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
 
 /// The replication factor that other schema registries use for this topic.
@@ -209,11 +210,9 @@ impl Cluster {
     }
 
     /// Proposes a single-item command and returns that item's result.
-    async fn propose_single(self: &Arc<Self>, command: Command) -> Result<(), ApiError> {
-        let not_committed = |code| ApiError::new(code, "the change could not be committed to the metadata log");
+    pub(crate) async fn propose_single(self: &Arc<Self>, command: Command) -> Result<(), ApiError> {
         let applied = self.propose(command).await.map_err(not_committed)?;
-        let no_result = || ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result");
-        applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_result()))
+        applied.into_items().into_iter().next().unwrap_or_else(|| Err(no_controller_result()))
     }
 }
 

@@ -14,6 +14,7 @@ use state::cluster::{AclBinding, AclFilter, ApiError, Command, PatternFilter};
 use tracing::{info, warn};
 
 use crate::context::Context;
+use crate::error::{no_controller_result, not_committed};
 
 /// Matches any resource type, operation or permission.
 const ANY: i8 = 1;
@@ -72,7 +73,7 @@ pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> Crea
     let wanted: Vec<Result<AclBinding, ApiError>> = wanted.collect();
     let acls: Vec<AclBinding> = wanted.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
-    let no_result = || Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
+    let no_result = || Err(no_controller_result());
     let result =
         |wanted: Result<AclBinding, ApiError>| match wanted.and_then(|_| created.next().unwrap_or_else(no_result)) {
             Ok(()) => AclCreationResult { error_message: empty_message(), ..Default::default() },
@@ -154,10 +155,6 @@ fn check_acl_access(context: &Context, operation: Operation) -> Result<(), ApiEr
         return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
     }
     context.check_cluster(operation)
-}
-
-fn not_committed(code: ErrorCode) -> ApiError {
-    ApiError::new(code, "the change could not be committed to the metadata log")
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {

@@ -10,6 +10,7 @@ use state::cluster::{ApiError, Command, QuotaAlteration, QuotaEntity, QuotaValue
 use tracing::info;
 
 use crate::context::Context;
+use crate::error::not_committed;
 
 type Outcomes = BTreeMap<QuotaEntity, Result<(), ApiError>>;
 
@@ -66,8 +67,7 @@ async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &
     let results = match context.broker.cluster().propose(Command::AlterClientQuotas(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            let error = ApiError::new(code, "the change could not be committed to the metadata log");
-            vec![Err(error); alterations.len()]
+            vec![Err(not_committed(code)); alterations.len()]
         }
     };
     for (alteration, result) in alterations.into_iter().zip(results) {

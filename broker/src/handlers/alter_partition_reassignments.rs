@@ -10,6 +10,7 @@ use state::cluster::{ApiError, Command, Image, PartitionId, Reassignment, check_
 use tracing::info;
 
 use crate::context::Context;
+use crate::error::not_committed;
 
 /// Starts or cancels each valid reassignment. As in Kafka, reassigning a partition to its current replicas succeeds
 /// and does nothing.
@@ -126,10 +127,7 @@ async fn reassign(
             let outcomes = indexes.into_iter().zip(applied.into_items());
             outcomes.filter_map(|(index, outcome)| Some((index, outcome.err()?))).collect()
         }
-        Err(code) => {
-            let error = ApiError::new(code, "the change could not be committed to the metadata log");
-            indexes.into_iter().map(|index| (index, error.clone())).collect()
-        }
+        Err(code) => indexes.into_iter().map(|index| (index, not_committed(code))).collect(),
     }
 }
 

@@ -12,6 +12,7 @@ use state::cluster::{ApiError, Command, ScramAlteration, StoredScram};
 use tracing::info;
 
 use crate::context::Context;
+use crate::error::not_committed;
 
 type Changes = BTreeMap<i8, Option<StoredScram>>;
 type ChangesByUser = BTreeMap<String, Result<Changes, ApiError>>;
@@ -101,7 +102,7 @@ async fn alter(context: &Context, users: ChangesByUser) -> BTreeMap<String, Resu
     let results = match context.broker.cluster().propose(Command::AlterScramCredentials(alterations.clone())).await {
         Ok(applied) => applied.into_items(),
         Err(code) => {
-            vec![Err(ApiError::new(code, "the change could not be committed to the metadata log")); alterations.len()]
+            vec![Err(not_committed(code)); alterations.len()]
         }
     };
     let requester = context.connection.principal();

@@ -1,6 +1,5 @@
 //! UnregisterBroker: permanently removes a broker's registration (KIP-631).
 
-use protocol::ErrorCode;
 use protocol::messages::UnregisterBrokerRequest;
 use protocol::messages::unregister_broker::*;
 use state::acl::Operation;
@@ -27,9 +26,5 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
 async fn unregister(context: &Context, broker_id: i32) -> Result<(), ApiError> {
     context.check_cluster(Operation::Alter)?;
     context.broker.image().check_unregistration(broker_id)?;
-    let not_committed = |code| ApiError::new(code, "the change could not be committed to the metadata log");
-    let applied =
-        context.broker.cluster().propose(Command::UnregisterBroker(broker_id)).await.map_err(not_committed)?;
-    let no_result = Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller returned no result"));
-    applied.into_items().into_iter().next().unwrap_or(no_result)
+    context.broker.cluster().propose_single(Command::UnregisterBroker(broker_id)).await
 }

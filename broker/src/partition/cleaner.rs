@@ -5,11 +5,10 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use protocol::Uuid;
 use storage::{StorageError, Throttler};
 use tracing::{error, info};
 
-use super::{Partition, Partitions};
+use super::{Partition, PartitionKey, Partitions};
 use crate::clock::{ExpiryClock, wall_ms};
 use crate::instruments::Counter;
 use crate::mutex::lock;
@@ -89,12 +88,12 @@ impl CleanerState {
                 let Some(partition) = dirtiest_partition(partitions, &skipped) else { break };
                 match self.compact(&partition, config.map_bytes, &rate) {
                     Ok(true) => {}
-                    Ok(false) => drop(skipped.insert(partition_key(&partition))),
+                    Ok(false) => drop(skipped.insert(partition.key())),
                     Err(error) => {
                         if matches!(error, StorageError::Corrupt { .. }) {
-                            damaged.insert(partition_key(&partition));
+                            damaged.insert(partition.key());
                         }
-                        skipped.insert(partition_key(&partition));
+                        skipped.insert(partition.key());
                         CLEANER_STATS.failures.add(1);
                         error!(%partition, %error, "log compaction failed; no records are lost; check the disk");
                     }
@@ -132,14 +131,10 @@ impl CleanerState {
     }
 }
 
-fn partition_key(partition: &Partition) -> (Uuid, i32) {
-    (partition.topic_id, partition.index)
-}
-
 /// The partition with the highest dirty ratio.
-fn dirtiest_partition(partitions: &Partitions, except: &BTreeSet<(Uuid, i32)>) -> Option<Arc<Partition>> {
+fn dirtiest_partition(partitions: &Partitions, except: &BTreeSet<PartitionKey>) -> Option<Arc<Partition>> {
     let now_ms = wall_ms();
-    let open = partitions.all().into_iter().filter(|partition| !except.contains(&partition_key(partition)));
+    let open = partitions.all().into_iter().filter(|partition| !except.contains(&partition.key()));
     let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
 }

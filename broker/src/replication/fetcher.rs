@@ -18,12 +18,13 @@ use state::cluster::{BrokerIncarnation, PartitionId};
 use state::replica::{EpochEnd, LeaderResponse};
 use storage::AppendError;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
 use super::disk_failover::resign_partitions;
 use super::leader_offsets::fetch_log_ranges;
 use super::throttle::{ReplicaThrottle, ReplicationSide};
+use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
 use crate::instruments::FetcherTraffic;
@@ -486,13 +487,6 @@ fn to_fetched_partition(
     // The log caches these bytes for a while. Copy them unless they make up most of the response buffer.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
     FetchedPartition { partition, position, response, batches, result: None }
-}
-
-async fn sleep_until_some(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => sleep_until(deadline).await,
-        None => std::future::pending().await,
-    }
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use std::time::Duration;
 use protocol::ErrorCode;
 use state::cluster::{AlterPartition, BrokerIncarnation, Command, PartitionId};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use tracing::debug;
 
+use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::instruments::FAILED_ISR_UPDATES;
 use crate::partition::{IsrProposal, Partition};
@@ -48,13 +49,6 @@ pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Rece
         if !failed.is_empty() {
             next_retry.get_or_insert_with(|| Instant::now() + RETRY_BACKOFF);
         }
-    }
-}
-
-async fn sleep_until_some(deadline: Option<Instant>) {
-    match deadline {
-        Some(deadline) => sleep_until(deadline).await,
-        None => std::future::pending().await,
     }
 }
 

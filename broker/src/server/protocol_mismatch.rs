@@ -3,8 +3,6 @@
 //! Read as a frame length, a TLS ClientHello is 369 MB and `GET ` is 1.2 GB. Without detection, the most common setup
 //! mistakes would show only as "frame too large" in the log and an unexplained EOF in the client.
 
-use state::cluster::SecurityProtocol;
-
 use crate::config::{BrokerConfig, Listener};
 
 /// The unexpected protocol with which a connection started.
@@ -43,10 +41,12 @@ pub(crate) fn sniff_tls(first: u8) -> Option<ProtocolMismatch> {
 impl ProtocolMismatch {
     /// The remedy to log.
     pub(crate) fn remedy(self, listener: &Listener, config: &BrokerConfig) -> String {
-        let protocol = protocol_of(listener);
+        let protocol = listener.security.protocol.name();
         let other_listener_hint = |has_tls: bool| {
             let other = config.listeners.iter().find(|other| other.security.tls.is_some() == has_tls);
-            other.map(|other| format!("; listener {} uses {}", other.name, protocol_of(other))).unwrap_or_default()
+            other
+                .map(|other| format!("; listener {} uses {}", other.name, other.security.protocol.name()))
+                .unwrap_or_default()
         };
         match self {
             ProtocolMismatch::Tls if listener.security.sasl.is_some() => format!(
@@ -84,15 +84,6 @@ impl ProtocolMismatch {
 }
 
 /// The listener's `security.protocol` value.
-fn protocol_of(listener: &Listener) -> &'static str {
-    match listener.security.protocol {
-        SecurityProtocol::Plaintext => "PLAINTEXT",
-        SecurityProtocol::Ssl => "SSL",
-        SecurityProtocol::SaslPlaintext => "SASL_PLAINTEXT",
-        SecurityProtocol::SaslSsl => "SASL_SSL",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

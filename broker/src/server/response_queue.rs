@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 use tokio::time::{Instant, timeout_at};
 
 use super::poll_once::now_or_never;
-use super::socket_writer::WriteHalf;
+use super::socket_writer::{MAX_SLICES, WriteHalf};
 
 /// The chunks of an encoded response. Empty if it had to be dropped, which closes the connection.
 pub(crate) type EncodedResponse = Vec<Bytes>;
@@ -26,8 +26,6 @@ pub(crate) enum QueuedResponse {
 
 /// The maximum number of pending responses per connection.
 const MAX_IN_FLIGHT: usize = 16;
-/// Chunks per system call; Linux allows up to 1024.
-const MAX_SLICES: usize = 64;
 /// Once this much output is buffered, it is sent before the next request starts.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
 /// Responses are no longer held back for batching after this many request bytes, which take a fraction of a
