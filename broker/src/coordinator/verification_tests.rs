@@ -171,7 +171,7 @@ fn labels(results: &[VerificationResult]) -> Vec<Result<&'static str, ErrorCode>
     let kind = |check: TransactionCheck| match check {
         TransactionCheck::Ongoing => "open already",
         TransactionCheck::Verified(_) => "asked",
-        TransactionCheck::Off => "nobody asks",
+        TransactionCheck::Off => "unchecked",
     };
     results.iter().map(|result| result.map(kind)).collect()
 }
@@ -216,7 +216,7 @@ async fn a_newer_client_adds_partitions_by_writing_to_them() {
 async fn disabled_verification_skips_older_clients_but_still_adds_for_newer_ones() {
     let fixture = Fixture::start(&["transaction.partition.verification.enable=false"]).await;
     let producer = fixture.init().await;
-    assert_eq!(labels(&fixture.verify(producer, TxnSupport::Legacy, &[0]).await), [Ok("nobody asks")]);
+    assert_eq!(labels(&fixture.verify(producer, TxnSupport::Legacy, &[0]).await), [Ok("unchecked")]);
     assert_eq!(fixture.partitions_in_txn().await, Vec::<i32>::new());
     assert_eq!(labels(&fixture.verify(producer, TxnSupport::ImplicitAdd, &[1]).await), [Ok("asked")]);
     assert_eq!(fixture.partitions_in_txn().await, [1]);

@@ -323,7 +323,8 @@ impl SlotState {
     }
 }
 
-/// Polls `future` once.
+/// Polls `future` once. Unlike the function of this name in `server`, it first yields if the task has used up its time
+/// slice, so that `None` always means that the future has to wait.
 pub(super) async fn now_or_never<F: Future>(future: F) -> Option<F::Output> {
     tokio::select! {
         biased;

@@ -21,7 +21,7 @@ use lag::Lag;
 
 pub(super) use history::history;
 pub(super) use overview::{list, list_for_topic};
-pub(super) use reset_offsets::run as move_offsets;
+pub(super) use reset_offsets::reset_offsets;
 pub(super) use slowest::slowest;
 
 /// `GET /api/groups/ID`. With `behind=true`, also reports the age of the next unread records.

@@ -191,7 +191,7 @@ async fn route(
         ("GET", ["groups", id]) => respond(&session, groups::describe(&session, id, &query)).await,
         ("DELETE", ["groups", id]) => Ok(ok_json(groups::delete(&session, id).await?)),
         ("GET", ["groups", id, "history"]) => Ok(ok_json(groups::history(&session, id).await?)),
-        ("POST", ["groups", id, "offsets"]) => Ok(ok_json(groups::move_offsets(&session, id, &request.body).await?)),
+        ("POST", ["groups", id, "offsets"]) => Ok(ok_json(groups::reset_offsets(&session, id, &request.body).await?)),
         ("DELETE", ["groups", id, "offsets"]) => Ok(ok_json(groups::delete_offsets(&session, id, &query).await?)),
         ("GET", ["users"]) => respond(&session, users::list(&session)).await,
         ("GET", ["acls"]) => respond(&session, acls::list(&session)).await,

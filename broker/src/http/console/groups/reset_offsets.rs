@@ -55,7 +55,11 @@ struct OffsetChange {
     skipped: Option<i64>,
 }
 
-pub(in super::super) async fn run(session: &ConsoleSession, id: &str, body: &[u8]) -> Result<Value, ApiError> {
+pub(in super::super) async fn reset_offsets(
+    session: &ConsoleSession,
+    id: &str,
+    body: &[u8],
+) -> Result<Value, ApiError> {
     let reset: ResetRequest =
         serde_json::from_slice(body).map_err(|error| ApiError::invalid(format!("{error}; {TARGET_HINT}")))?;
     if reset.partition.is_some() && reset.topic.is_none() {
