@@ -162,8 +162,8 @@ pub(crate) async fn start_cancellable(
         }
     };
 
-    let (partitions, stopped) = (Arc::clone(broker.partitions()), stop.subscribe());
-    let cleaner = Cleaner::start(Arc::clone(&partitions))?;
+    let stopped = stop.subscribe();
+    let cleaner = Cleaner::start(Arc::clone(broker.partitions()))?;
     spawn_maintenance(&broker, &stopped);
     let addresses: Vec<_> = listeners.iter().map(|bound| bound.address).collect();
     // Controller-only nodes serve no Kafka clients and no console.
@@ -174,13 +174,7 @@ pub(crate) async fn start_cancellable(
         broker.cluster().create_initial_topics().await;
         broker.cluster().apply_declared_topics().await;
     }
-    authn::fetch_jwks(broker.authn()).await;
-    let images = broker.cluster().applied_images();
-    tokio::spawn(authn::run_refresh(Arc::clone(broker.authn()), Arc::clone(&partitions), images, stopped.clone()));
-    // Both lists are in configuration order.
-    for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
-        server::serve(&broker, bound, authenticator, &stopped);
-    }
+    serve_kafka_listeners(&broker, listeners, &stopped).await;
     health.enter(Phase::Running);
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
     let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
@@ -207,6 +201,22 @@ pub(crate) async fn start_cancellable(
         http,
         registry,
     })
+}
+
+/// Starts accepting Kafka clients, once the keys for verifying their tokens have been fetched.
+async fn serve_kafka_listeners(broker: &Arc<Broker>, listeners: Vec<BoundListener>, stopped: &watch::Receiver<bool>) {
+    authn::fetch_jwks(broker.authn()).await;
+    let images = broker.cluster().applied_images();
+    tokio::spawn(authn::run_refresh(
+        Arc::clone(broker.authn()),
+        Arc::clone(broker.partitions()),
+        images,
+        stopped.clone(),
+    ));
+    // Both lists are in configuration order.
+    for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
+        server::serve(broker, bound, authenticator, stopped);
+    }
 }
 
 /// Starts the periodic tasks that every node runs.

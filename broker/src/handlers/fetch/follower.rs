@@ -60,18 +60,13 @@ pub(super) fn start(
                 offset: requested.fetch_offset,
                 last_epoch: requested.last_fetched_epoch,
             };
-            let verdict = context.broker.partitions().replica_by_id(id, requested.partition).map(|partition| {
-                let result = partition.on_follower_fetch(&fetch, requested.log_start_offset);
+            let decision = context.broker.partitions().replica_by_id(id, requested.partition).map(|partition| {
+                let decision = partition.on_follower_fetch(&fetch, requested.log_start_offset);
                 local_partitions.push(partition);
-                result
+                decision
             });
-            let verdict = match verdict.unwrap_or_else(FetchDecision::Rejected) {
-                FetchDecision::Read if is_throttled(&context, (id, requested.partition), incarnation.broker_id) => {
-                    FetchDecision::Rejected(ErrorCode::THROTTLING_QUOTA_EXCEEDED)
-                }
-                verdict => verdict,
-            };
-            match verdict {
+            let decision = decision.unwrap_or_else(FetchDecision::Rejected);
+            match apply_throttle(&context, (id, requested.partition), incarnation.broker_id, decision) {
                 FetchDecision::Read => wanted.push(FetchTarget {
                     topic: TopicKey::Id(id),
                     partition: requested.partition,
@@ -116,6 +111,16 @@ pub(super) fn start(
         partitions,
         rejected,
     })
+}
+
+/// Rejects a read that [`is_throttled`], and leaves any other decision unchanged.
+fn apply_throttle(context: &Context, partition: PartitionKey, follower: i32, decision: FetchDecision) -> FetchDecision {
+    match decision {
+        FetchDecision::Read if is_throttled(context, partition, follower) => {
+            FetchDecision::Rejected(ErrorCode::THROTTLING_QUOTA_EXCEEDED)
+        }
+        decision => decision,
+    }
 }
 
 /// Whether the follower must retry later because throttled replication has used up its quota.
