@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{ApiError, BrokerIncarnation, Command, CommandResult, ProducerIdBlock};
+use super::api_error::ApiError;
+use super::command::{BrokerIncarnation, Command, CommandResult, ProducerIdBlock};
 use super::image::Image;
 
 impl Image {

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{ApiError, BrokerIncarnation, RegisterBroker};
+use super::api_error::ApiError;
+use super::command::{BrokerIncarnation, RegisterBroker};
 use super::image::{BrokerRegistration, Image, Topic};
-use super::log_election::Loss;
+use super::log_election_state::Loss;
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 

@@ -4,19 +4,19 @@
 //! changes its meaning.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use protocol::{ErrorCode, Uuid};
 use serde::{Deserialize, Serialize};
 
-use super::acls::{AclBinding, AclFilter};
+use super::acl_binding::{AclBinding, AclFilter};
+use super::api_error::ApiError;
+use super::client_quota::QuotaAlteration;
+use super::delegation_token::DelegationToken;
 use super::image::{ConfigResource, Listener};
+use super::log_election_state::{LogReport, Loss};
 use super::metadata_version::MetadataVersion;
-use super::quotas::QuotaAlteration;
-use super::replica_reports::ReplicaReport;
-use super::scram::ScramAlteration;
+use super::scram_credential::ScramAlteration;
 use super::serde_form;
-use super::tokens::DelegationToken;
 
 /// A change to the cluster metadata. Unless stated otherwise, the items of a list succeed or fail independently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,6 +241,34 @@ pub struct Reassignment {
     pub replicas: Option<Vec<i32>>,
 }
 
+/// A replica's finding about one partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The replica's finding.
+    pub finding: Finding,
+}
+
+/// A condition that a replica reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Finding {
+    /// The replica has lost records. It must stop fetching before it reports this.
+    Loss(Loss),
+    /// The replica's log, for the election in a leaderless partition.
+    Log {
+        /// The leaderless epoch, during which the log cannot change.
+        leader_epoch: i32,
+        /// The log.
+        report: LogReport,
+    },
+    /// The replica has records that the leader lacks and that are, or may be, committed.
+    LeaderLacksRecords {
+        /// The epoch of that leader.
+        leader_epoch: i32,
+    },
+}
+
 /// A topic to create.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTopic {
@@ -307,31 +335,6 @@ pub enum ConfigOperation {
         default: String,
     },
 }
-
-/// The reason why an operation was rejected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ApiError {
-    /// The Kafka error code.
-    #[serde(with = "serde_form::error_code")]
-    pub error: ErrorCode,
-    /// The human-readable message.
-    pub message: String,
-}
-
-impl ApiError {
-    /// Creates an error from an error code and a message.
-    pub fn new(error: ErrorCode, message: impl Into<String>) -> ApiError {
-        ApiError { error, message: message.into() }
-    }
-}
-
-impl fmt::Display for ApiError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.error, self.message)
-    }
-}
-
-impl std::error::Error for ApiError {}
 
 /// A range of producer IDs that is allocated to one broker and never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

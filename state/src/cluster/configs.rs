@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::command::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation};
+use super::api_error::ApiError;
+use super::command::{ConfigAlteration, ConfigChange, ConfigOperation};
 use super::image::{ConfigResource, Image};
 use super::partition::{NO_LEADER, PartitionState};
 

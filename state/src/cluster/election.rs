@@ -2,7 +2,7 @@
 //! replica has a leader.
 
 use super::image::{ConfigResource, Image};
-use super::log_election::LogElection;
+use super::log_election_state::LogElection;
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 

@@ -3,12 +3,12 @@
 //! They include what the broker derives from the image (open partitions, the authorizer, quota tables), map nodes that may be
 //! half empty, and the allocator's rounding.
 
+use super::client_quota::QuotaEntity;
+use super::delegation_token::DelegationToken;
 use super::image::{ConfigResource, Configs, Image, Topic};
 use super::partition::PartitionState;
-use super::quotas::QuotaEntity;
-use super::scram::ScramCredentials;
+use super::scram_credential::ScramCredentials;
 use super::shared_map::SharedMap;
-use super::tokens::DelegationToken;
 
 impl Image {
     /// How many bytes more than `before` this image takes on broker `broker_id`, where each replica costs `replica_bytes`.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
-use super::acls::AclBinding;
+use super::acl_binding::AclBinding;
+use super::client_quota::{QuotaEntity, Quotas};
+use super::delegation_token::DelegationToken;
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
-use super::quotas::{QuotaEntity, Quotas};
-use super::scram::ScramCredentials;
+use super::scram_credential::ScramCredentials;
 use super::serde_form;
 use super::shared_map::SharedMap;
-use super::tokens::DelegationToken;
 
 /// A snapshot of the cluster metadata. Cloning only increments a few reference counts, regardless of size.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,6 +59,11 @@ impl Image {
     /// Feature levels the cluster has agreed on (KIP-584).
     pub fn features(&self) -> &BTreeMap<String, i16> {
         &self.features
+    }
+
+    /// The newest version that every member of the cluster supports.
+    pub fn metadata_version(&self) -> MetadataVersion {
+        self.metadata_version
     }
 
     /// The broker that was last elected controller.

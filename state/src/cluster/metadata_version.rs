@@ -2,12 +2,10 @@
 //!
 //! During a rolling upgrade, nodes of two releases apply the same log. The older release cannot parse a new command, and it
 //! drops an unknown field, after which the images differ. A node therefore proposes a new command or sets a new field only
-//! when [`Image::metadata_version`] allows it, and the controller raises the version only after every member has announced
-//! support for it. For the same reason, [`Image::apply`] may change the effect of an existing command only at a new version.
+//! when `Image::metadata_version` allows it, and the controller raises the version only after every member has announced
+//! support for it. For the same reason, `Image::apply` may change the effect of an existing command only at a new version.
 
 use serde::{Deserialize, Serialize};
-
-use super::image::Image;
 
 /// A metadata version. It never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,7 +20,7 @@ impl MetadataVersion {
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V2;
 
-    pub(super) fn is_first(&self) -> bool {
+    pub(super) fn is_v1(&self) -> bool {
         *self == MetadataVersion::V1
     }
 }
@@ -30,12 +28,5 @@ impl MetadataVersion {
 impl Default for MetadataVersion {
     fn default() -> MetadataVersion {
         MetadataVersion::V1
-    }
-}
-
-impl Image {
-    /// The newest version that every member of the cluster supports.
-    pub fn metadata_version(&self) -> MetadataVersion {
-        self.metadata_version
     }
 }

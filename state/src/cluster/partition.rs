@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::log_election::LogElection;
+use super::log_election_state::LogElection;
 
 /// The leader ID of a leaderless partition.
 pub const NO_LEADER: i32 = -1;

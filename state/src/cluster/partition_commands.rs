@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{ErrorCode, Uuid};
 
-use super::command::{AlterPartition, ApiError, BrokerIncarnation, ElectionKind, IsrChange, PartitionId, Reassignment};
+use super::api_error::ApiError;
+use super::command::{AlterPartition, BrokerIncarnation, ElectionKind, IsrChange, PartitionId, Reassignment};
 use super::election::ElectionRules;
 use super::image::{Image, Topic};
 use super::partition::{NO_LEADER, PartitionState};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
 
-use super::command::ApiError;
+use super::api_error::ApiError;
 use super::image::{Image, Topic};
 use super::topic_name::is_internal;
 use super::topics::{MAX_PARTITIONS_PER_COMMAND, check_partition_increase, too_many_partitions};

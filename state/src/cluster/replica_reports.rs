@@ -2,40 +2,12 @@
 //! version 2).
 
 use protocol::ErrorCode;
-use serde::{Deserialize, Serialize};
 
-use super::command::{ApiError, BrokerIncarnation, PartitionId};
+use super::api_error::ApiError;
+use super::command::{BrokerIncarnation, Finding, ReplicaReport};
 use super::image::Image;
-use super::log_election::{LogReport, Loss};
+use super::log_election_state::{LogReport, Loss};
 use super::partition::{NO_LEADER, PartitionState};
-
-/// A replica's finding about one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaReport {
-    /// The partition.
-    pub partition: PartitionId,
-    /// The replica's finding.
-    pub finding: Finding,
-}
-
-/// A condition that a replica reports.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Finding {
-    /// The replica has lost records. It must stop fetching before it reports this.
-    Loss(Loss),
-    /// The replica's log, for the election in a leaderless partition.
-    Log {
-        /// The leaderless epoch, during which the log cannot change.
-        leader_epoch: i32,
-        /// The log.
-        report: LogReport,
-    },
-    /// The replica has records that the leader lacks and that are, or may be, committed.
-    LeaderLacksRecords {
-        /// The epoch of that leader.
-        leader_epoch: i32,
-    },
-}
 
 impl Image {
     pub(super) fn report_replicas(

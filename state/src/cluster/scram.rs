@@ -1,16 +1,14 @@
 //! Stores SCRAM credentials (KIP-554). Only password verifiers are stored, never passwords.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
-use serde::{Deserialize, Serialize};
 
-use super::command::ApiError;
+use super::api_error::ApiError;
 use super::image::Image;
-use super::serde_form;
+use super::scram_credential::{ScramAlteration, ScramCredentials, StoredScram};
 
 /// Maximum number of SCRAM users, because every broker keeps all of them in memory.
 pub const SCRAM_USERS_MAX: usize = 100_000;
@@ -20,41 +18,6 @@ pub const SCRAM_ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 pub const SCRAM_MECHANISMS: [i8; 2] = [1, 2];
 const USER_MAX_BYTES: usize = 512;
 const SALT_MAX_BYTES: usize = 256;
-
-/// A server-side SCRAM credential (RFC 5802). It is not sufficient to authenticate, but is still redacted in `Debug`
-/// output.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredScram {
-    /// The PBKDF2 salt.
-    #[serde(with = "serde_form::bytes")]
-    pub salt: Vec<u8>,
-    /// Verifies the client's proof.
-    #[serde(with = "serde_form::bytes")]
-    pub stored_key: Vec<u8>,
-    /// Computes the server's signature.
-    #[serde(with = "serde_form::bytes")]
-    pub server_key: Vec<u8>,
-    /// The PBKDF2 iteration count.
-    pub iterations: u32,
-}
-
-impl fmt::Debug for StoredScram {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
-}
-
-/// A user's credentials, by mechanism code.
-pub type ScramCredentials = Arc<BTreeMap<i8, StoredScram>>;
-
-/// An atomic change to one user's credentials.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScramAlteration {
-    /// The user name, without `User:`.
-    pub user: String,
-    /// The new credential for each mechanism code; `None` deletes it.
-    pub changes: BTreeMap<i8, Option<StoredScram>>,
-}
 
 impl Image {
     /// Returns a user's credential for a mechanism code.

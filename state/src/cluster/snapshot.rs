@@ -9,14 +9,14 @@ use std::sync::Arc;
 use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
-use super::acls::AclBinding;
+use super::acl_binding::AclBinding;
+use super::client_quota::{QuotaEntity, QuotaValue};
+use super::delegation_token::DelegationToken;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
-use super::quotas::{QuotaEntity, QuotaValue};
-use super::scram::StoredScram;
+use super::scram_credential::StoredScram;
 use super::serde_form;
-use super::tokens::DelegationToken;
 
 /// One record of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ pub enum Record {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
         /// Which commands the log may contain.
-        #[serde(default, skip_serializing_if = "MetadataVersion::is_first")]
+        #[serde(default, skip_serializing_if = "MetadataVersion::is_v1")]
         metadata_version: MetadataVersion,
     },
     /// A registered broker.

@@ -2,7 +2,7 @@
 
 use protocol::ErrorCode;
 
-use super::command::ApiError;
+use super::api_error::ApiError;
 
 /// Maximum name length in bytes, which leaves space for the partition suffix in a directory name.
 pub const MAX_TOPIC_NAME_LENGTH: usize = 249;

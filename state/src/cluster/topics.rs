@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 
-use super::command::{ApiError, NewPartitions, NewTopic};
+use super::api_error::ApiError;
+use super::command::{NewPartitions, NewTopic};
 use super::image::{ConfigResource, Image, Topic};
 use super::partition::{NO_LEADER, PartitionState};
 use super::topic_name::check_topic_name;

@@ -1,0 +1,101 @@
+//! What a partition's metadata records for an election by log comparison: candidates, losses and reported logs.
+//! `log_election.rs` runs the election.
+
+use serde::{Deserialize, Serialize};
+
+use super::log_summary::LogSummary;
+
+/// What a replica is known to have lost, in ascending severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Loss {
+    /// The machine lost power, and the topic acknowledges records before they are flushed.
+    Unflushed,
+    /// The log is damaged, truncated or an older copy.
+    Partial,
+    /// The partition directory or the whole disk is gone.
+    Everything,
+}
+
+/// A loss that lasts until the replica rejoins the ISR.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaLoss {
+    /// The replica.
+    pub broker_id: i32,
+    /// The severity of the loss.
+    pub loss: Loss,
+}
+
+/// One replica's log while the partition has no leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogReport {
+    /// The replica.
+    pub broker_id: i32,
+    /// The replica's log. For a damaged log only the end offset is known.
+    pub log: LogSummary,
+    /// Whether the log cannot be opened, so that the replica cannot lead.
+    pub is_damaged: bool,
+    /// Whether the broker has run long enough for brokers that started with it to have reported too.
+    pub has_waited: bool,
+}
+
+/// The state of elections by log comparison. It is empty while all replicas are in sync.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LogElection {
+    /// Replicas that left the ISR or ELR by a restart. Nothing has been committed without them since, so each has all
+    /// committed records unless its disk lost some.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<i32>,
+    /// Known losses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<ReplicaLoss>,
+    /// The logs reported since the partition lost its leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reports: Vec<LogReport>,
+    /// Replicas whose logs lost the comparison that elected the current leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub compared: Vec<i32>,
+    /// Replicas that missed the last comparison. They request another one before they truncate any record.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent: Vec<i32>,
+    /// No record of this leader epoch or a later one has been committed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uncommitted_epoch: Option<i32>,
+}
+
+impl LogElection {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == LogElection::default()
+    }
+
+    /// The known loss of a replica.
+    pub fn loss_of(&self, broker_id: i32) -> Option<Loss> {
+        self.losses.iter().find(|entry| entry.broker_id == broker_id).map(|entry| entry.loss)
+    }
+
+    /// The log that a replica has reported.
+    pub fn report_of(&self, broker_id: i32) -> Option<&LogReport> {
+        self.reports.iter().find(|report| report.broker_id == broker_id)
+    }
+
+    /// Whether the leader must confirm its ISR with the controller before it commits records. Until it does, the controller
+    /// knows that the candidates are complete, even if it has elected a leader that was already dead.
+    pub fn awaits_confirmation(&self) -> bool {
+        !self.candidates.is_empty() || self.uncommitted_epoch.is_some()
+    }
+
+    /// The leader has confirmed an ISR that is large enough to commit records.
+    pub(super) fn confirm(&mut self) {
+        self.candidates.clear();
+        self.uncommitted_epoch = None;
+    }
+
+    /// Drops the entries of all replicas for which `keep` is false.
+    pub(super) fn retain(&mut self, keep: impl Fn(i32) -> bool) {
+        for ids in [&mut self.candidates, &mut self.compared, &mut self.absent] {
+            ids.retain(|id| keep(*id));
+        }
+        self.losses.retain(|entry| keep(entry.broker_id));
+        self.reports.retain(|report| keep(report.broker_id));
+    }
+}
