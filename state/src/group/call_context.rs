@@ -2,7 +2,7 @@
 
 use protocol::ErrorCode;
 
-use super::classic::{join_error_response, sync_error_response};
+use super::response::{join_error_response, sync_error_response};
 use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals, RebalanceEvent, RebalanceStage};
 use crate::machine::{Now, Output, Reply, ReplyTo, SendWhen};
 

@@ -4,7 +4,7 @@ use protocol::{ErrorCode, Uuid};
 
 use super::call_context::CallContext;
 use super::consumer::CommitScope;
-use super::footprint::{commit_growth, offset_growth};
+use super::offsets::{commit_growth, offset_growth};
 use super::record::{GroupRecord, OffsetKey, OffsetValue};
 use super::registry::{GroupEntry, GroupRegistry, Growth};
 use super::{

@@ -1,6 +1,6 @@
 //! Group coordinator settings, and the limits that bound its memory.
 
-use super::consumer::Assignor;
+use super::assignor::Assignor;
 
 /// The settings of one group coordinator. Each field names its Kafka config key, if it has one.
 #[derive(Clone, Debug, PartialEq, Eq)]

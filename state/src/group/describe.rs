@@ -1,11 +1,17 @@
-//! Read-only queries: DescribeGroups, ListGroups and the counts for metrics.
+//! Read-only queries: DescribeGroups, ConsumerGroupDescribe, ListGroups and the counts for metrics.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::classic::{ClassicGroup, ClassicGroupState};
-use super::consumer::{ConsumerGroup, ConsumerGroupState};
+use super::classic::ClassicGroup;
+use super::consumer::{ConsumerGroup, Member};
+use super::group_state::{ClassicGroupState, ConsumerGroupState};
 use super::registry::GroupRegistry;
-use super::{DescribedGroup, DescribedMember, GroupCounts, ListRequest, ListedGroup};
+use super::{
+    DescribedConsumer, DescribedConsumerGroup, DescribedGroup, DescribedMember, GroupConfig, GroupCounts, ListRequest,
+    ListedGroup,
+};
 
 /// Kafka's group type names (KIP-848).
 const CLASSIC: &str = "classic";
@@ -32,6 +38,30 @@ pub(super) fn describe(groups: &GroupRegistry, group_id: &str) -> DescribedGroup
         protocol_data: protocol.unwrap_or_default().to_owned(),
         members: describe_members(classic, protocol),
     }
+}
+
+/// Describes a group, or returns `None` if it does not use the consumer protocol.
+pub(super) fn describe_consumer_group(
+    groups: &GroupRegistry,
+    group_id: &str,
+    config: &GroupConfig,
+) -> Option<DescribedConsumerGroup> {
+    let group = groups.consumer_group(group_id)?;
+    let member = |(member_id, member): (&Arc<str>, &Member)| DescribedConsumer {
+        member_id: member_id.to_string(),
+        member_epoch: member.current.member_epoch,
+        metadata: member.metadata.clone(),
+        assignment: member.current.owned_partitions(),
+        target_assignment: member.target.clone(),
+    };
+    Some(DescribedConsumerGroup {
+        group_id: group_id.to_owned(),
+        state: group.state(),
+        epoch: group.epoch(),
+        assignment_epoch: group.assignment_epoch(),
+        assignor: group.preferred_assignor().unwrap_or_else(|| config.default_assignor()),
+        members: group.members().map(member).collect(),
+    })
 }
 
 fn describe_members(classic: &ClassicGroup, protocol: Option<&str>) -> Vec<DescribedMember> {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::call_context::CallContext;
-use super::classic::ClassicGroupState;
 use super::commit::{log_group_tombstones, tombstone};
 use super::config::{SWEEP_GROUPS_PER_STEP, SWEEP_TOMBSTONES_PER_STEP};
+use super::group_state::ClassicGroupState;
 use super::record::OffsetValue;
 use super::registry::{GroupEntry, GroupRegistry};
 

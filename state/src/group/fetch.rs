@@ -2,9 +2,9 @@
 
 use protocol::{ErrorCode, Uuid};
 
-use super::consumer::Topics;
 use super::record::OffsetValue;
 use super::registry::{GroupEntry, GroupRegistry};
+use super::topics::Topics;
 use super::{FetchedGroup, FetchedPartition, FetchedTopic, OffsetFetchGroup, TopicPartitionIndexes};
 
 /// The request parameters that determine which offsets are returned.

@@ -17,49 +17,47 @@
 //!   lists tolerate. A protocol migration does not, and its records always fit in one batch.
 //! - When the machine is dropped, the caller must answer the requests still parked in it.
 //!
-//! `Machine::handle` dispatches each request to `classic/` (membership), `commit`, `fetch` or `describe`. `expire`
-//! runs the timers of due groups and the offset expiration in `expiry`.
+//! `Machine::handle` dispatches each request to `classic/` or `consumer_heartbeat` (membership), `commit`, `fetch` or
+//! `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
 
+mod assignor;
 mod call_context;
 mod classic;
 mod commit;
 mod config;
 mod consumer;
+mod consumer_heartbeat;
 mod describe;
 mod expiry;
 mod fetch;
 mod footprint;
+mod group_state;
 mod offsets;
 mod rebalance_event;
 mod record;
-mod record_format;
 mod registry;
 mod request;
 mod response;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-pub use classic::ClassicGroupState;
+pub use assignor::Assignor;
 pub use config::{GroupConfig, MigrationPolicy};
-pub use consumer::{
-    Assignment, Assignor, ClassicMember, ConsumerGroupEpoch, ConsumerGroupState, ConsumerMemberMetadata,
-    ConsumerRecord, CurrentAssignment, MemberState, OwnedPartitions, PatternCompiler, ResolvedPattern, TopicMatcher,
-    TopicVisibility, Topics,
-};
+pub use group_state::{ClassicGroupState, ConsumerGroupState};
 pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
-pub use record_format::UnknownRecord;
 pub use request::*;
 pub use response::*;
+pub use topics::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 
 use crate::machine::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
 use call_context::CallContext;
-use classic::{join_error_response, sync_error_response};
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
 
@@ -262,7 +260,7 @@ impl GroupCoordinator {
             let response = sync_error_response(ErrorCode::INVALID_GROUP_ID);
             return self.with_registry(now, reply_to, |_, _| GroupResponse::Sync(response));
         }
-        let bytes = self.groups.get(&group_id).map_or(0, |entry| footprint::sync_growth(&entry.classic, &request));
+        let bytes = self.groups.get(&group_id).map_or(0, |entry| classic::sync_growth(&entry.classic, &request));
         if !self.groups.admit(&group_id, Growth::Existing(bytes)) {
             let response = sync_error_response(ErrorCode::GROUP_MAX_SIZE_REACHED);
             return self.with_registry(now, reply_to, |_, _| GroupResponse::Sync(response));
@@ -339,8 +337,8 @@ impl GroupCoordinator {
         let mut out = Output::default();
         let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
         let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
-        let response = consumer::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
-            .unwrap_or_else(consumer::heartbeat_error_response);
+        let response = consumer_heartbeat::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
+            .unwrap_or_else(heartbeat_error_response);
         // A response with no new state need not wait for the log, because the state was committed before it was first
         // sent.
         let is_unchanged = ctx.out.records.is_empty()
@@ -436,7 +434,7 @@ impl Machine for GroupCoordinator {
             }),
             GroupRequest::ConsumerHeartbeat(request) => self.consumer_heartbeat(now, reply_to, &request),
             GroupRequest::ConsumerDescribe(group_ids) => self.with_registry(now, reply_to, |groups, ctx| {
-                let describe = |group_id: &String| consumer::describe(groups, group_id, ctx.config);
+                let describe = |group_id: &String| describe::describe_consumer_group(groups, group_id, ctx.config);
                 GroupResponse::ConsumerDescribe(group_ids.iter().map(describe).collect())
             }),
             GroupRequest::Describe(group_ids) => {

@@ -6,6 +6,7 @@ use protocol::Uuid;
 
 use super::footprint::{offset_bytes, topic_bytes};
 use super::record::{OffsetKey, OffsetValue};
+use super::{CommitPartition, CommitTopic};
 
 /// An offset and the log position of its commit.
 struct SequencedOffset {
@@ -171,6 +172,23 @@ fn remove(offsets: &mut Offsets, topic: &str, partition: i32, bytes: &mut usize)
         offsets.remove(topic);
     }
     removed.is_some()
+}
+
+/// The memory that committing one offset adds to `offsets`, excluding its topic entry.
+pub(super) fn offset_growth(offsets: Option<&GroupOffsets>, topic: &str, partition: &CommitPartition) -> usize {
+    let old = offsets.and_then(|offsets| offsets.get(topic, partition.partition_index));
+    let new_bytes = offset_bytes(partition.committed_metadata.as_deref().unwrap_or_default());
+    new_bytes.saturating_sub(old.map_or(0, |old| offset_bytes(&old.metadata)))
+}
+
+/// The memory that a commit adds to `offsets`.
+pub(super) fn commit_growth(offsets: Option<&GroupOffsets>, topics: &[CommitTopic]) -> usize {
+    let growth = |topic: &CommitTopic| {
+        let is_known = offsets.is_some_and(|offsets| offsets.has_topic(&topic.name));
+        let partitions = topic.partitions.iter().map(|partition| offset_growth(offsets, &topic.name, partition));
+        partitions.sum::<usize>() + if is_known { 0 } else { topic_bytes(&topic.name) }
+    };
+    topics.iter().map(growth).sum()
 }
 
 #[cfg(test)]

@@ -5,9 +5,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::GroupConfig;
-use super::classic::{ClassicGroup, ClassicGroupState};
+use super::classic::{ClassicGroup, classic_bytes, classic_protocols_bytes};
 use super::consumer::ConsumerGroup;
-use super::footprint::{classic_bytes, classic_protocols_bytes, group_bytes, subscription_bytes};
+use super::footprint::{group_bytes, subscription_bytes};
+use super::group_state::ClassicGroupState;
 use super::offsets::GroupOffsets;
 use crate::machine::{Footprint, Headroom};
 

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use protocol::Uuid;
 
-use super::consumer::Topics;
+use super::topics::Topics;
 
 /// One request to the coordinator of a partition of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]

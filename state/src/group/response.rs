@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 
-use super::classic::ClassicGroupState;
-use super::consumer::{Assignment, Assignor, ConsumerGroupState, ConsumerMemberMetadata};
+use super::assignor::Assignor;
+use super::group_state::{ClassicGroupState, ConsumerGroupState};
+use super::record::{Assignment, ConsumerMemberMetadata};
+use crate::cluster::ApiError;
 
 /// The response to the request variant of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -321,4 +323,35 @@ pub struct GroupTotals {
     pub consumer_rebalances: u64,
     /// Members removed after a session or rebalance timeout.
     pub expired_members: u64,
+}
+
+/// Builds a JoinGroup error response.
+pub(crate) fn join_error_response(error: ErrorCode, member_id: &str) -> JoinResponse {
+    JoinResponse {
+        error,
+        generation_id: -1,
+        protocol_type: None,
+        protocol_name: None,
+        leader: String::new(),
+        skip_assignment: false,
+        member_id: member_id.to_owned(),
+        members: Vec::new(),
+    }
+}
+
+/// Builds a SyncGroup error response.
+pub(crate) fn sync_error_response(error: ErrorCode) -> SyncResponse {
+    SyncResponse { error, protocol_type: None, protocol_name: None, assignment: Bytes::new() }
+}
+
+/// Builds a ConsumerGroupHeartbeat error response.
+pub(crate) fn heartbeat_error_response(error: ApiError) -> ConsumerHeartbeatResponse {
+    ConsumerHeartbeatResponse {
+        error: error.error,
+        error_message: Some(error.message),
+        member_id: None,
+        member_epoch: 0,
+        heartbeat_interval_ms: 0,
+        assignment: None,
+    }
 }

@@ -2,9 +2,10 @@
 
 use protocol::ErrorCode;
 
-use super::state::{ClassicGroup, ClassicGroupState};
+use super::state::ClassicGroup;
 use crate::group::Committer;
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
 
 impl ClassicGroup {
     /// Validates an offset commit, transactional or not.

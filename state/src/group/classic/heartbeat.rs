@@ -2,9 +2,10 @@
 
 use protocol::ErrorCode;
 
-use super::state::{ClassicGroup, ClassicGroupState};
+use super::state::ClassicGroup;
 use crate::group::HeartbeatRequest;
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
 
 impl ClassicGroup {
     /// Extends the member's session and reports whether it must rejoin.

@@ -3,8 +3,10 @@
 use protocol::ErrorCode;
 
 use super::member::{Member, copy_protocols};
-use super::state::{ClassicGroup, ClassicGroupState};
+use super::state::ClassicGroup;
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
+use crate::group::response::join_error_response;
 use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember, RebalanceReason};
 use crate::machine::ReplyTo;
 
@@ -225,19 +227,5 @@ impl ClassicGroup {
             member_id: member_id.to_owned(),
             members: members.collect(),
         }
-    }
-}
-
-/// Builds a JoinGroup error response.
-pub(crate) fn join_error_response(error: ErrorCode, member_id: &str) -> JoinResponse {
-    JoinResponse {
-        error,
-        generation_id: -1,
-        protocol_type: None,
-        protocol_name: None,
-        leader: String::new(),
-        skip_assignment: false,
-        member_id: member_id.to_owned(),
-        members: Vec::new(),
     }
 }

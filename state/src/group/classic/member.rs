@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::group::consumer::ConsumerMemberMetadata;
+use crate::group::record::ConsumerMemberMetadata;
 use crate::group::{JoinRequest, MemberMetadata};
 use crate::machine::ReplyTo;
 

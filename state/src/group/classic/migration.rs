@@ -7,11 +7,12 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 
 use super::member::Member;
-use super::state::{ClassicGroup, ClassicGroupState};
+use super::state::ClassicGroup;
 use crate::group::GroupRecord;
 use crate::group::RebalanceReason;
 use crate::group::call_context::CallContext;
-use crate::group::consumer::ConsumerMemberMetadata;
+use crate::group::group_state::ClassicGroupState;
+use crate::group::record::ConsumerMemberMetadata;
 
 impl ClassicGroup {
     /// Builds a stable classic group from the remaining members of a consumer protocol group. Returns `None` if they

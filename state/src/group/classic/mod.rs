@@ -6,6 +6,7 @@
 //! [`state`] defines the group. Each other file adds the methods for one request or phase to [`state::ClassicGroup`].
 
 mod commit;
+mod footprint;
 mod heartbeat;
 mod join;
 mod leave;
@@ -16,7 +17,5 @@ mod state;
 mod subscription;
 mod sync;
 
-pub(crate) use join::join_error_response;
+pub(crate) use footprint::{classic_bytes, classic_protocols_bytes, sync_growth};
 pub(crate) use state::ClassicGroup;
-pub use state::ClassicGroupState;
-pub(crate) use sync::sync_error_response;

@@ -2,8 +2,9 @@
 
 use protocol::ErrorCode;
 
-use super::state::{ClassicGroup, ClassicGroupState, InitialDelay, JoinTimer};
+use super::state::{ClassicGroup, InitialDelay, JoinTimer};
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
 /// Minimum delay before checking again whether a member has rejoined, for groups with a shorter rebalance timeout.

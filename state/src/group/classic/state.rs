@@ -1,7 +1,6 @@
 //! The state of a classic group: its members and the progress of its rebalance.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,59 +9,9 @@ use protocol::ErrorCode;
 use super::member::{Member, Protocols};
 use super::subscription;
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupMetadata, GroupRecord, MemberMetadata};
 use crate::machine::ReplyTo;
-
-/// The state of a classic group.
-///
-/// ```text
-///                        last member left
-///            ┌───────────────────────────────────────┐
-///            ▼                                       │
-///   ┌──► Empty ──first member──► PreparingRebalance ─┤◄─────────────┬───────────────┐
-///   │                                │               │              │               │
-///   │                     all joined, or time is up  │     member joins, leaves,     │
-///   │                                ▼               │     dies or changes           │
-///   │                       CompletingRebalance ─────┴──────────────┘               │
-///   │                                │                                              │
-///   │                      leader sent assignments, logged                          │
-///   │                                ▼                                              │
-///   │                             Stable ───────────────────────────────────────────┘
-///   │
-///   └── created          Empty ──no offsets, or deleted──► Dead (no longer held)
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ClassicGroupState {
-    /// The group has no members, but may have offsets.
-    Empty,
-    /// Waiting for members to join.
-    PreparingRebalance,
-    /// Waiting for the leader's assignment.
-    CompletingRebalance,
-    /// Every member has an assignment.
-    Stable,
-    /// The group does not exist.
-    Dead,
-}
-
-impl ClassicGroupState {
-    /// The state's name in the Kafka protocol.
-    pub fn name(self) -> &'static str {
-        match self {
-            ClassicGroupState::Empty => "Empty",
-            ClassicGroupState::PreparingRebalance => "PreparingRebalance",
-            ClassicGroupState::CompletingRebalance => "CompletingRebalance",
-            ClassicGroupState::Stable => "Stable",
-            ClassicGroupState::Dead => "Dead",
-        }
-    }
-}
-
-impl fmt::Display for ClassicGroupState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
 
 /// The state of `group.initial.rebalance.delay.ms` for an empty group's first rebalance.
 pub(super) struct InitialDelay {

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use protocol::ErrorCode;
 
-use super::state::{ClassicGroup, ClassicGroupState};
+use super::state::ClassicGroup;
 use crate::group::call_context::CallContext;
+use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, SyncResponse};
 use crate::machine::ReplyTo;
 
@@ -116,9 +117,4 @@ impl ClassicGroup {
             assignment,
         }
     }
-}
-
-/// Builds a SyncGroup error response.
-pub(crate) fn sync_error_response(error: ErrorCode) -> SyncResponse {
-    SyncResponse { error, protocol_type: None, protocol_name: None, assignment: Bytes::new() }
 }

@@ -9,16 +9,16 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::describe::without_epochs;
 use super::embedded_protocol::{
     CONSUMER_PROTOCOL_TYPE, Subscription, read_subscription, resolve_topic_ids, write_assignment,
 };
 use super::heartbeat::{MemberSnapshot, Step, StepInput};
-use super::record::{ClassicMember, ConsumerMemberMetadata, MemberState};
 use super::state::{ConsumerGroup, Member};
-use super::topics::PatternCompiler;
 use crate::group::call_context::CallContext;
-use crate::group::classic::{ClassicGroup, join_error_response};
+use crate::group::classic::ClassicGroup;
+use crate::group::record::{ClassicMember, ConsumerMemberMetadata, MemberState, without_epochs};
+use crate::group::response::join_error_response;
+use crate::group::topics::PatternCompiler;
 use crate::group::{
     HeartbeatRequest, JoinRequest, JoinResponse, LeaveMemberResult, LeavingMember, MigrationPolicy, RebalanceReason,
     SyncRequest, SyncResponse,

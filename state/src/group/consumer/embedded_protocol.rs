@@ -7,9 +7,9 @@ use bytes::Bytes;
 use protocol::Uuid;
 use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition};
 
-use super::record::{Assignment, ClassicMember, OwnedPartitions};
-use super::topics::Topics;
 use crate::group::config::MAX_SUBSCRIBED_TOPICS;
+use crate::group::record::{Assignment, ClassicMember, OwnedPartitions};
+use crate::group::topics::Topics;
 
 /// The protocol type of consumers.
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";

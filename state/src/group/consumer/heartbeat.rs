@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::describe::without_epochs;
 use super::reconcile::{Reconciliation, ReportedPartitions};
-use super::record::{
-    Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
-    ResolvedPattern,
-};
 use super::state::ConsumerGroup;
 use super::subscription::{MembershipView, is_subscribed};
-use super::topics::{PatternCompiler, Topics};
-use super::{HeartbeatError, JOIN_EPOCH, LEAVE_STATIC_EPOCH};
+use super::{JOIN_EPOCH, LEAVE_STATIC_EPOCH};
+use crate::cluster::ApiError;
 use crate::group::call_context::CallContext;
+use crate::group::record::{
+    Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
+    ResolvedPattern, without_epochs,
+};
+use crate::group::topics::{PatternCompiler, Topics};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 /// A member that waits for unreleased partitions gets a heartbeat interval of its waiting time divided by this. It
@@ -76,7 +76,7 @@ impl ConsumerGroup {
         request: &ConsumerHeartbeatRequest,
         compile: PatternCompiler,
         ctx: &mut CallContext<'_>,
-    ) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
+    ) -> Result<ConsumerHeartbeatResponse, ApiError> {
         let existing = self.admit(request, ctx)?;
         let metadata = merge_metadata(&existing.metadata, request);
         let owned = request.owned_partitions.as_deref();
@@ -94,7 +94,7 @@ impl ConsumerGroup {
         existing: &MemberSnapshot,
         input: &StepInput<'_>,
         ctx: &mut CallContext<'_>,
-    ) -> Result<Step, HeartbeatError> {
+    ) -> Result<Step, ApiError> {
         let metadata = input.metadata;
         let subscription_changed = metadata.subscribed_topic_names != existing.metadata.subscribed_topic_names
             || metadata.subscribed_topic_regex != existing.metadata.subscribed_topic_regex;
@@ -152,11 +152,7 @@ impl ConsumerGroup {
     }
 
     /// Finds and validates the member, or prepares a new one.
-    fn admit(
-        &self,
-        request: &ConsumerHeartbeatRequest,
-        ctx: &CallContext<'_>,
-    ) -> Result<MemberSnapshot, HeartbeatError> {
+    fn admit(&self, request: &ConsumerHeartbeatRequest, ctx: &CallContext<'_>) -> Result<MemberSnapshot, ApiError> {
         let is_joining = request.member_epoch == JOIN_EPOCH;
         let is_member = self.members.contains_key(request.member_id.as_str());
         if self.members.len() >= ctx.config.consumer_max_size && !is_member {
@@ -164,15 +160,13 @@ impl ConsumerGroup {
                 "The consumer group has reached its maximum capacity of {} members.",
                 ctx.config.consumer_max_size
             );
-            return Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+            return Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
         }
         let member_id = if request.member_id.is_empty() { &request.fresh_member_id } else { &request.member_id };
         let Some(instance_id) = &request.instance_id else { return self.admit_dynamic(member_id, request) };
         match self.static_members.get(instance_id) {
             None if is_joining => self.admit_dynamic(member_id, request),
-            None => {
-                Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown.")))
-            }
+            None => Err(ApiError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))),
             Some(owner) if is_joining => {
                 let predecessor = &self.members[owner];
                 let has_left_temporarily = predecessor.current.member_epoch == LEAVE_STATIC_EPOCH;
@@ -185,28 +179,24 @@ impl ConsumerGroup {
                         "Static member {member_id} with instance id {instance_id} cannot join the group because the \
                          instance id is owned by {owner} member."
                     );
-                    return Err(HeartbeatError::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
+                    return Err(ApiError::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
                 }
                 Ok(self.snapshot_for_replacement(owner, member_id))
             }
             Some(owner) if **owner != *request.member_id => {
                 let message =
                     format!("Static member {member_id} with instance id {instance_id} was fenced by member {owner}.");
-                Err(HeartbeatError::new(ErrorCode::FENCED_INSTANCE_ID, message))
+                Err(ApiError::new(ErrorCode::FENCED_INSTANCE_ID, message))
             }
             Some(_) => self.admit_dynamic(member_id, request),
         }
     }
 
-    fn admit_dynamic(
-        &self,
-        member_id: &str,
-        request: &ConsumerHeartbeatRequest,
-    ) -> Result<MemberSnapshot, HeartbeatError> {
+    fn admit_dynamic(&self, member_id: &str, request: &ConsumerHeartbeatRequest) -> Result<MemberSnapshot, ApiError> {
         let existing = self.snapshot_or_new(member_id);
         if existing.is_new && request.member_epoch != JOIN_EPOCH {
             let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            return Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
+            return Err(ApiError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         }
         if !existing.is_new && existing.metadata.classic.is_none() {
             check_epoch(&existing.current, request)?;
@@ -256,7 +246,7 @@ impl ConsumerGroup {
         input: &StepInput<'_>,
         subscription_changed: bool,
         ctx: &mut CallContext<'_>,
-    ) -> Result<PendingStep, HeartbeatError> {
+    ) -> Result<PendingStep, ApiError> {
         let topics = input.topics;
         let mut step = PendingStep { records: Vec::new(), patterns: None, epoch: self.epoch };
         if self.epoch > 0 && !subscription_changed && self.checked_topics.as_ref() == Some(topics) {
@@ -330,18 +320,14 @@ impl ConsumerGroup {
 
     /// Rejects records that the log would not accept. A failed append unloads the coordinator, and every retry would
     /// do so again.
-    pub(super) fn check_record_sizes(
-        &self,
-        records: &[ConsumerRecord],
-        ctx: &CallContext<'_>,
-    ) -> Result<(), HeartbeatError> {
+    pub(super) fn check_record_sizes(&self, records: &[ConsumerRecord], ctx: &CallContext<'_>) -> Result<(), ApiError> {
         let limit = ctx.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
             Some(largest) if largest > limit => {
                 let message = format!(
                     "A group metadata record would be {largest} bytes, which exceeds the limit of {limit} bytes."
                 );
-                Err(HeartbeatError::new(ErrorCode::INVALID_REQUEST, message))
+                Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
             }
             _ => Ok(()),
         }
@@ -420,7 +406,7 @@ impl ConsumerGroup {
 }
 
 /// Validates the member epoch of a request.
-fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) -> Result<(), HeartbeatError> {
+fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) -> Result<(), ApiError> {
     let (received, current_epoch) = (request.member_epoch, current.member_epoch);
     let is_subset = || {
         request.owned_partitions.as_ref().is_some_and(|owned| {
@@ -440,7 +426,7 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
         "The consumer group member has a {compared} member epoch ({received}) than the one known by the group \
          coordinator ({current_epoch}). The member must abandon all its partitions and rejoin."
     );
-    Err(HeartbeatError::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+    Err(ApiError::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
 /// Merges the request's fields into the member's known metadata.

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 
-use super::record::{ConsumerGroupEpoch, ConsumerRecord, CurrentAssignment, OwnedPartitions};
+use super::LEAVE_STATIC_EPOCH;
 use super::state::ConsumerGroup;
-use super::{HeartbeatError, LEAVE_STATIC_EPOCH};
+use crate::cluster::ApiError;
 use crate::group::call_context::CallContext;
 use crate::group::classic::ClassicGroup;
+use crate::group::record::{ConsumerGroupEpoch, ConsumerRecord, CurrentAssignment, OwnedPartitions};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 impl ConsumerGroup {
@@ -22,22 +23,22 @@ impl ConsumerGroup {
         &mut self,
         request: &ConsumerHeartbeatRequest,
         ctx: &mut CallContext<'_>,
-    ) -> Result<(ConsumerHeartbeatResponse, Option<ClassicGroup>), HeartbeatError> {
+    ) -> Result<(ConsumerHeartbeatResponse, Option<ClassicGroup>), ApiError> {
         let member_id = request.member_id.as_str();
         let mut downgraded = None;
         if let Some(instance_id) = &request.instance_id {
             let owner = self.static_members.get(instance_id).ok_or_else(|| {
-                HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
+                ApiError::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Instance id {instance_id} is unknown."))
             })?;
             if **owner != *member_id {
                 let message =
                     format!("Static member {member_id} with instance id {instance_id} was fenced by member {owner}.");
-                return Err(HeartbeatError::new(ErrorCode::FENCED_INSTANCE_ID, message));
+                return Err(ApiError::new(ErrorCode::FENCED_INSTANCE_ID, message));
             }
         }
         let Some((id, member)) = self.members.get_key_value(member_id) else {
             let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            return Err(HeartbeatError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
+            return Err(ApiError::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         };
         if request.member_epoch == LEAVE_STATIC_EPOCH {
             let left_temporarily = CurrentAssignment {

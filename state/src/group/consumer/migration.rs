@@ -8,31 +8,30 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 
-use super::HeartbeatError;
-use super::describe::without_epochs;
 use super::embedded_protocol::{MALFORMED, read_assignment, read_subscription, resolve_topic_ids, write_assignment};
-use super::record::{
-    Assignment, ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment,
-    MemberState, OwnedPartitions,
-};
 use super::state::{ConsumerGroup, Member, Timers};
-use super::topics::Topics;
+use crate::cluster::ApiError;
 use crate::group::GroupRecord;
 use crate::group::call_context::CallContext;
 use crate::group::classic::ClassicGroup;
+use crate::group::record::{
+    ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
+    OwnedPartitions, without_epochs,
+};
+use crate::group::topics::Topics;
 
 /// Converts a classic group to a consumer protocol group and returns it with the conversion records. Each member keeps
 /// its last assignment.
 ///
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the upgrade is not allowed, or if the members' metadata prevents it.
-pub(super) fn upgrade(
+pub(crate) fn upgrade(
     group_id: &str,
     classic: &ClassicGroup,
     topics: &Topics,
     ctx: &CallContext<'_>,
-) -> Result<(ConsumerGroup, Vec<GroupRecord>), HeartbeatError> {
-    let reject = |reason: &str| Err(HeartbeatError::new(ErrorCode::GROUP_ID_NOT_FOUND, reason.to_owned()));
+) -> Result<(ConsumerGroup, Vec<GroupRecord>), ApiError> {
+    let reject = |reason: &str| Err(ApiError::new(ErrorCode::GROUP_ID_NOT_FOUND, reason.to_owned()));
     if !ctx.config.consumer_migration_policy.allows_upgrade() || !classic.uses_consumer_protocol() {
         return reject(&format!("Group {group_id} is not a consumer group."));
     }
@@ -126,16 +125,6 @@ fn upgrade_records(
     Ok(records)
 }
 
-/// Returns the partitions that a member owns, including those pending revocation. Its target cannot be used instead,
-/// because other members may still own those partitions.
-fn owned_partitions(member: &Member) -> Assignment {
-    let mut all = member.current.assigned.clone();
-    for (topic, partitions) in &member.current.pending_revocation {
-        all.entry(*topic).or_default().extend(partitions);
-    }
-    without_epochs(&all)
-}
-
 fn topic_partitions(owned: &OwnedPartitions) -> impl Iterator<Item = (Uuid, i32)> {
     owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
@@ -180,7 +169,9 @@ impl ConsumerGroup {
             .filter_map(|id| {
                 let member = &self.members[&***id];
                 let classic_member = member.metadata.classic.as_ref()?;
-                Some((id.to_string(), write_assignment(&owned_partitions(member), &self.latest_topics, classic_member)))
+                // The target cannot be used instead, because other members may still own its partitions.
+                let owned = member.current.owned_partitions();
+                Some((id.to_string(), write_assignment(&owned, &self.latest_topics, classic_member)))
             })
             .collect();
         let is_reconciled = was_replaced && self.is_reconciled();

@@ -7,52 +7,26 @@
 //! never own the same partition.
 //!
 //! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`leave`] produce the records,
-//! using [`subscription`] to resolve subscriptions, [`assignor`] to compute targets and [`reconcile`] to advance one
+//! using [`subscription`] to resolve subscriptions, `group::assignor` to compute targets and [`reconcile`] to advance one
 //! member. The group epoch is always bumped first, so after any prefix of the records the next heartbeat restores a
 //! consistent group.
 //!
 //! A group may also contain classic members. [`migration`] converts groups between the protocols, [`classic_member`]
 //! handles classic requests, and [`embedded_protocol`] decodes subscriptions and encodes assignments for them.
 
-mod assignor;
 mod classic_member;
 mod commit;
-mod describe;
-mod dispatch;
 mod embedded_protocol;
 mod heartbeat;
 mod leave;
 mod migration;
 mod reconcile;
-mod record;
-mod record_format;
 mod state;
 mod subscription;
-mod topics;
 
-use protocol::ErrorCode;
-
-pub use assignor::Assignor;
 pub(crate) use commit::CommitScope;
-pub(crate) use describe::describe;
-pub(crate) use dispatch::{consumer_heartbeat, heartbeat_error_response};
-pub use record::*;
-pub(crate) use state::ConsumerGroup;
-pub use state::ConsumerGroupState;
-pub use topics::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
-
-/// A request error: the error code and a human-readable message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HeartbeatError {
-    pub(crate) error: ErrorCode,
-    pub(crate) message: String,
-}
-
-impl HeartbeatError {
-    pub(crate) fn new(error: ErrorCode, message: String) -> HeartbeatError {
-        HeartbeatError { error, message }
-    }
-}
+pub(crate) use migration::upgrade;
+pub(crate) use state::{ConsumerGroup, Member};
 
 /// The epoch with which a member joins.
 pub(crate) const JOIN_EPOCH: i32 = 0;

@@ -15,7 +15,7 @@
 
 use protocol::Uuid;
 
-use super::record::{Assignment, CurrentAssignment, MemberState, OwnedPartitions};
+use crate::group::record::{Assignment, CurrentAssignment, MemberState, OwnedPartitions};
 
 /// The partitions that a member reports owning, by topic ID.
 pub(crate) type ReportedPartitions = [(Uuid, Vec<i32>)];

@@ -1,53 +1,22 @@
 //! The state of a consumer protocol group: its members, epochs and partition owners.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 use protocol::Uuid;
 
-use super::record::{
-    Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
-    OwnedPartitions, ResolvedPattern,
-};
-use super::topics::Topics;
 use crate::group::call_context::CallContext;
 use crate::group::footprint::{
     ASSIGNED_PARTITION_BYTES, ASSIGNED_TOPIC_BYTES, MEMBERSHIP_BYTES, member_bytes, names_bytes, subscription_bytes,
     text_bytes,
 };
+use crate::group::group_state::ConsumerGroupState;
+use crate::group::record::{
+    Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
+    OwnedPartitions, ResolvedPattern,
+};
+use crate::group::topics::Topics;
 use crate::group::{GroupConfig, GroupRecord};
-
-/// The state of a consumer protocol group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ConsumerGroupState {
-    /// The group has no members, but may have offsets.
-    Empty,
-    /// The target assignment is older than the group's epoch.
-    Assigning,
-    /// Members are reconciling toward the target assignment.
-    Reconciling,
-    /// Every member has reached its target assignment.
-    Stable,
-}
-
-impl ConsumerGroupState {
-    /// The state's name in the Kafka protocol.
-    pub fn name(self) -> &'static str {
-        match self {
-            ConsumerGroupState::Empty => "Empty",
-            ConsumerGroupState::Assigning => "Assigning",
-            ConsumerGroupState::Reconciling => "Reconciling",
-            ConsumerGroupState::Stable => "Stable",
-        }
-    }
-}
-
-impl fmt::Display for ConsumerGroupState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
 
 /// The logged state of a member.
 #[derive(Clone, Debug, Default)]

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 
-use super::HeartbeatError;
-use super::assignor::{Assignor, GroupSpec, MemberSpec};
-use super::record::{Assignment, ConsumerMemberMetadata, ResolvedPattern};
 use super::state::{ConsumerGroup, Member};
-use super::topics::{PatternCompiler, Topics};
+use crate::cluster::ApiError;
+use crate::group::assignor::{Assignor, GroupSpec, MemberSpec};
+use crate::group::record::{Assignment, ConsumerMemberMetadata, ResolvedPattern};
+use crate::group::topics::{PatternCompiler, Topics};
 
 /// A view of the group's members as they will be once the current request's records are applied.
 pub(super) struct MembershipView<'a> {
@@ -47,7 +47,7 @@ impl<'a> MembershipView<'a> {
         topics: &Topics,
         compile: PatternCompiler,
         timestamp_ms: i64,
-    ) -> Result<BTreeMap<String, ResolvedPattern>, HeartbeatError> {
+    ) -> Result<BTreeMap<String, ResolvedPattern>, ApiError> {
         let mut resolved = BTreeMap::new();
         for (member_id, metadata, _) in self.iter() {
             let Some(pattern) = &metadata.subscribed_topic_regex else { continue };
@@ -59,7 +59,7 @@ impl<'a> MembershipView<'a> {
                 Err(reason) if member_id == self.member_id => {
                     let message =
                         format!("SubscribedTopicRegex `{pattern}` is not a valid regular expression: {reason}.");
-                    return Err(HeartbeatError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
+                    return Err(ApiError::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message));
                 }
                 Err(_) => Vec::new(),
             };
@@ -141,7 +141,7 @@ impl<'a> MembershipView<'a> {
 
 impl ConsumerGroup {
     /// The assignor that most members prefer, or `None` if no member has a preference.
-    pub(super) fn preferred_assignor(&self) -> Option<Assignor> {
+    pub(crate) fn preferred_assignor(&self) -> Option<Assignor> {
         most_preferred_assignor(self.members.values().map(|member| &member.metadata))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use protocol::Uuid;
 
 use super::{Assignor, GroupSpec, MemberSpec};
-use crate::group::consumer::record::Assignment;
+use crate::group::record::Assignment;
 
 fn id(topic: usize) -> Uuid {
     Uuid((topic as u128 + 1).to_be_bytes())

@@ -11,11 +11,11 @@ use protocol::internal::{
     ConsumerGroupTargetAssignmentMetadataValue, CurrentTopicPartitions, TargetTopicPartition,
 };
 
-use super::record::{
+use super::consumer::{
     Assignment, ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment,
     MemberState, OwnedPartitions, ResolvedPattern,
 };
-use crate::group::record_format::{UnknownRecord, read};
+use super::format::{UnknownRecord, read};
 
 const EPOCH_KEY: i16 = 3;
 const MEMBER_KEY: i16 = 5;

@@ -2,14 +2,15 @@
 
 use protocol::ErrorCode;
 
-use super::migration::upgrade;
+use super::call_context::CallContext;
+use super::classic::ClassicGroup;
+use super::consumer::{ConsumerGroup, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, upgrade};
+use super::footprint::heartbeat_growth;
+use super::group_state::ClassicGroupState;
+use super::registry::{GroupRegistry, Growth};
 use super::topics::PatternCompiler;
-use super::{ConsumerGroup, HeartbeatError, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH};
-use crate::group::call_context::CallContext;
-use crate::group::classic::{ClassicGroup, ClassicGroupState};
-use crate::group::footprint::heartbeat_growth;
-use crate::group::registry::{GroupRegistry, Growth};
-use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
+use super::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
+use crate::cluster::ApiError;
 
 /// Handles a heartbeat. Joining a missing or empty group creates a consumer protocol group. Joining a classic group of
 /// consumers upgrades it, if the migration policy allows.
@@ -17,12 +18,12 @@ use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRec
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the group does not exist or is a classic group that cannot be upgraded, `POLICY_VIOLATION`
 /// if there are too many groups, and any error from the group itself.
-pub(crate) fn consumer_heartbeat(
+pub(super) fn consumer_heartbeat(
     groups: &mut GroupRegistry,
     request: &ConsumerHeartbeatRequest,
     compile: PatternCompiler,
     ctx: &mut CallContext<'_>,
-) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
+) -> Result<ConsumerHeartbeatResponse, ApiError> {
     let group_id = request.group_id.as_str();
     if matches!(request.member_epoch, LEAVE_EPOCH | LEAVE_STATIC_EPOCH) {
         return leave(groups, request, ctx);
@@ -56,7 +57,7 @@ fn leave(
     groups: &mut GroupRegistry,
     request: &ConsumerHeartbeatRequest,
     ctx: &mut CallContext<'_>,
-) -> Result<ConsumerHeartbeatResponse, HeartbeatError> {
+) -> Result<ConsumerHeartbeatResponse, ApiError> {
     let entry = groups.get_mut(&request.group_id).ok_or_else(|| not_found(&request.group_id))?;
     let group = entry.consumer.as_deref_mut().ok_or_else(|| not_found(&request.group_id))?;
     let (response, downgraded) = group.leave(request, ctx)?;
@@ -71,7 +72,7 @@ fn new_group(
     groups: &GroupRegistry,
     request: &ConsumerHeartbeatRequest,
     ctx: &CallContext<'_>,
-) -> Result<(ConsumerGroup, Vec<GroupRecord>), HeartbeatError> {
+) -> Result<(ConsumerGroup, Vec<GroupRecord>), ApiError> {
     let group_id = request.group_id.as_str();
     let classic = groups.get(group_id).map(|entry| &entry.classic);
     match classic.filter(|classic| classic.state() != ClassicGroupState::Empty) {
@@ -84,19 +85,19 @@ fn new_group(
     }
 }
 
-fn check_limits(groups: &GroupRegistry, group_id: &str, ctx: &CallContext<'_>) -> Result<(), HeartbeatError> {
+fn check_limits(groups: &GroupRegistry, group_id: &str, ctx: &CallContext<'_>) -> Result<(), ApiError> {
     if !groups.has_capacity_for(group_id, ctx.config) {
         let message = format!("The coordinator has reached its limit of {} groups.", ctx.config.max_groups);
-        return Err(HeartbeatError::new(ErrorCode::POLICY_VIOLATION, message));
+        return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
     }
     if groups.member_count() >= ctx.config.max_members {
         let message = format!("The coordinator has reached its limit of {} members.", ctx.config.max_members);
-        return Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        return Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(())
 }
 
-fn check_memory(groups: &mut GroupRegistry, request: &ConsumerHeartbeatRequest) -> Result<(), HeartbeatError> {
+fn check_memory(groups: &mut GroupRegistry, request: &ConsumerHeartbeatRequest) -> Result<(), ApiError> {
     let old_bytes = groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
     let bytes = heartbeat_growth(request, old_bytes);
     let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
@@ -104,21 +105,9 @@ fn check_memory(groups: &mut GroupRegistry, request: &ConsumerHeartbeatRequest) 
         return Ok(());
     }
     let message = "The broker has no memory for another group member. Raise ottla.memory.limit.".to_owned();
-    Err(HeartbeatError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
 }
 
-fn not_found(group_id: &str) -> HeartbeatError {
-    HeartbeatError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
-}
-
-/// Builds a ConsumerGroupHeartbeat error response.
-pub(crate) fn heartbeat_error_response(error: HeartbeatError) -> ConsumerHeartbeatResponse {
-    ConsumerHeartbeatResponse {
-        error: error.error,
-        error_message: Some(error.message),
-        member_id: None,
-        member_epoch: 0,
-        heartbeat_interval_ms: 0,
-        assignment: None,
-    }
+fn not_found(group_id: &str) -> ApiError {
+    ApiError::new(ErrorCode::GROUP_ID_NOT_FOUND, format!("Group {group_id} not found."))
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::GroupSpec;
 use super::owner_table::OwnerTable;
-use crate::group::consumer::record::Assignment;
+use crate::group::record::Assignment;
 
 /// Gives all members the same number of partitions, within one, while moving as few as possible.
 pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {

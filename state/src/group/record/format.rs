@@ -4,7 +4,7 @@ use bytes::Bytes;
 use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer::ConsumerRecord;
-use super::record::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
+use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
 const OFFSET_VALUE_VERSION: i16 = 4;

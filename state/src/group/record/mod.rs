@@ -1,9 +1,17 @@
 //! The group coordinator's log records, stored in `__consumer_offsets` in Kafka's format.
+//!
+//! This file defines the records of offsets and classic groups, and `consumer.rs` those of consumer protocol groups.
+//! `format.rs` and `consumer_format.rs` encode and decode them.
+
+mod consumer;
+mod consumer_format;
+mod format;
 
 use bytes::Bytes;
 use protocol::Uuid;
 
-use super::consumer::ConsumerRecord;
+pub use consumer::*;
+pub use format::UnknownRecord;
 
 /// One record of `__consumer_offsets`.
 ///

@@ -3,7 +3,7 @@
 
 use super::owner_table::OwnerTable;
 use super::{GroupSpec, MemberSpec};
-use crate::group::consumer::record::Assignment;
+use crate::group::record::Assignment;
 
 pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     let owners = input.topics.iter().map(|(_, partitions)| vec![None; *partitions]).collect();

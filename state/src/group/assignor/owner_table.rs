@@ -1,7 +1,7 @@
 //! The working state of an assignor.
 
 use super::GroupSpec;
-use crate::group::consumer::record::Assignment;
+use crate::group::record::Assignment;
 
 /// The owner of each partition, by topic index and partition index.
 pub(super) struct OwnerTable {

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 
 use super::GroupSpec;
 use super::owner_table::OwnerTable;
-use crate::group::consumer::record::Assignment;
+use crate::group::record::Assignment;
 
 /// Maximum number of balancing rounds over all topics. The first rounds do nearly all the work; the limit keeps
 /// pathological subscriptions from stalling the coordinator.

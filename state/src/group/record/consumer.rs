@@ -116,6 +116,22 @@ pub struct CurrentAssignment {
     pub pending_revocation: OwnedPartitions,
 }
 
+impl CurrentAssignment {
+    /// Returns the partitions that the member owns, including those whose revocation it has not acknowledged yet.
+    pub(crate) fn owned_partitions(&self) -> Assignment {
+        let mut all = self.assigned.clone();
+        for (topic, partitions) in &self.pending_revocation {
+            all.entry(*topic).or_default().extend(partitions);
+        }
+        without_epochs(&all)
+    }
+}
+
+/// Strips the assignment epochs from owned partitions.
+pub(crate) fn without_epochs(owned: &OwnedPartitions) -> Assignment {
+    owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
+}
+
 /// The topics that a regular expression matched.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedPattern {
