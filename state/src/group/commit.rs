@@ -8,8 +8,8 @@ use super::offsets::{commit_growth, offset_growth};
 use super::record::{GroupRecord, OffsetKey, OffsetValue};
 use super::registry::{GroupEntry, GroupRegistry, Growth};
 use super::{
-    CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupConfig, OffsetCommitRequest, OffsetDeleteRequest,
-    OffsetDeleteResponse, TxnOffsetCommitRequest,
+    CommitKind, CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupConfig, OffsetCommitRequest,
+    OffsetDeleteRequest, OffsetDeleteResponse, TxnOffsetCommitRequest,
 };
 
 /// Handles OffsetCommit. A commit without a generation to an unknown group creates a "simple" group, whose consumers
@@ -20,8 +20,9 @@ pub(super) fn commit(
     ctx: &mut CallContext<'_>,
 ) -> Vec<CommitTopicResult> {
     let entry = groups.get(&request.group_id);
+    let kind = if request.supports_group_id_not_found { CommitKind::AnyProtocol } else { CommitKind::ClassicOnly };
     let scope = match entry {
-        Some(entry) => entry.validate_commit(&request.committer, false, request.supports_group_id_not_found),
+        Some(entry) => entry.validate_commit(&request.committer, kind),
         None if request.committer.generation_id >= 0 && request.supports_group_id_not_found => {
             Err(ErrorCode::GROUP_ID_NOT_FOUND)
         }
@@ -65,7 +66,7 @@ pub(super) fn commit_in_transaction(
     let entry = groups.get(&request.group_id);
     let scope = match entry {
         _ if request.group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
-        Some(entry) => entry.validate_commit(&request.committer, true, true),
+        Some(entry) => entry.validate_commit(&request.committer, CommitKind::Transactional),
         None if request.committer.generation_id >= 0 => Err(ErrorCode::ILLEGAL_GENERATION),
         None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
         None => Ok(CommitScope::All),
@@ -272,15 +273,10 @@ pub(super) fn log_group_tombstones(group_id: &str, entry: &GroupEntry, ctx: &mut
 
 impl GroupEntry {
     /// Validates a commit according to the group's protocol and returns the partitions that it may cover.
-    fn validate_commit(
-        &self,
-        committer: &Committer,
-        is_transactional: bool,
-        supports_stale_member_epoch: bool,
-    ) -> Result<CommitScope<'_>, ErrorCode> {
+    fn validate_commit(&self, committer: &Committer, kind: CommitKind) -> Result<CommitScope<'_>, ErrorCode> {
         match &self.consumer {
-            Some(group) => group.validate_commit(committer, is_transactional, supports_stale_member_epoch),
-            None => self.classic.validate_commit(committer, is_transactional).map(|()| CommitScope::All),
+            Some(group) => group.validate_commit(committer, kind),
+            None => self.classic.validate_commit(committer, kind).map(|()| CommitScope::All),
         }
     }
 }

@@ -180,6 +180,17 @@ pub struct Committer {
     pub group_instance_id: Option<String>,
 }
 
+/// The request that carries a commit, which decides how its committer is validated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommitKind {
+    /// OffsetCommit in a version that predates the consumer protocol and its `STALE_MEMBER_EPOCH` error.
+    ClassicOnly,
+    /// OffsetCommit in a version that members of either protocol may use.
+    AnyProtocol,
+    /// TxnOffsetCommit.
+    Transactional,
+}
+
 /// OffsetCommit. The handler has checked topics, partitions and authorization before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitRequest {

@@ -3,9 +3,9 @@
 use protocol::ErrorCode;
 
 use super::state::ClassicGroup;
-use crate::group::Committer;
 use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
+use crate::group::{CommitKind, Committer};
 
 impl ClassicGroup {
     /// Validates an offset commit, transactional or not.
@@ -14,7 +14,8 @@ impl ClassicGroup {
     /// `UNKNOWN_MEMBER_ID`, `FENCED_INSTANCE_ID`, `ILLEGAL_GENERATION`, or `REBALANCE_IN_PROGRESS` while the
     /// generation awaits its assignment. Transactional commits ignore the group state, and their oldest versions carry
     /// no member ID (KIP-447).
-    pub(crate) fn validate_commit(&self, committer: &Committer, is_transactional: bool) -> Result<(), ErrorCode> {
+    pub(crate) fn validate_commit(&self, committer: &Committer, kind: CommitKind) -> Result<(), ErrorCode> {
+        let is_transactional = kind == CommitKind::Transactional;
         let is_empty = self.state == ClassicGroupState::Empty;
         if committer.generation_id < 0 && is_empty {
             return Ok(());

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use protocol::{ErrorCode, Uuid};
 
 use super::state::{ConsumerGroup, Member};
-use crate::group::Committer;
+use crate::group::{CommitKind, Committer};
 
 /// Which partitions a committer may commit.
 #[derive(Clone, Copy)]
@@ -45,16 +45,15 @@ impl ConsumerGroup {
     pub(crate) fn validate_commit(
         &self,
         committer: &Committer,
-        is_transactional: bool,
-        supports_stale_member_epoch: bool,
+        kind: CommitKind,
     ) -> Result<CommitScope<'_>, ErrorCode> {
         let epoch = committer.generation_id;
         let has_no_member_id = committer.member_id.is_empty() && committer.group_instance_id.is_none();
-        if epoch < 0 && (self.members.is_empty() || (is_transactional && has_no_member_id)) {
+        if epoch < 0 && (self.members.is_empty() || (kind == CommitKind::Transactional && has_no_member_id)) {
             return Ok(CommitScope::All);
         }
         let member = self.members.get(committer.member_id.as_str()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        if !is_transactional && member.metadata.classic.is_none() && !supports_stale_member_epoch {
+        if kind == CommitKind::ClassicOnly && member.metadata.classic.is_none() {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         match epoch.cmp(&member.current.member_epoch) {
