@@ -328,9 +328,9 @@ macro_rules! wire_struct {
         }
 
         #[cfg(feature = "arbitrary")]
-        impl $crate::fill::Fill for $name {
-            fn fill(source: &mut $crate::fill::Source) -> Self {
-                $name { $( $field: $crate::fill::Fill::fill(source) ),* }
+        impl $crate::arbitrary::Fill for $name {
+            fn fill(source: &mut $crate::arbitrary::Source) -> Self {
+                $name { $( $field: $crate::arbitrary::Fill::fill(source) ),* }
             }
 
             fn fit(&mut self, layout: $crate::field::Layout) {
@@ -339,7 +339,7 @@ macro_rules! wire_struct {
                 $({
                     let is_tagged = flexible && Self::$field.is_tagged_in(version);
                     if Self::$field.is_plain_in(version) || is_tagged && self.$field != default.$field {
-                        $crate::fill::Fill::fit(&mut self.$field, Self::$field.layout(version, flexible));
+                        $crate::arbitrary::Fill::fit(&mut self.$field, Self::$field.layout(version, flexible));
                     } else {
                         self.$field = default.$field;
                     }

@@ -10,6 +10,8 @@
 //! coordinators' records, and `records/` has the batch format.
 
 pub mod api;
+#[cfg(feature = "arbitrary")]
+mod arbitrary;
 mod chunks;
 mod error_code;
 pub mod field;
@@ -17,6 +19,8 @@ pub mod field;
 pub mod fill;
 pub mod frame;
 pub mod internal;
+#[cfg(feature = "arbitrary")]
+mod message_visitor;
 pub mod messages;
 pub mod records;
 mod uuid;

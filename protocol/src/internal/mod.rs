@@ -101,7 +101,7 @@ macro_rules! all {
 
         /// Visits every message type.
         #[cfg(feature = "arbitrary")]
-        pub(crate) fn visit_all(visitor: &mut impl crate::fill::Visitor) {
+        pub(crate) fn visit_all(visitor: &mut impl crate::message_visitor::Visitor) {
             $(visitor.visit::<$name>($name::VERSIONS);)*
         }
     };

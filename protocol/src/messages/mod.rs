@@ -97,7 +97,7 @@ macro_rules! apis {
 
         /// Visits every request and response type.
         #[cfg(feature = "arbitrary")]
-        pub(crate) fn visit_all(visitor: &mut impl crate::fill::Visitor) {
+        pub(crate) fn visit_all(visitor: &mut impl crate::message_visitor::Visitor) {
             use crate::api::Request;
             $(
                 visitor.visit::<$request>($request::VERSIONS);
