@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::wire::{DecodeError, Decoder, Encoder, Records};
+use crate::wire::{DecodeError, Decoder, Encoder, LengthWidth, Records};
 use crate::{ErrorCode, Uuid};
 
 /// The parameters that determine a field's encoding.
@@ -292,17 +292,17 @@ impl Field for String {
     }
 
     fn read_nullable(decoder: &mut Decoder, layout: Layout) -> Result<Option<Self>, DecodeError> {
-        decoder.length(layout.flexible, false)?.map(|length| decoder.text(length)).transpose()
+        decoder.length(layout.flexible, LengthWidth::Int16)?.map(|length| decoder.text(length)).transpose()
     }
 
     fn write_nullable(value: Option<&Self>, encoder: &mut Encoder, layout: Layout) {
         let text = value.map(|text| if layout.flexible { text } else { truncate_to_i16_length(text) });
-        encoder.length(text.map(str::len), layout.flexible, false);
+        encoder.length(text.map(str::len), layout.flexible, LengthWidth::Int16);
         encoder.slice(text.unwrap_or_default().as_bytes());
     }
 
     fn write_absent(encoder: &mut Encoder, layout: Layout) {
-        encoder.length(Some(0), layout.flexible, false);
+        encoder.length(Some(0), layout.flexible, LengthWidth::Int16);
     }
 }
 
@@ -311,13 +311,13 @@ impl Field for Arc<str> {
     const KIND: Kind = String::KIND;
 
     fn read(decoder: &mut Decoder, layout: Layout) -> Result<Self, DecodeError> {
-        let length = decoder.length(layout.flexible, false)?.ok_or(DecodeError::InvalidLength(-1))?;
+        let length = decoder.length(layout.flexible, LengthWidth::Int16)?.ok_or(DecodeError::InvalidLength(-1))?;
         decoder.shared_text(length)
     }
 
     fn write(&self, encoder: &mut Encoder, layout: Layout) {
         let text = if layout.flexible { self } else { truncate_to_i16_length(self) };
-        encoder.length(Some(text.len()), layout.flexible, false);
+        encoder.length(Some(text.len()), layout.flexible, LengthWidth::Int16);
         encoder.slice(text.as_bytes());
     }
 
@@ -344,16 +344,16 @@ impl Field for Bytes {
     }
 
     fn read_nullable(decoder: &mut Decoder, layout: Layout) -> Result<Option<Self>, DecodeError> {
-        decoder.length(layout.flexible, true)?.map(|length| decoder.take(length)).transpose()
+        decoder.length(layout.flexible, LengthWidth::Int32)?.map(|length| decoder.take(length)).transpose()
     }
 
     fn write_nullable(value: Option<&Self>, encoder: &mut Encoder, layout: Layout) {
-        encoder.length(value.map(Bytes::len), layout.flexible, true);
+        encoder.length(value.map(Bytes::len), layout.flexible, LengthWidth::Int32);
         value.into_iter().for_each(|bytes| encoder.shared(bytes));
     }
 
     fn write_absent(encoder: &mut Encoder, layout: Layout) {
-        encoder.length(Some(0), layout.flexible, true);
+        encoder.length(Some(0), layout.flexible, LengthWidth::Int32);
     }
 }
 
@@ -373,12 +373,12 @@ impl Field for Records {
     }
 
     fn write_nullable(value: Option<&Self>, encoder: &mut Encoder, layout: Layout) {
-        encoder.length(value.map(Records::len), layout.flexible, true);
+        encoder.length(value.map(Records::len), layout.flexible, LengthWidth::Int32);
         value.into_iter().flat_map(Records::chunks).for_each(|chunk| encoder.shared(chunk));
     }
 
     fn write_absent(encoder: &mut Encoder, layout: Layout) {
-        encoder.length(Some(0), layout.flexible, true);
+        encoder.length(Some(0), layout.flexible, LengthWidth::Int32);
     }
 }
 
@@ -394,7 +394,7 @@ impl<T: Field> Field for Vec<T> {
     }
 
     fn read_nullable(decoder: &mut Decoder, layout: Layout) -> Result<Option<Self>, DecodeError> {
-        let Some(count) = decoder.length(layout.flexible, true)? else { return Ok(None) };
+        let Some(count) = decoder.length(layout.flexible, LengthWidth::Int32)? else { return Ok(None) };
         decoder.charge(count.saturating_mul(size_of::<T>()))?;
         let mut items = Vec::with_capacity(count);
         for _ in 0..count {
@@ -404,12 +404,12 @@ impl<T: Field> Field for Vec<T> {
     }
 
     fn write_nullable(value: Option<&Self>, encoder: &mut Encoder, layout: Layout) {
-        encoder.length(value.map(Vec::len), layout.flexible, true);
+        encoder.length(value.map(Vec::len), layout.flexible, LengthWidth::Int32);
         value.into_iter().flatten().for_each(|item| item.write(encoder, layout.never_null()));
     }
 
     fn write_absent(encoder: &mut Encoder, layout: Layout) {
-        encoder.length(Some(0), layout.flexible, true);
+        encoder.length(Some(0), layout.flexible, LengthWidth::Int32);
     }
 
     fn visit_errors(&self, visit: &mut dyn FnMut(ErrorCode)) {

@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::api::{Message, Request};
 use crate::messages::HEADERS;
 pub use crate::messages::api_name;
-use crate::wire::{DecodeError, Decoder, Encoder, SIZE_BYTES};
+use crate::wire::{DecodeError, Decoder, Encoder, LengthWidth, SIZE_BYTES};
 
 const API_VERSIONS_KEY: i16 = 18;
 const CONTROLLED_SHUTDOWN_KEY: i16 = 7;
@@ -47,7 +47,7 @@ impl RequestHeader {
         // ControlledShutdown v0 is the only request whose header has no client ID.
         if (api_key, api_version) != (CONTROLLED_SHUTDOWN_KEY, 0) {
             client_id = decoder
-                .length(false, false)?
+                .length(false, LengthWidth::Int16)?
                 .map(|length| decoder.text_or_cached(length, previous_client_id))
                 .transpose()?;
             if is_flexible(api_key, api_version) {
@@ -92,7 +92,7 @@ pub fn encode_request<R: Request>(
     frame.i16(R::KEY);
     frame.i16(version);
     frame.i32(correlation_id);
-    frame.length(client_id.map(str::len), false, false);
+    frame.length(client_id.map(str::len), false, LengthWidth::Int16);
     frame.slice(client_id.unwrap_or_default().as_bytes());
     if R::FLEXIBLE_FROM.is_some_and(|first| version >= first) {
         frame.uvarint(0);

@@ -194,11 +194,11 @@ impl Decoder {
     }
 
     /// Reads the length of a string, byte field or array. `None` means null.
-    pub(crate) fn length(&mut self, flexible: bool, wide: bool) -> Result<Option<usize>, DecodeError> {
-        let length = match (flexible, wide) {
+    pub(crate) fn length(&mut self, flexible: bool, width: LengthWidth) -> Result<Option<usize>, DecodeError> {
+        let length = match (flexible, width) {
             (true, _) => i64::from(self.uvarint()?) - 1,
-            (false, true) => i64::from(self.i32()?),
-            (false, false) => i64::from(self.i16()?),
+            (false, LengthWidth::Int32) => i64::from(self.i32()?),
+            (false, LengthWidth::Int16) => i64::from(self.i16()?),
         };
         match usize::try_from(length) {
             Ok(length) if length <= self.remaining() => Ok(Some(length)),
@@ -384,19 +384,28 @@ impl Encoder {
     ///
     /// # Panics
     /// If the length does not fit the field. A broker's values are bounded well below that.
-    pub(crate) fn length(&mut self, length: Option<usize>, flexible: bool, wide: bool) {
-        match (flexible, wide) {
+    pub(crate) fn length(&mut self, length: Option<usize>, flexible: bool, width: LengthWidth) {
+        match (flexible, width) {
             (true, _) => {
                 self.uvarint(length.map_or(0, |length| u32::try_from(length + 1).expect("fields are below 2 GiB")))
             }
-            (false, true) => {
+            (false, LengthWidth::Int32) => {
                 self.i32(length.map_or(-1, |length| i32::try_from(length).expect("fields are below 2 GiB")))
             }
-            (false, false) => {
+            (false, LengthWidth::Int16) => {
                 self.i16(length.map_or(-1, |length| i16::try_from(length).expect("strings are below 32 KiB")))
             }
         }
     }
+}
+
+/// The integer type of a length prefix in a version that is not flexible. Flexible versions use a varint.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LengthWidth {
+    /// For strings.
+    Int16,
+    /// For byte fields and arrays.
+    Int32,
 }
 
 /// Collects the tagged fields of one struct, to write them in tag order.
