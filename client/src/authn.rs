@@ -14,8 +14,7 @@ use security::ClientSecurity;
 use tokio::time::timeout;
 
 use crate::ClientError;
-use crate::connection::RESPONSE_TIMEOUT;
-use crate::socket::{Socket, socket_error};
+use crate::socket::{RESPONSE_TIMEOUT, Socket, socket_error};
 use crate::versions::Versions;
 
 /// The ApiVersions version to send. Later versions add nothing that this client uses.
@@ -111,6 +110,26 @@ pub(crate) fn decode<R: Request>(address: &str, version: i16, body: Bytes) -> Re
     let unreadable = |source| ClientError::Decode { address: address.into(), source };
     frame::skip_response_header(R::KEY, version, &mut decoder).map_err(unreadable)?;
     R::Response::decode(&mut decoder, version).map_err(unreadable)
+}
+
+impl Socket {
+    /// Connects to `host:port` and authenticates as configured in `security`. Also returns the SASL session lifetime,
+    /// if limited.
+    pub async fn open(
+        address: &str,
+        client_id: &str,
+        security: &Arc<ClientSecurity>,
+    ) -> Result<(Socket, Option<Duration>), ClientError> {
+        let socket = Socket::connect(address, security).await?;
+        if security.tls.is_none() && security.sasl.is_none() {
+            return Ok((socket, None));
+        }
+        let mut setup = ConnectionSetup::new(socket, address, client_id);
+        // Only the first response confirms that the broker accepted the client certificate.
+        let versions = setup.negotiate().await?;
+        let session = setup.authenticate(security, &versions).await?;
+        Ok((setup.into_socket().0, session))
+    }
 }
 
 /// A connection during setup, with one request in flight at a time.

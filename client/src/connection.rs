@@ -14,11 +14,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::ClientError;
 use crate::authn::{self, ConnectionSetup, RoundTrip};
-use crate::socket::{Socket, SocketReader, SocketWriter, socket_error};
+use crate::socket::{RESPONSE_TIMEOUT, Socket, SocketReader, SocketWriter, socket_error};
 use crate::versions::Versions;
 
-/// The response timeout, in addition to the time that the broker may hold the request.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum response size in bytes, as in Kafka's clients.
 const RESPONSE_MAX_BYTES: usize = 100 << 20;
 /// The broker rejects clients that re-authenticate more than once per second.
@@ -156,7 +154,7 @@ impl Connection {
         max_wait: Duration,
     ) -> Result<impl Future<Output = Result<R::Response, ClientError>> + Send + use<'_, R>, ClientError> {
         let (sender, receiver) = oneshot::channel();
-        self.write(request, version, (max_wait, Some(sender))).await?;
+        self.write(request, version, max_wait, Some(sender)).await?;
         Ok(self.await_response::<R>(receiver, version, max_wait))
     }
 
@@ -178,14 +176,15 @@ impl Connection {
 
     /// Sends a request that has no response (Produce with acks=0).
     pub async fn send_without_response<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
-        self.write(request, version, (Duration::ZERO, None)).await
+        self.write(request, version, Duration::ZERO, None).await
     }
 
     async fn write<R: Request>(
         &self,
         request: &R,
         version: i16,
-        (max_wait, sender): (Duration, Option<oneshot::Sender<Bytes>>),
+        max_wait: Duration,
+        sender: Option<oneshot::Sender<Bytes>>,
     ) -> Result<(), ClientError> {
         let mut writer = self.send_half.writer.lock().await;
         if writer.session.as_ref().is_some_and(|session| Instant::now() >= session.reauth_at) {

@@ -18,7 +18,7 @@ use protocol::messages::offset_commit::{
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use crate::assignor::Subscriber;
-use crate::group::{GroupConfig, GroupProtocol};
+use crate::group_config::{GroupConfig, GroupProtocol};
 use crate::{ClientError, Cluster, Connection, TopicPartition};
 
 const PROTOCOL_TYPE: &str = "consumer";

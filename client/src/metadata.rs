@@ -5,29 +5,7 @@ use std::sync::Arc;
 use protocol::messages::metadata::MetadataResponseTopic;
 use protocol::{ErrorCode, Uuid};
 
-use crate::ClientError;
-
-/// A topic name and partition index.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicPartition {
-    /// The topic name.
-    pub topic: Arc<str>,
-    /// The partition index.
-    pub partition: i32,
-}
-
-impl TopicPartition {
-    /// Creates a `TopicPartition`.
-    pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> TopicPartition {
-        TopicPartition { topic: topic.into(), partition }
-    }
-}
-
-impl std::fmt::Display for TopicPartition {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}-{}", self.topic, self.partition)
-    }
-}
+use crate::{ClientError, TopicPartition};
 
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,6 @@
 //! The transport to a broker: TCP with optional TLS.
 
 use std::io::{self, BufRead, Read, Write};
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -17,10 +16,11 @@ use tokio_rustls::rustls;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::ClientError;
-use crate::authn::ConnectionSetup;
 
 /// The timeout for the TCP connection, and separately for the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The response timeout, in addition to the time that the broker may hold the request.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Tls = Box<TlsStream<TcpStream>>;
 
@@ -45,24 +45,6 @@ pub(crate) enum SocketReader {
 }
 
 impl Socket {
-    /// Connects to `host:port` and authenticates as configured in `security`. Also returns the SASL session lifetime,
-    /// if limited.
-    pub async fn open(
-        address: &str,
-        client_id: &str,
-        security: &Arc<ClientSecurity>,
-    ) -> Result<(Socket, Option<Duration>), ClientError> {
-        let socket = Socket::connect(address, security).await?;
-        if security.tls.is_none() && security.sasl.is_none() {
-            return Ok((socket, None));
-        }
-        let mut setup = ConnectionSetup::new(socket, address, client_id);
-        // Only the first response confirms that the broker accepted the client certificate.
-        let versions = setup.negotiate().await?;
-        let session = setup.authenticate(security, &versions).await?;
-        Ok((setup.into_socket().0, session))
-    }
-
     /// Connects and performs the TLS handshake if configured, but not SASL.
     pub(crate) async fn connect(address: &str, security: &ClientSecurity) -> Result<Socket, ClientError> {
         let timed_out = |reason| ClientError::NoAnswer { address: address.into(), reason };
