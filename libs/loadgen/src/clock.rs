@@ -10,7 +10,7 @@ use rustix::time::{
 };
 use tokio::io::unix::AsyncFd;
 
-use crate::workload::LoadError;
+use crate::error::LoadError;
 
 pub(crate) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 

@@ -3,10 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::reader::FetchPosition;
-
 /// The epoch of a full fetch request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
+
+/// The read position in a partition.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct FetchPosition {
+    pub(crate) partition: i32,
+    /// The next offset to fetch.
+    pub(crate) offset: i64,
+    /// The offset at which to stop, if any.
+    pub(crate) end_offset: Option<i64>,
+}
 
 /// A fetch session with one broker. If the broker does not grant a session, every request is a full fetch.
 #[derive(Debug, Default)]

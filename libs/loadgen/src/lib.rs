@@ -15,6 +15,7 @@
 
 mod clock;
 mod connection;
+mod error;
 mod fetch_session;
 #[cfg(test)]
 mod leader_change_tests;
@@ -36,14 +37,14 @@ mod topics;
 mod transactions;
 mod workload;
 
+pub use error::LoadError;
 pub use openmessaging::OpenMessagingWorkload;
 pub use rebalance::{RebalanceBenchmark, RebalanceResults, rebalance};
 pub use run::{Phase, Progress, delete_topics, run};
 pub use summary::{ClientSummary, IntervalStats, Latency, Summary};
 pub use transactions::{TransactionBenchmark, TransactionResults, TransactionSize, run_transactions};
 pub use workload::{
-    ConsumerSettings, FetchSettings, LoadError, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values,
-    Workload,
+    ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
 };
 
 /// The client ID sent to brokers.

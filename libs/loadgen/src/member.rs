@@ -8,9 +8,9 @@ use client::{FetchedRecord, GroupConsumer};
 use tokio::sync::watch;
 
 use crate::clock::Clock;
+use crate::error::LoadError;
 use crate::payload::parse_due_time;
 use crate::stats::{FetchSample, Meter};
-use crate::workload::LoadError;
 
 /// The poll timeout, after which the member checks whether its assignment has changed.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);

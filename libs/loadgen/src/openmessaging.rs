@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use saphyr_parser::{Event, Parser};
 
+use crate::error::LoadError;
 use crate::workload::{
-    ConsumerSettings, FetchSettings, LoadError, NewTopic, ProducerSettings, RATE_MAX, RunLength, StartPosition, Topics,
-    Values, Workload,
+    ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RATE_MAX, RunLength, StartPosition, Topics, Values,
+    Workload,
 };
 
 /// The number of distinct keys, as in the OpenMessaging Benchmark.

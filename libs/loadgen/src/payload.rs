@@ -2,7 +2,8 @@
 
 use client::partition_for_key;
 
-use crate::workload::{LoadError, ProducerSettings, STAMP_BYTES, Values};
+use crate::error::LoadError;
+use crate::workload::{ProducerSettings, STAMP_BYTES, Values};
 
 /// The byte that fills the non-random part of a value.
 const FILL_BYTE: u8 = b'.';

@@ -23,12 +23,12 @@ use tokio::task::JoinSet;
 use crate::CLIENT_ID;
 use crate::clock::Clock;
 use crate::connection::{CLOSED, ConnectionError, RawConnection, decode};
-use crate::fetch_session::{FetchSession, SessionRequest};
+use crate::error::{LoadError, flatten_join_result};
+use crate::fetch_session::{FetchPosition, FetchSession, SessionRequest};
 use crate::payload::parse_due_time;
 use crate::routes::is_leader_change;
-use crate::run::flatten_join_result;
 use crate::stats::{FetchSample, Meter};
-use crate::workload::{FetchSettings, LoadError};
+use crate::workload::FetchSettings;
 
 /// The response timeout, in addition to the fetch's maximum wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -39,16 +39,6 @@ const ERRORS_MAX: u32 = 300;
 const UNREADABLE: &str = "records cannot be read";
 /// The maximum decompressed size of a batch.
 const BATCH_MAX_BYTES: usize = 256 << 20;
-
-/// The read position in a partition.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct FetchPosition {
-    pub(crate) partition: i32,
-    /// The next offset to fetch.
-    pub(crate) offset: i64,
-    /// The offset at which to stop, if any.
-    pub(crate) end_offset: Option<i64>,
-}
 
 /// The settings and state of a consumer connection.
 pub(crate) struct Reader {

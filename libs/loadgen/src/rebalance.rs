@@ -10,9 +10,10 @@ use tokio::task::JoinHandle;
 use tokio::time::{interval, timeout};
 
 use crate::CLIENT_ID;
+use crate::error::LoadError;
 use crate::setup::random_u64;
 use crate::topics::{clean_up, prepare};
-use crate::workload::{CONNECTIONS_MAX, LoadError, Topics};
+use crate::workload::{CONNECTIONS_MAX, Topics};
 
 /// The interval at which members publish their state and the observer checks it.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

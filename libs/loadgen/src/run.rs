@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use client::Target;
 use tokio::sync::watch;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::CLIENT_ID;
 use crate::clock::{Clock, NANOS_PER_SECOND, nanos};
+use crate::error::{LoadError, flatten_join_result};
 use crate::member::Member;
 use crate::rate_search::{PERIOD_NS, RateSearch, TargetRate, Totals};
 use crate::reader::Reader;
@@ -19,7 +20,7 @@ use crate::setup::{RunContext, WeightedSender, random_u64, schedules};
 use crate::stats::{Counts, StatsCollector};
 use crate::summary::{ClientSummary, IntervalStats, Latency, Summary};
 use crate::topics::{clean_up, delete, prepare};
-use crate::workload::{ConsumerSettings, LoadError, RunLength, Workload};
+use crate::workload::{ConsumerSettings, RunLength, Workload};
 
 /// The delay between the end of setup and the first record.
 const START_DELAY: Duration = Duration::from_millis(20);
@@ -179,13 +180,13 @@ impl<'a> ActiveRun<'a> {
             if consume.joins_group {
                 records_to_consume =
                     if ends { Some(context.existing_records().await? * consume.groups as u64) } else { None };
-                let members = context.members(consume, has_producer).await?;
+                let (members, assigned) = context.members(consume, has_producer).await?;
                 if !has_producer {
                     // Group members start consuming as soon as they have joined.
                     start = Some(context.clock.now());
                     context.clock.set_measure_from(context.clock.now() + nanos(workload.warmup));
                 }
-                start_members(context, consume, members, (&mut readers, finished)).await?;
+                start_members(context, consume, members, assigned, &mut readers, finished).await?;
             } else {
                 pending_readers = context.readers(consume, has_producer, ends).await?;
             }
@@ -370,15 +371,14 @@ fn has_consumed(count: u64, before: Option<u64>, read: u64, idle: Duration) -> R
     Ok(false)
 }
 
-type Members = (Vec<Member>, Vec<watch::Receiver<usize>>);
-type Tasks<'t> = (&'t mut JoinSet<Result<(), LoadError>>, &'t watch::Receiver<bool>);
-
 /// Starts the members and waits until every group has assigned all partitions.
 async fn start_members(
     context: &RunContext<'_>,
     consume: &ConsumerSettings,
-    (members, assigned): Members,
-    (tasks, finished): Tasks<'_>,
+    members: Vec<Member>,
+    assigned: Vec<watch::Receiver<usize>>,
+    tasks: &mut JoinSet<Result<(), LoadError>>,
+    finished: &watch::Receiver<bool>,
 ) -> Result<(), LoadError> {
     members.into_iter().for_each(|member| drop(tasks.spawn(member.run(finished.clone()))));
     let partitions: usize = context.topics.iter().map(|topic| topic.partitions.len()).sum();
@@ -407,10 +407,6 @@ fn drain_stats(tally: &StatsCollector, totals: &mut [Counts; 2], since: Duration
     let mut both = warmup;
     both.add(&measured);
     IntervalStats::from_counts(&both, since.as_secs_f64(), totals[0].error_count() + totals[1].error_count())
-}
-
-pub(crate) fn flatten_join_result<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
-    ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
 }
 
 /// Returns the CPU time that this process has used.

@@ -12,11 +12,11 @@ use protocol::messages::produce::{ProduceRequest, ProduceResponse};
 
 use crate::clock::{Clock, Timer, nanos};
 use crate::connection::{ConnectionError, MALFORMED_RESPONSE, TIMED_OUT, decode};
+use crate::error::LoadError;
 use crate::produce_encoder::{ProduceEncoder, ProducerIdAndEpoch};
 use crate::routes::{InFlightRequest, Routes, is_leader_change};
 use crate::schedule::{DueBatch, NextAction, Schedule};
 use crate::stats::Meter;
-use crate::workload::LoadError;
 
 /// The request timeout, as in Kafka's producer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -185,7 +185,7 @@ impl SendLoop {
         if self.refresh_at == u64::MAX
             && let Some(retry) = self.retries.pop_front()
         {
-            self.encode_request(retry.partition_index, retry.batch, (now, retry.first_sent_at));
+            self.encode_request(retry.partition_index, retry.batch, now, retry.first_sent_at);
             return WriteStep::Write;
         }
         if self.sender.routes.in_flight() + self.retries.len() >= self.sender.in_flight_max {
@@ -196,13 +196,13 @@ impl SendLoop {
             NextAction::Done => WriteStep::Done,
             NextAction::Send(due) => {
                 self.next_partition = (self.next_partition + 1) % self.sender.encoder.partitions().len();
-                self.encode_request(self.next_partition, due, (now, now));
+                self.encode_request(self.next_partition, due, now, now);
                 WriteStep::Write
             }
         }
     }
 
-    fn encode_request(&mut self, partition_index: usize, due: DueBatch, (sent_at, first_sent_at): (u64, u64)) {
+    fn encode_request(&mut self, partition_index: usize, due: DueBatch, sent_at: u64, first_sent_at: u64) {
         self.sender.encoder.encode(partition_index, &due, self.next_correlation_id);
         self.writing_to = self.sender.routes.route_index(partition_index);
         let sent = InFlightRequest {

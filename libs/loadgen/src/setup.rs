@@ -13,18 +13,19 @@ use tokio::sync::watch;
 use crate::CLIENT_ID;
 use crate::clock::{Clock, nanos};
 use crate::connection::RawConnection;
-use crate::fetch_session::FetchSession;
+use crate::error::LoadError;
+use crate::fetch_session::{FetchPosition, FetchSession};
 use crate::member::Member;
 use crate::payload::{Keys, ValuePool};
 use crate::produce_encoder::{ProduceEncoder, ProduceSettings};
 use crate::rate_search::TargetRate;
-use crate::reader::{FetchPosition, Reader};
+use crate::reader::Reader;
 use crate::routes::Routes;
 use crate::schedule::{Schedule, SchedulePlan};
 use crate::sender::Sender;
 use crate::stats::StatsCollector;
 use crate::topics::by_leader;
-use crate::workload::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Workload};
+use crate::workload::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Workload};
 
 /// The last Produce and Fetch version that identifies topics by name instead of ID (KIP-516).
 const LAST_NAME_VERSION: i16 = 12;
@@ -61,7 +62,7 @@ impl RunContext<'_> {
                 for (leader, partitions) in by_leader(topic) {
                     let topic_share = partitions.len() as f64 / topic.partitions.len() as f64;
                     let share = topic_share / (produce.connections * self.topics.len()) as f64;
-                    let sender = self.sender(produce, topic, leader, (partitions, senders.len())).await?;
+                    let sender = self.sender(produce, topic, leader, partitions, senders.len()).await?;
                     senders.push(WeightedSender { sender, share });
                 }
             }
@@ -74,7 +75,8 @@ impl RunContext<'_> {
         produce: &ProducerSettings,
         topic: &Arc<TopicMetadata>,
         leader: i32,
-        (mut partitions, number): (Vec<i32>, usize),
+        mut partitions: Vec<i32>,
+        number: usize,
     ) -> Result<Sender, LoadError> {
         let keys = Keys::distribute(produce, &mut partitions, topic.partition_count())?;
         // Stagger the connections so that they start with different partitions.
@@ -132,10 +134,10 @@ impl RunContext<'_> {
                 for (leader, partitions) in by_leader(topic) {
                     let consumer_index = number % consume.consumers;
                     let is_assigned = |partition: &i32| *partition as usize % consume.consumers == consumer_index;
-                    let partitions_to_read: Vec<FetchPosition> =
+                    let positions: Vec<FetchPosition> =
                         partitions.into_iter().filter(is_assigned).map(position).collect();
-                    if !partitions_to_read.is_empty() {
-                        readers.push(self.reader(consume, topic, leader, (partitions_to_read, readers.len())).await?);
+                    if !positions.is_empty() {
+                        readers.push(self.reader(consume, topic, leader, positions, readers.len()).await?);
                     }
                 }
             }
@@ -148,19 +150,20 @@ impl RunContext<'_> {
         consume: &ConsumerSettings,
         topic: &Arc<TopicMetadata>,
         leader: i32,
-        (partitions_to_read, number): (Vec<FetchPosition>, usize),
+        positions: Vec<FetchPosition>,
+        number: usize,
     ) -> Result<Reader, LoadError> {
         let newest = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
         let version = self.cluster.broker(leader).await?.version_up_to::<FetchRequest>(newest)?;
         let address = self.address(leader)?;
-        let restart_positions = if consume.repeats { partitions_to_read.clone() } else { Vec::new() };
+        let restart_positions = if consume.repeats { positions.clone() } else { Vec::new() };
         Ok(Reader {
             cluster: Some(self.cluster.clone()),
             connection: RawConnection::connect(&address, self.cluster.security()).await?,
             address,
             topic: Arc::clone(topic),
             version,
-            positions: partitions_to_read,
+            positions,
             restart_positions,
             session: FetchSession::default(),
             fetching: consume.fetching,

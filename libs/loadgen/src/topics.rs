@@ -11,8 +11,9 @@ use protocol::messages::create_topics::{
 };
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
 
+use crate::error::LoadError;
 use crate::routes::is_leader_change;
-use crate::workload::{LoadError, NewTopic, Topics};
+use crate::workload::{NewTopic, Topics};
 
 const TIMEOUT_MS: i32 = 30_000;
 /// The timeout for all partitions of a new topic to get a leader.

@@ -14,11 +14,12 @@ use tokio::task::JoinSet;
 
 use crate::CLIENT_ID;
 use crate::clock::{Clock, Timer, nanos};
+use crate::error::LoadError;
 use crate::payload::ValuePool;
 use crate::setup::random_u64;
 use crate::summary::Latency;
 use crate::topics::{clean_up, prepare};
-use crate::workload::{CONNECTIONS_MAX, LoadError, RATE_MAX, Topics, Values};
+use crate::workload::{CONNECTIONS_MAX, RATE_MAX, Topics, Values};
 
 /// The maximum total size of the values in one request.
 const BATCH_BYTES_MAX: usize = 100 << 20;

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Acks, ClientError};
+use client::Acks;
 use protocol::records::Codec;
+
+use crate::error::LoadError;
 
 /// The maximum number of producer and consumer connections in a run.
 pub(crate) const CONNECTIONS_MAX: usize = 10_000;
@@ -173,25 +175,6 @@ impl Default for FetchSettings {
             max_wait: Duration::from_millis(500),
         }
     }
-}
-
-/// The reason why a run failed. Error responses during a run are counted instead.
-#[derive(Debug, thiserror::Error)]
-pub enum LoadError {
-    /// The workload is invalid or cannot be completed. The text gives the reason and the remedy.
-    #[error("{0}")]
-    Workload(String),
-    /// A request to the cluster failed.
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    /// An operating system call failed.
-    #[error("{operation}: {source}")]
-    System {
-        /// The operation that failed.
-        operation: &'static str,
-        /// The underlying error.
-        source: std::io::Error,
-    },
 }
 
 impl Workload {
