@@ -13,6 +13,18 @@ pub fn decode(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
+/// Decodes base64 whose line breaks may have become spaces or a literal `\n` in environment variables or YAML.
+pub(crate) fn decode_lenient(text: &str) -> Option<Vec<u8>> {
+    let text = text.replace("\\n", "").replace("\\r", "");
+    let is_digit =
+        |character: &char| !character.is_whitespace() && !matches!(character, '\\' | '=' | '\u{feff}' | '\u{200b}');
+    let mut digits: String = text.chars().filter(is_digit).collect();
+    while !digits.len().is_multiple_of(4) {
+        digits.push('=');
+    }
+    decode(&digits)
+}
+
 /// Encodes with the URL-safe alphabet and no padding.
 pub fn encode_url(bytes: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(bytes)

@@ -10,13 +10,13 @@ use rustls::SignatureScheme;
 use rustls::pki_types::UnixTime;
 use rustls::sign::SigningKey;
 
+use crate::Secret;
 use crate::certificate::{Certificate, bit_string_bytes};
 use crate::der::{BIT_STRING, EXPLICIT_0, OCTET_STRING, OID, Reader, SEQUENCE, element, integer, sequence};
 use crate::der_time::write_time;
 use crate::distinguished_name::encode_common_name;
-use crate::keystore::{self, IterationBudget, write_pkcs12};
+use crate::keystore::{self, IterationBudget, write_pem, write_pkcs12};
 use crate::tls::PrivateKey;
-use crate::{Secret, base64};
 
 const SECONDS_PER_DAY: i64 = 86_400;
 /// Certificates are backdated by this much to tolerate clock skew.
@@ -60,7 +60,7 @@ impl CertificateAuthority {
         .concat();
         let fields = CertificateFields { subject: &name, key: &key.public, extensions: &extensions, days };
         let certificate = sign(&*key.signer, &name, &fields)?;
-        let certificate_pem = pem("CERTIFICATE", &certificate);
+        let certificate_pem = write_pem("CERTIFICATE", &certificate);
         Ok(CertificateAuthority { certificate_pem, key_pem: key.pem, certificate, key: key.signer })
     }
 
@@ -122,7 +122,7 @@ impl CertificateAuthority {
         let subject = encode_common_name(common_name);
         let fields = CertificateFields { subject: &subject, key: &key.public, extensions: &extensions, days };
         let leaf = sign(&*self.key, &issuer, &fields)?;
-        let certificate_pem = pem("CERTIFICATE", &leaf) + &pem("CERTIFICATE", &self.certificate);
+        let certificate_pem = write_pem("CERTIFICATE", &leaf) + &write_pem("CERTIFICATE", &self.certificate);
         Ok(IssuedCertificate { certificate_pem, key_pem: key.pem })
     }
 }
@@ -164,7 +164,7 @@ fn generate_key() -> Result<GeneratedKey, String> {
         Ok(PrivateKey::Complete(signer)) => {
             let public =
                 signer.public_key().map(|public| public.to_vec()).ok_or("the generated key has no public key")?;
-            Ok(GeneratedKey { pem: Secret::new(pem("PRIVATE KEY", pkcs8.as_ref())), signer, public })
+            Ok(GeneratedKey { pem: Secret::new(write_pem("PRIVATE KEY", pkcs8.as_ref())), signer, public })
         }
         _ => Err("the generated key cannot be read".into()),
     }
@@ -222,15 +222,4 @@ fn alternative_name(name: &str) -> Result<Vec<u8>, String> {
         ));
     }
     Ok(element(0x82, &[name.as_bytes()]))
-}
-
-/// Encodes DER as a PEM block.
-pub(crate) fn pem(label: &str, der: &[u8]) -> String {
-    let text = base64::encode(der);
-    let mut pem = format!("-----BEGIN {label}-----\n");
-    for line in text.as_bytes().chunks(64) {
-        pem.extend(line.iter().map(|byte| char::from(*byte)));
-        pem.push('\n');
-    }
-    pem + &format!("-----END {label}-----\n")
 }

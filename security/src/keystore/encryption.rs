@@ -1,61 +1,23 @@
 //! Password-based encryption of keys and stores: PBES2 (PKCS#5 version 2), the older PKCS12 schemes, and the JKS
 //! scheme. Still older schemes are in `legacy_pbe.rs`.
 
-use std::num::NonZeroU32;
-
-use aes::cipher::{Array, BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, KeyInit};
 use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, digest};
 use ring::pbkdf2;
 
+use super::cipher::Cipher;
+use super::iteration_budget::IterationBudget;
 use super::jks::utf16_be;
 use super::legacy_pbe::LegacyPbe;
+use super::oids::{AES, PBES2, PBKDF2, RSADSI};
 use super::{KeystoreError, ProtectedPart};
 use crate::der::{INTEGER, OCTET_STRING, OID, Reader, SEQUENCE};
 use crate::distinguished_name::dotted;
 use crate::secret::constant_time_eq;
 
-/// `pkcs-5`: 1.2.840.113549.1.5.
-pub(super) const PBES2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 13];
-pub(super) const PBKDF2: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 12];
-/// `rsadsi`: 1.2.840.113549. The HMAC algorithms are under 2.7 to 2.11.
-pub(super) const RSADSI: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d];
-pub(super) const HMAC_SHA256: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 2, 9];
-/// 2.16.840.1.101.3.4.1. Arcs 2, 22 and 42 are AES-CBC.
-const AES: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1];
-pub(super) const AES_256: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 1, 42];
 /// 1.2.840.113549.1.12.1. Arcs 3 to 6 are the PKCS12 encryption schemes.
 const PKCS12_PBE: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
 /// 1.3.6.1.4.1.42.2.17.1.1, the key encryption scheme of JKS stores.
 const JKS_KEY_PROTECTOR: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
-
-/// The total number of password hash iterations allowed per store, which takes a few seconds. Current stores use ten
-/// thousand per operation.
-const MAX_ITERATIONS: u64 = 10_000_000;
-
-/// The remaining hash iterations for one store.
-#[derive(Debug)]
-pub(crate) struct IterationBudget(u64);
-
-impl Default for IterationBudget {
-    fn default() -> IterationBudget {
-        IterationBudget(MAX_ITERATIONS)
-    }
-}
-
-impl IterationBudget {
-    pub(super) fn spend(&mut self, iterations: u64) -> Result<NonZeroU32, KeystoreError> {
-        let count = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
-        match (count, self.0.checked_sub(iterations)) {
-            (Some(count), Some(rest)) => {
-                self.0 = rest;
-                Ok(count)
-            }
-            _ => Err(KeystoreError::unsupported(format!(
-                "requires {iterations} password hash iterations, which exceeds the limit"
-            ))),
-        }
-    }
-}
 
 /// Whether a private key is encrypted.
 pub(crate) fn is_encrypted(der: &[u8]) -> bool {
@@ -248,63 +210,4 @@ fn decrypt_jks_key(password: &str, ciphertext: &[u8]) -> Option<Vec<u8>> {
         hash = sha1(hash.as_ref());
     }
     constant_time_eq(sha1(&key).as_ref(), checksum).then_some(key)
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Cipher {
-    Aes,
-    Des,
-    TripleDes,
-    Rc2,
-}
-
-impl Cipher {
-    pub(super) fn decrypt(self, key: &[u8], iv: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>> {
-        match (self, key.len()) {
-            (Cipher::Des, _) => decrypt_cbc(&des::Des::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::Aes, 16) => decrypt_cbc(&aes::Aes128::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::Aes, 24) => decrypt_cbc(&aes::Aes192::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::Aes, _) => decrypt_cbc(&aes::Aes256::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::TripleDes, 16) => decrypt_cbc(&des::TdesEde2::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::TripleDes, _) => decrypt_cbc(&des::TdesEde3::new_from_slice(key).ok()?, iv, ciphertext),
-            (Cipher::Rc2, _) => decrypt_cbc(&rc2::Rc2::new_with_eff_key_len(key, key.len() * 8), iv, ciphertext),
-        }
-    }
-}
-
-/// Decrypts in CBC mode and removes the PKCS#7 padding.
-fn decrypt_cbc<C: BlockCipherDecrypt + BlockSizeUser>(cipher: &C, iv: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>> {
-    let size = C::block_size();
-    if iv.len() != size || ciphertext.is_empty() || !ciphertext.len().is_multiple_of(size) {
-        return None;
-    }
-    let mut plaintext = Vec::with_capacity(ciphertext.len());
-    let mut previous = iv;
-    for block in ciphertext.chunks(size) {
-        let mut plain = Array::try_from(block).ok()?;
-        cipher.decrypt_block(&mut plain);
-        plaintext.extend(plain.iter().zip(previous).map(|(byte, mask)| byte ^ mask));
-        previous = block;
-    }
-    let padding = *plaintext.last()?;
-    let end = plaintext.len().checked_sub(padding.into())?;
-    let is_padding = (1..=size).contains(&padding.into()) && plaintext[end..].iter().all(|byte| *byte == padding);
-    plaintext.truncate(end);
-    is_padding.then_some(plaintext)
-}
-
-/// Encrypts with AES-256-CBC and PKCS#7 padding.
-pub(super) fn encrypt_aes_cbc(key: &[u8; 32], iv: &[u8; 16], plain: &[u8]) -> Vec<u8> {
-    let cipher = aes::Aes256::new(&Array::from(*key));
-    let padding = 16 - plain.len() % 16;
-    let padded = [plain, &vec![padding as u8; padding]].concat();
-    let (mut ciphertext, mut previous) = (Vec::with_capacity(padded.len()), Array::from(*iv));
-    for block in padded.chunks(16) {
-        for (mask, byte) in previous.iter_mut().zip(block) {
-            *mask ^= byte;
-        }
-        cipher.encrypt_block(&mut previous);
-        ciphertext.extend_from_slice(&previous);
-    }
-    ciphertext
 }

@@ -5,7 +5,10 @@ use md5::{Digest, Md5};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use super::KeystoreError;
-use super::encryption::{AES_256, Cipher, IterationBudget, RSADSI};
+use super::cipher::Cipher;
+use super::iteration_budget::IterationBudget;
+use super::oids::{AES_256, RSADSI};
+use crate::base64;
 use crate::der::{OCTET_STRING, OID, Reader, SEQUENCE, element, sequence};
 
 /// The salt length. OpenSSL's PEM encryption uses this many leading bytes of the IV as the salt.
@@ -133,7 +136,7 @@ pub(super) fn encrypted_pem_to_der(text: &str) -> Option<Vec<u8>> {
     let iv = iv.as_bytes().chunks(2).map(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok());
     let iv = iv.collect::<Option<Vec<_>>>()?;
     let algorithm = sequence(&[&element(OID, &[cipher.oid]), &element(OCTET_STRING, &[&iv])]);
-    Some(sequence(&[&algorithm, &element(OCTET_STRING, &[&super::pem::decode(ciphertext)?])]))
+    Some(sequence(&[&algorithm, &element(OCTET_STRING, &[&base64::decode_lenient(ciphertext)?])]))
 }
 
 impl PemCipher {

@@ -1,15 +1,20 @@
 //! Reads key stores, trust stores and PEM files. As in Java, the format is detected from the content, not from the
 //! name.
 
+mod cipher;
 mod encryption;
 mod error;
+mod iteration_budget;
 mod jks;
 mod legacy_pbe;
+mod oids;
 mod pem;
 mod pkcs12;
 
-pub(crate) use encryption::{IterationBudget, decrypt_key, is_encrypted};
+pub(crate) use encryption::{decrypt_key, is_encrypted};
 pub(crate) use error::{KeystoreError, ProtectedPart};
+pub(crate) use iteration_budget::IterationBudget;
+pub(crate) use pem::write as write_pem;
 pub(crate) use pkcs12::write as write_pkcs12;
 
 use crate::certificate::Certificate;

@@ -1,4 +1,4 @@
-//! A lenient PEM parser that ignores text around the blocks.
+//! Reads and writes PEM. The parser is lenient and ignores text around the blocks.
 
 use std::borrow::Cow;
 
@@ -36,7 +36,7 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
         let is_wanted = block.label.ends_with("PRIVATE KEY")
             || block.label.contains("CERTIFICATE")
             || block.label.contains("PKCS7");
-        let der = decode(block.body);
+        let der = base64::decode_lenient(block.body);
         match der.as_deref().and_then(kind) {
             Some(DerKind::SigningRequest) => others.insert(0, "CERTIFICATE REQUEST".to_owned()),
             Some(kind) if der.is_some_and(|der| store.add(kind, &der)) => {}
@@ -73,12 +73,23 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
     read_base64_store(&text, passwords)
 }
 
+/// Encodes DER as a PEM block.
+pub(crate) fn write(label: &str, der: &[u8]) -> String {
+    let text = base64::encode(der);
+    let mut pem = format!("-----BEGIN {label}-----\n");
+    for line in text.as_bytes().chunks(64) {
+        pem.extend(line.iter().map(|byte| char::from(*byte)));
+        pem.push('\n');
+    }
+    pem + &format!("-----END {label}-----\n")
+}
+
 /// Text without PEM blocks may be a base64-encoded store, as in Kubernetes secrets.
 fn read_base64_store(text: &str, passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     if text.trim().is_empty() {
         return Err(KeystoreError::other("is empty", "write a key store or PEM text to it, or remove the setting"));
     }
-    match decode(text) {
+    match base64::decode_lenient(text) {
         Some(store) if matches!(store.first(), Some(0x30 | 0xfe)) => read_any(&store, passwords),
         _ => Err(KeystoreError::other(
             "is not in PKCS12, JKS or PEM format",
@@ -123,18 +134,6 @@ fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<PemBlock<'
     // Skip the label of the END line.
     *rest = end.split_once('-').map_or("", |(_, rest)| rest);
     Ok(Some(PemBlock { label: label.trim(), body: body.trim_end_matches('-'), at }))
-}
-
-/// Decodes base64 whose line breaks may have become spaces or a literal `\n` in environment variables or YAML.
-pub(super) fn decode(body: &str) -> Option<Vec<u8>> {
-    let body = body.replace("\\n", "").replace("\\r", "");
-    let is_digit =
-        |character: &char| !character.is_whitespace() && !matches!(character, '\\' | '=' | '\u{feff}' | '\u{200b}');
-    let mut digits: String = body.chars().filter(is_digit).collect();
-    while !digits.len().is_multiple_of(4) {
-        digits.push('=');
-    }
-    base64::decode(&digits)
 }
 
 /// Decodes UTF-8, or the UTF-16 that Windows tools write.

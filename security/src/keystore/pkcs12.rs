@@ -6,10 +6,10 @@ use ring::digest::{self, digest};
 use ring::hmac;
 use ring::rand::SecureRandom;
 
-use super::encryption::{
-    AES_256, HMAC_SHA256, IterationBudget, PBES2, PBKDF2, Pkcs12KdfParams, decrypt, encrypt_aes_cbc,
-    password_encodings, pbkdf2_key, pkcs12_kdf,
-};
+use super::cipher::encrypt_aes_cbc;
+use super::encryption::{Pkcs12KdfParams, decrypt, password_encodings, pbkdf2_key, pkcs12_kdf};
+use super::iteration_budget::IterationBudget;
+use super::oids::{AES_256, HMAC_SHA256, PBES2, PBKDF2};
 use super::{Keystore, KeystoreError, ProtectedPart, StoredKey};
 use crate::certificate::Certificate;
 use crate::der::{

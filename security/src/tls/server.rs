@@ -15,8 +15,8 @@ use super::settings::{ClientAuth, TlsSettings, content_digest};
 use super::signatures::{schemes, verify_handshake};
 use super::source::KeystoreSource;
 use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
-use crate::ca::pem;
 use crate::certificate::{Certificate, CertificateInfo};
+use crate::keystore::write_pem;
 
 /// A listener's loaded and validated TLS configuration.
 #[derive(Clone, Debug)]
@@ -121,7 +121,7 @@ impl ServerTls {
 
     /// The root CA that clients must trust, in PEM, if the key store contains it. Clients already trust public CAs.
     pub fn root_ca_pem(&self) -> Option<String> {
-        self.0.root.as_ref().map(|der| pem("CERTIFICATE", der))
+        self.0.root.as_ref().map(|der| write_pem("CERTIFICATE", der))
     }
 
     /// Whether clients must present a certificate.
