@@ -38,6 +38,13 @@ fn escape(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
+/// Escapes and truncates an untrusted name for logging.
+pub(crate) fn sanitize_for_log(name: &str) -> String {
+    const CHARACTERS_MAX: usize = 100;
+    let end = name.char_indices().nth(CHARACTERS_MAX).map(|(end, _)| end);
+    format!("{}{}", name[..end.unwrap_or(name.len())].escape_debug(), if end.is_some() { "…" } else { "" })
+}
+
 /// Displays a text as one shell word.
 ///
 /// Control characters need the `$'...'` form. So do backticks, because messages put commands between backticks.
@@ -102,6 +109,12 @@ mod tests {
         let json = serde_json::to_string(name).unwrap();
         assert!(line(&json).is_ascii());
         assert_eq!(serde_json::from_str::<String>(&line(&json)).unwrap(), name);
+    }
+
+    #[test]
+    fn logged_names_are_escaped_and_truncated() {
+        assert_eq!(sanitize_for_log("a\nb"), "a\\nb");
+        assert_eq!(sanitize_for_log(&"é".repeat(101)), format!("{}…", "é".repeat(100)));
     }
 
     #[test]

@@ -10,6 +10,7 @@ pub mod base64;
 mod ca;
 mod certificate;
 mod client_security;
+mod credential_store;
 mod der;
 mod der_time;
 mod distinguished_name;
@@ -25,13 +26,16 @@ mod plain;
 mod principal_rules;
 mod sasl_client;
 mod sasl_server;
+mod sasl_step;
 mod scram;
+mod scram_credential;
 mod secret;
 mod tls;
 
 pub use ca::{CertificateAuthority, IssuedCertificate};
 pub use certificate::CertificateInfo;
 pub use client_security::ClientSecurity;
+pub use credential_store::{BearerIdentity, CredentialStore, DelegationTokenCredential, PasswordCheck};
 pub use hmac_algorithm::HmacAlgorithm;
 pub use http::{
     HttpLimits, HttpProxy, HttpRequest, HttpResponse, HttpUrl, basic_authorization, http_request, http_request_within,
@@ -43,10 +47,10 @@ pub use mechanism::Mechanism;
 pub use oauth::{BearerSettings, BearerVerifier, bearer_token};
 pub use principal_rules::PrincipalRules;
 pub use sasl_client::{ClientExchange, SaslClient};
-pub use sasl_server::{
-    BearerIdentity, CredentialStore, DelegationTokenCredential, PasswordCheck, SaslStep, ServerExchange,
-};
-pub use scram::{ScramCredential, ScramDecoys, ScramParameters, salted_password};
+pub use sasl_server::ServerExchange;
+pub use sasl_step::SaslStep;
+pub use scram::ScramDecoys;
+pub use scram_credential::{ScramCredential, ScramParameters, salted_password};
 pub use secret::Secret;
 pub use tls::{
     ClientHelloReader, ClientTls, HandshakeError, RECORD_MAX_BYTES, ServerTls, TlsAccepted, TlsHandshake, TlsSession,

@@ -1,7 +1,9 @@
 //! PLAIN (RFC 4616): `[authorization] NUL user NUL password`, in one message.
 
 use crate::Secret;
-use crate::sasl_server::{AuthnFailure, CredentialStore, PasswordCheck, SaslStep, sanitize_for_log};
+use crate::credential_store::{CredentialStore, PasswordCheck};
+use crate::escape::sanitize_for_log;
+use crate::sasl_step::{AuthnFailure, SaslStep};
 
 pub(crate) fn authenticate(message: &[u8], credentials: &dyn CredentialStore) -> Result<SaslStep, AuthnFailure> {
     let invalid_credentials = |reason| AuthnFailure::new("Authentication failed: Invalid username or password", reason);

@@ -1,93 +1,7 @@
 //! The server side of SASL authentication: turns each client message into a challenge or a result.
 
-use crate::oauth;
-use crate::{Mechanism, ScramCredential, ScramParameters, Secret, plain, scram};
-use std::fmt;
-
-/// The credential lookups that the server needs during authentication.
-pub trait CredentialStore: Send + Sync {
-    /// Verifies a PLAIN password. May take milliseconds if only a SCRAM credential is stored.
-    fn plain(&self, user: &str, password: &Secret) -> PasswordCheck;
-    /// Returns the user's stored credential for this mechanism.
-    fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential>;
-    /// Returns the delegation token with this id, if it is still valid.
-    fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential>;
-    /// Verifies an OAuth bearer token and returns its subject.
-    ///
-    /// # Errors
-    /// The reason for rejection, which is logged but not sent to the client.
-    fn bearer(&self, token: &str) -> Result<BearerIdentity, String>;
-    /// The salt and iteration count for a user who does not exist: stable for the name, and unpredictable to clients.
-    fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters;
-}
-
-/// The result of a password check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PasswordCheck {
-    /// The password is correct.
-    Correct,
-    /// The password is wrong.
-    Wrong,
-    /// There is no such user.
-    UnknownUser,
-}
-
-/// A delegation token, which authenticates a client as the token's owner.
-#[derive(Clone, Debug)]
-pub struct DelegationTokenCredential {
-    /// The SCRAM credential derived from the token's HMAC, which serves as its password.
-    pub credential: ScramCredential,
-    /// The user that the client authenticates as.
-    pub owner: String,
-    /// The token's expiry, which also ends the session.
-    pub expires_unix_ms: i64,
-}
-
-/// The identity in a verified bearer token.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BearerIdentity {
-    /// The user that the client authenticates as.
-    pub user: String,
-    /// The token's expiry, which also ends the session.
-    pub expires_unix_ms: i64,
-}
-
-/// The result of processing a client message.
-pub enum SaslStep {
-    /// Send this challenge and wait for the client's next message.
-    Challenge(Vec<u8>),
-    /// Authentication succeeded.
-    Done {
-        /// The final server message, which must be sent even if it is empty.
-        response: Vec<u8>,
-        /// The name of the principal.
-        user: String,
-        /// Whether a delegation token was used.
-        is_token_authenticated: bool,
-        /// The expiry of the presented credential, if it has one.
-        expires_unix_ms: Option<i64>,
-    },
-    /// Authentication failed, and the connection must be closed.
-    Failed {
-        /// Kafka's error message for the client. It does not reveal which part of the credentials was wrong.
-        client_message: String,
-        /// The detailed reason, for the log.
-        reason: String,
-    },
-}
-
-impl fmt::Debug for SaslStep {
-    /// Omits the SASL message bytes.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SaslStep::Challenge(_) => f.write_str("Challenge"),
-            SaslStep::Done { user, is_token_authenticated, expires_unix_ms, .. } => {
-                write!(f, "Done({user:?}, by token: {is_token_authenticated}, expires: {expires_unix_ms:?})")
-            }
-            SaslStep::Failed { client_message, reason } => write!(f, "Failed({client_message:?}, because {reason:?})"),
-        }
-    }
-}
+use crate::sasl_step::{AuthnFailure, SaslStep};
+use crate::{CredentialStore, Mechanism, oauth, plain, scram};
 
 /// The server's state for one SASL exchange.
 pub struct ServerExchange {
@@ -158,46 +72,6 @@ fn reject_wildcard(step: SaslStep) -> Result<SaslStep, AuthnFailure> {
         SaslStep::Done { user, .. } if user == "*" => Err("* is not a valid user name".to_owned().into()),
         step => Ok(step),
     }
-}
-
-/// An authentication failure.
-pub(crate) struct AuthnFailure {
-    /// Kafka's specific message for the client; `None` selects the generic one.
-    client_message: Option<String>,
-    reason: String,
-}
-
-impl AuthnFailure {
-    pub(crate) fn new(client_message: &str, reason: String) -> AuthnFailure {
-        AuthnFailure { client_message: Some(client_message.to_owned()), reason }
-    }
-
-    /// The client requested an authorization id other than its user name.
-    pub(crate) fn mismatched_authorization_id(user: &str) -> AuthnFailure {
-        let client_message =
-            "Authentication failed: Client requested an authorization id that is different from username";
-        AuthnFailure::new(
-            client_message,
-            format!(
-                "{} requested a different authorization ID; remove the authorization ID from the client's \
-             configuration",
-                sanitize_for_log(user)
-            ),
-        )
-    }
-}
-
-impl From<String> for AuthnFailure {
-    fn from(reason: String) -> AuthnFailure {
-        AuthnFailure { client_message: None, reason }
-    }
-}
-
-/// Escapes and truncates an untrusted name for logging.
-pub(crate) fn sanitize_for_log(name: &str) -> String {
-    const CHARACTERS_MAX: usize = 100;
-    let end = name.char_indices().nth(CHARACTERS_MAX).map(|(end, _)| end);
-    format!("{}{}", name[..end.unwrap_or(name.len())].escape_debug(), if end.is_some() { "…" } else { "" })
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub use proxy::HttpProxy;
 pub(crate) use url::percent_decoded;
 pub use url::{HttpUrl, percent_encoded};
 
-use crate::sasl_server::sanitize_for_log;
+use crate::escape::sanitize_for_log;
 use crate::{Secret, base64, explain_tls};
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response};

@@ -2,7 +2,7 @@
 
 use super::jwt::unix_ms;
 use crate::BearerIdentity;
-use crate::sasl_server::sanitize_for_log;
+use crate::escape::sanitize_for_log;
 use serde_json::{Map, Value};
 
 /// The expected issuer, audience and scopes, and the names of the claims to read.

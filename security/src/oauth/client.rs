@@ -2,7 +2,7 @@
 
 use super::message::{SEPARATOR, write};
 use super::token_source::TokenSource;
-use crate::sasl_server::sanitize_for_log;
+use crate::escape::sanitize_for_log;
 use std::collections::BTreeMap;
 
 /// A client's token source and SASL extensions.

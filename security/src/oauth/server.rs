@@ -2,7 +2,9 @@
 //! after the client acknowledges it.
 
 use super::message::ClientFirst;
-use crate::sasl_server::{AuthnFailure, CredentialStore, SaslStep, sanitize_for_log};
+use crate::credential_store::CredentialStore;
+use crate::escape::sanitize_for_log;
+use crate::sasl_step::{AuthnFailure, SaslStep};
 
 const INVALID_TOKEN_CHALLENGE: &str = r#"{"status":"invalid_token"}"#;
 

@@ -1,8 +1,8 @@
 //! A client's token sources: a file, an OAuth token endpoint, or self-issued unsigned tokens.
 
 use super::jwt::{Jwt, encode_unsigned};
+use crate::escape::sanitize_for_log;
 use crate::http::{HttpLimits, HttpRequest, HttpUrl, http_request};
-use crate::sasl_server::sanitize_for_log;
 use crate::{ClientTls, Secret, TlsSettings};
 use serde_json::{Map, Value};
 use std::path::PathBuf;

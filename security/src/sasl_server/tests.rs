@@ -1,6 +1,7 @@
 //! Tests the server's responses to valid and, above all, invalid clients.
 
 use super::*;
+use crate::{BearerIdentity, DelegationTokenCredential, PasswordCheck, ScramCredential, ScramParameters, Secret};
 use std::collections::BTreeMap;
 
 /// In-memory accounts: alice has credentials for every mechanism, bob only for SCRAM-SHA-256.
@@ -163,10 +164,4 @@ fn reauthentication_failure_is_labelled_and_ends_the_exchange() {
             other => panic!("{other:?}"),
         }
     }
-}
-
-#[test]
-fn logged_names_are_escaped_and_truncated() {
-    assert_eq!(sanitize_for_log("a\nb"), "a\\nb");
-    assert_eq!(sanitize_for_log(&"é".repeat(101)), format!("{}…", "é".repeat(100)));
 }

@@ -1,8 +1,8 @@
 //! The SCRAM client. It also verifies that the server knows the credential.
 
-use super::credential::{client_key, salted_password, server_key};
 use super::messages::{ServerFirst, read_server_final, write_name};
-use super::{ITERATIONS_MIN, ScramHash, nonce, xor};
+use super::{ITERATIONS_MIN, nonce, xor};
+use crate::scram_credential::{ScramHash, client_key, salted_password, server_key};
 use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret, base64};
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::ITERATIONS_MIN;
-use crate::{HmacAlgorithm, Mechanism, Secret};
+use crate::{HmacAlgorithm, Mechanism, ScramParameters, Secret};
 
 const BASE36: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 /// The alphabets of textual salts, narrowest first.
@@ -22,15 +22,6 @@ const ALPHABETS: [&[u8]; 7] = [
 /// The form that Ottla's own tools create, so that adding the first such user does not change the decoys.
 const DEFAULT_SHAPE: CredentialShape =
     CredentialShape { salt: SaltShape::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
-
-/// The credential parameters that the server's first message reveals.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ScramParameters {
-    /// The salt.
-    pub salt: Vec<u8>,
-    /// The PBKDF2 iteration count.
-    pub iterations: u32,
-}
 
 /// The distinct forms of the credentials that are stored for one mechanism.
 #[derive(Debug, Default)]

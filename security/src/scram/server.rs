@@ -1,8 +1,11 @@
 //! The SCRAM server. To prevent user enumeration, an unknown user goes through the same steps as a wrong password.
 
 use super::messages::{ClientFinal, ClientFirst};
-use super::{ScramCredential, ScramHash, ScramParameters, nonce, xor};
-use crate::sasl_server::{AuthnFailure, CredentialStore, SaslStep, sanitize_for_log};
+use super::{nonce, xor};
+use crate::credential_store::CredentialStore;
+use crate::escape::sanitize_for_log;
+use crate::sasl_step::{AuthnFailure, SaslStep};
+use crate::scram_credential::{ScramCredential, ScramHash, ScramParameters};
 use crate::secret::constant_time_eq;
 use crate::{Mechanism, base64};
 

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::sasl_server::tests::TestCredentials;
-use crate::{SaslStep, Secret, ServerExchange, base64};
+use crate::scram_credential::{ScramCredential, ScramHash, salted_password};
+use crate::{Mechanism, SaslStep, Secret, ServerExchange, base64};
 
 const FAILED: &str =
     "Authentication failed during authentication due to invalid credentials with SASL mechanism SCRAM-SHA-256";
@@ -156,7 +157,7 @@ fn repeated_client_nonce_of_old_librdkafka_is_accepted() {
         };
         let (hash, challenge) = (ScramHash::for_mechanism(mechanism), String::from_utf8(challenge).unwrap());
         let salted = salted_password(mechanism, &Secret::new("pencil"), salt, ITERATIONS_MIN);
-        let key = credential::client_key(hash, &salted);
+        let key = crate::scram_credential::client_key(hash, &salted);
         let without_proof = format!("c=biws,r={nonces}");
         let auth_message = format!("n=user,r=abc,{challenge},{without_proof}");
         let proof = base64::encode(&xor(&key, &hash.hmac(&hash.digest(&key), auth_message.as_bytes())));

@@ -1,8 +1,9 @@
-//! Stored SCRAM credentials, which can verify a client's proof but cannot produce one.
+//! Stored SCRAM credentials, which can verify a client's proof but cannot produce one, and the hash functions that
+//! derive them. Both SCRAM and PLAIN authenticate against them.
 
-use super::ScramHash;
 use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret};
+use ring::{digest, hmac, pbkdf2};
 use std::fmt;
 use std::num::NonZeroU32;
 
@@ -51,20 +52,57 @@ impl fmt::Debug for ScramCredential {
     }
 }
 
+/// The credential parameters that the server's first message reveals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScramParameters {
+    /// The salt.
+    pub salt: Vec<u8>,
+    /// The PBKDF2 iteration count.
+    pub iterations: u32,
+}
+
+/// The digest, HMAC and PBKDF2 algorithms of one mechanism.
+#[derive(Clone, Copy)]
+pub(crate) struct ScramHash {
+    pub(crate) digest: &'static digest::Algorithm,
+    hmac: hmac::Algorithm,
+    pbkdf2: pbkdf2::Algorithm,
+}
+
+impl ScramHash {
+    /// Selects SHA-512 for SCRAM-SHA-512, and SHA-256 otherwise.
+    pub(crate) fn for_mechanism(mechanism: Mechanism) -> ScramHash {
+        match mechanism {
+            Mechanism::ScramSha512 => {
+                ScramHash { digest: &digest::SHA512, hmac: hmac::HMAC_SHA512, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512 }
+            }
+            _ => ScramHash { digest: &digest::SHA256, hmac: hmac::HMAC_SHA256, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256 },
+        }
+    }
+
+    pub(crate) fn digest(self, bytes: &[u8]) -> Vec<u8> {
+        digest::digest(self.digest, bytes).as_ref().to_vec()
+    }
+
+    pub(crate) fn hmac(self, key: &[u8], message: &[u8]) -> Vec<u8> {
+        hmac::sign(&hmac::Key::new(self.hmac, key), message).as_ref().to_vec()
+    }
+}
+
 /// Computes the salted password that AlterUserScramCredentials carries. It is enough to authenticate, so it is as
 /// sensitive as the password.
 pub fn salted_password(mechanism: Mechanism, password: &Secret, salt: &[u8], iterations: u32) -> Vec<u8> {
     let hash = ScramHash::for_mechanism(mechanism);
     let mut salted = vec![0; hash.digest.output_len()];
     let iterations = NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN);
-    ring::pbkdf2::derive(hash.pbkdf2, iterations, salt, password.reveal().as_bytes(), &mut salted);
+    pbkdf2::derive(hash.pbkdf2, iterations, salt, password.reveal().as_bytes(), &mut salted);
     salted
 }
 
-pub(super) fn client_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
+pub(crate) fn client_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Client Key")
 }
 
-pub(super) fn server_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
+pub(crate) fn server_key(hash: ScramHash, salted_password: &[u8]) -> Vec<u8> {
     hash.hmac(salted_password, b"Server Key")
 }
