@@ -53,8 +53,8 @@ impl CertificateAuthority {
         let name = encode_common_name(name);
         // Basic constraints CA:TRUE; key usage keyCertSign and cRLSign.
         let extensions = [
-            extension(&[0x55, 0x1d, 19], true, &sequence(&[&[0x01, 1, 0xff]])),
-            extension(&[0x55, 0x1d, 15], true, &[BIT_STRING, 2, 1, 0b0000_0110]),
+            critical_extension(&[0x55, 0x1d, 19], &sequence(&[&[0x01, 1, 0xff]])),
+            critical_extension(&[0x55, 0x1d, 15], &[BIT_STRING, 2, 1, 0b0000_0110]),
             key_identifier(&key.public)?,
         ]
         .concat();
@@ -102,21 +102,20 @@ impl CertificateAuthority {
         let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, ca_certificate.key.bits);
         let authority_key_id = element(0x80, &[ca_certificate.key_identifier().unwrap_or(hash.as_ref())]);
         let mut extensions = [
-            extension(&[0x55, 0x1d, 19], true, &sequence(&[])),
-            extension(&[0x55, 0x1d, 15], true, &[BIT_STRING, 2, 7, 0b1000_0000]),
+            critical_extension(&[0x55, 0x1d, 19], &sequence(&[])),
+            critical_extension(&[0x55, 0x1d, 15], &[BIT_STRING, 2, 7, 0b1000_0000]),
             // Extended key usage serverAuth and clientAuth, because brokers are also clients of each other.
             extension(
                 &[0x55, 0x1d, 37],
-                false,
                 &sequence(&[&[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 2]]),
             ),
             key_identifier(&key.public)?,
-            extension(&[0x55, 0x1d, 35], false, &sequence(&[&authority_key_id])),
+            extension(&[0x55, 0x1d, 35], &sequence(&[&authority_key_id])),
         ]
         .concat();
         if !names.is_empty() {
             let names = names.iter().map(|name| alternative_name(name)).collect::<Result<Vec<_>, _>>()?;
-            extensions.extend(extension(&[0x55, 0x1d, 17], false, &sequence(&[&names.concat()])));
+            extensions.extend(extension(&[0x55, 0x1d, 17], &sequence(&[&names.concat()])));
         }
         let issuer = sequence(&[ca_certificate.subject]);
         let subject = encode_common_name(common_name);
@@ -195,9 +194,13 @@ fn sign(key: &dyn SigningKey, issuer: &[u8], fields: &CertificateFields<'_>) -> 
     Ok(sequence(&[&signed, &algorithm, &element(BIT_STRING, &[&[0], &signature])]))
 }
 
-fn extension(name: &[u8], is_critical: bool, value: &[u8]) -> Vec<u8> {
-    let critical: &[u8] = if is_critical { &[0x01, 1, 0xff] } else { &[] };
-    sequence(&[&element(OID, &[name]), critical, &element(OCTET_STRING, &[value])])
+fn extension(name: &[u8], value: &[u8]) -> Vec<u8> {
+    sequence(&[&element(OID, &[name]), &element(OCTET_STRING, &[value])])
+}
+
+/// An extension that a peer must understand to accept the certificate.
+fn critical_extension(name: &[u8], value: &[u8]) -> Vec<u8> {
+    sequence(&[&element(OID, &[name]), &[0x01, 1, 0xff], &element(OCTET_STRING, &[value])])
 }
 
 fn key_identifier(public: &[u8]) -> Result<Vec<u8>, String> {
@@ -205,7 +208,7 @@ fn key_identifier(public: &[u8]) -> Result<Vec<u8>, String> {
     key.take(SEQUENCE);
     let key = key.take(BIT_STRING).and_then(bit_string_bytes).ok_or("the generated key has no public key")?;
     let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, key);
-    Ok(extension(&[0x55, 0x1d, 14], false, &element(OCTET_STRING, &[hash.as_ref()])))
+    Ok(extension(&[0x55, 0x1d, 14], &element(OCTET_STRING, &[hash.as_ref()])))
 }
 
 fn alternative_name(name: &str) -> Result<Vec<u8>, String> {

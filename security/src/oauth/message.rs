@@ -32,8 +32,10 @@ impl<'a> ClientFirst<'a> {
             .ok_or("its final separator is missing")?;
         let mut credentials = None;
         for pair in pairs.split(SEPARATOR) {
-            let (key, value) =
-                pair.split_once('=').filter(|pair| is_pair(*pair)).ok_or("it contains an invalid key=value pair")?;
+            let (key, value) = pair
+                .split_once('=')
+                .filter(|(key, value)| is_pair(key, value))
+                .ok_or("it contains an invalid key=value pair")?;
             if key == "auth" {
                 credentials = Some(value);
             }
@@ -57,7 +59,7 @@ pub(super) fn write(token: &str, extensions: &BTreeMap<String, String>) -> Resul
     }
     let mut message = format!("n,,{SEPARATOR}auth=Bearer {token}{SEPARATOR}");
     for (key, value) in extensions {
-        if !is_pair((key, value)) || key == "auth" {
+        if !is_pair(key, value) || key == "auth" {
             return Err(format!(
                 "invalid SASL extension {key}: the name must be letters only and not auth, and the value must be \
                  printable"
@@ -69,7 +71,7 @@ pub(super) fn write(token: &str, extensions: &BTreeMap<String, String>) -> Resul
     Ok(message.into_bytes())
 }
 
-fn is_pair((key, value): (&str, &str)) -> bool {
+fn is_pair(key: &str, value: &str) -> bool {
     let is_printable = |byte: u8| matches!(byte, b' '..=b'~' | b'\t' | b'\r' | b'\n');
     !key.is_empty()
         && key.bytes().all(|byte| byte.is_ascii_alphabetic())

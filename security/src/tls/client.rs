@@ -11,7 +11,7 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use super::ciphers::GROUPS;
 use super::identity::TlsIdentity;
 use super::settings::TlsSettings;
-use super::signatures::{schemes, verify_handshake};
+use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
 use super::source::KeystoreSource;
 use super::system_roots;
 use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
@@ -128,7 +128,7 @@ impl ServerCertVerifier for BrokerCertVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(message, certificate, signed, false)
+        verify_tls12_handshake(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -137,7 +137,7 @@ impl ServerCertVerifier for BrokerCertVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(message, certificate, signed, true)
+        verify_tls13_handshake(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

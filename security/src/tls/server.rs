@@ -12,7 +12,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, NamedGroup, Server
 use super::ciphers::{CHEAP_GROUPS, GROUPS};
 use super::identity::TlsIdentity;
 use super::settings::{ClientAuth, TlsSettings, content_digest};
-use super::signatures::{schemes, verify_handshake};
+use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
 use super::source::KeystoreSource;
 use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
 use crate::certificate::{Certificate, CertificateInfo};
@@ -269,7 +269,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(message, certificate, signed, false)
+        verify_tls12_handshake(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -278,7 +278,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_handshake(message, certificate, signed, true)
+        verify_tls13_handshake(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

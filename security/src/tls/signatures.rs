@@ -27,32 +27,40 @@ pub(super) fn is_signed_with(certificate: &Certificate<'_>, key: &PublicKey<'_>)
     })
 }
 
-/// Verifies the handshake signature, which proves that the peer has the certificate's key. webpki cannot parse version
-/// 1 certificates, so their public key is used directly.
-pub(super) fn verify_handshake(
+/// Verifies a TLS 1.2 handshake signature, which proves that the peer has the certificate's key.
+pub(super) fn verify_tls12_handshake(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
-    is_tls13: bool,
 ) -> Result<HandshakeSignatureValid, Error> {
     let algorithms = algorithms();
-    let legacy = Certificate::read(certificate).filter(|certificate| certificate.version < 3);
-    match (legacy, is_tls13) {
-        (None, true) => verify_tls13_signature(message, certificate, signed, &algorithms),
-        (None, false) => verify_tls12_signature(message, certificate, signed, &algorithms),
-        (Some(legacy), true) => {
-            let key = SubjectPublicKeyInfoDer::from(legacy.key.der);
-            verify_tls13_signature_with_raw_key(message, &key, signed, &algorithms)
-        }
-        (Some(legacy), false) => {
-            let candidates = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
-            let is_valid = candidates.is_some_and(|(_, candidates)| {
-                candidates.iter().any(|algorithm| {
-                    algorithm.public_key_alg_id().as_ref() == legacy.key.algorithm
-                        && algorithm.verify_signature(legacy.key.bits, message, signed.signature()).is_ok()
-                })
-            });
-            is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
-        }
-    }
+    let Some(legacy) = read_legacy(certificate) else {
+        return verify_tls12_signature(message, certificate, signed, &algorithms);
+    };
+    let candidates = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme);
+    let is_valid = candidates.is_some_and(|(_, candidates)| {
+        candidates.iter().any(|algorithm| {
+            algorithm.public_key_alg_id().as_ref() == legacy.key.algorithm
+                && algorithm.verify_signature(legacy.key.bits, message, signed.signature()).is_ok()
+        })
+    });
+    is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
+}
+
+/// Like [`verify_tls12_handshake`], for TLS 1.3.
+pub(super) fn verify_tls13_handshake(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let algorithms = algorithms();
+    let Some(legacy) = read_legacy(certificate) else {
+        return verify_tls13_signature(message, certificate, signed, &algorithms);
+    };
+    verify_tls13_signature_with_raw_key(message, &SubjectPublicKeyInfoDer::from(legacy.key.der), signed, &algorithms)
+}
+
+/// Parses a certificate that is older than version 3. webpki cannot parse those, so their public key is used directly.
+fn read_legacy(der: &[u8]) -> Option<Certificate<'_>> {
+    Certificate::read(der).filter(|certificate| certificate.version < 3)
 }
