@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use security::escape::ShellOperand;
-use security::{
-    ClientTls, HttpLimits, HttpRequest, HttpUrl, Secret, TlsSettings, basic_authorization, http_request,
-    percent_encoded,
+use http_client::{
+    Authorization, HttpLimits, HttpRequest, HttpUrl, basic_authorization, http_request, percent_encoded,
 };
+use security::escape::ShellOperand;
+use security::{ClientTls, TlsSettings};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -103,7 +103,7 @@ struct ListedConnector {
 struct ConnectClient {
     base_url: HttpUrl,
     tls: Option<ClientTls>,
-    authorization: Option<Secret>,
+    authorization: Option<Authorization>,
 }
 
 pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
@@ -186,7 +186,7 @@ impl ConnectClient {
         // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: self.authorization.as_ref(), body };
-        let response = http_request(base_url, self.tls.as_ref().map(ClientTls::config), request, LIMITS);
+        let response = http_request(base_url, self.tls.as_ref().map(ClientTls::for_http), request, LIMITS);
         let response = response.map_err(|reason| {
             Failure::Input(format!(
                 "cannot reach Kafka Connect: {reason}; set its URL with --connect or ${URL_VARIABLE}"

@@ -16,7 +16,6 @@ mod der_time;
 mod distinguished_name;
 pub mod escape;
 mod hmac_algorithm;
-mod http;
 mod jaas;
 mod keystore;
 mod keystore_info;
@@ -37,10 +36,6 @@ pub use certificate::CertificateInfo;
 pub use client_security::ClientSecurity;
 pub use credential_store::{BearerIdentity, CredentialStore, DelegationTokenCredential, PasswordCheck};
 pub use hmac_algorithm::HmacAlgorithm;
-pub use http::{
-    HttpLimits, HttpProxy, HttpRequest, HttpResponse, HttpUrl, basic_authorization, http_request, http_request_within,
-    percent_encoded,
-};
 pub use jaas::{JaasModule, parse_jaas, parse_jaas_file};
 pub use keystore_info::KeystoreInfo;
 pub use mechanism::Mechanism;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use security::{ClientTls, HttpUrl, Secret, TlsSettings, basic_authorization};
+use http_client::{Authorization, HttpUrl, basic_authorization};
+use security::{ClientTls, TlsSettings};
 
 use super::broker_config::BrokerConfig;
 use super::key::split_list;
@@ -13,7 +14,7 @@ const URLS: &str = "ottla.connect.urls";
 pub(crate) struct ConnectClusters {
     pub(crate) urls: Vec<HttpUrl>,
     /// The value of the `Authorization` header.
-    pub(crate) authorization: Option<Secret>,
+    pub(crate) authorization: Option<Authorization>,
     tls: Result<TlsSettings, String>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use security::percent_encoded;
+use http_client::percent_encoded;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! `ottla schema delete`.
 
-use security::percent_encoded;
+use http_client::percent_encoded;
 use serde::Deserialize;
 
 use super::arguments::SchemaDeleteArgs;

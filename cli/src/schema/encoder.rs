@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use http_client::percent_encoded;
 use schemas::framing::encode_with_budget;
 use schemas::{Budget, Schema, SchemaKind};
-use security::percent_encoded;
 use serde_json::json;
 
 use super::arguments::kind_from_extension;

@@ -18,8 +18,8 @@ mod versions;
 use std::collections::BTreeMap;
 
 use client::Target;
+use http_client::percent_encoded;
 use schemas::SchemaKind;
-use security::percent_encoded;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use security::{
-    ClientTls, HttpLimits, HttpProxy, HttpRequest, HttpUrl, Secret, SettingLookup, TlsSettings, basic_authorization,
-    http_request, parse_jaas, percent_encoded,
+use http_client::{
+    Authorization, HttpLimits, HttpProxy, HttpRequest, HttpUrl, basic_authorization, http_request, percent_encoded,
 };
+use security::{ClientTls, Secret, SettingLookup, TlsSettings, parse_jaas};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -37,7 +37,7 @@ pub(crate) struct Registry {
     /// Equivalent URLs, tried in order.
     base_urls: Vec<HttpUrl>,
     tls: Option<ClientTls>,
-    authorization: Option<Secret>,
+    authorization: Option<Authorization>,
     /// Whether the registry was configured explicitly, and is therefore expected to exist.
     pub(crate) is_explicit: bool,
 }
@@ -114,9 +114,9 @@ impl Registry {
                 authorization: self.authorization.as_ref(),
                 body: body.as_deref().map(|body| (MEDIA_TYPE, body)),
             };
-            match http_request(base_url, self.tls.as_ref().map(ClientTls::config), request, limits) {
+            match http_request(base_url, self.tls.as_ref().map(ClientTls::for_http), request, limits) {
                 Ok(response) => return RegistryError::check(&base_url.text, response.status, &response.body),
-                Err(reason) => last_error = reason,
+                Err(error) => last_error = error.to_string(),
             }
         }
         Err(RegistryError::unreachable(last_error))

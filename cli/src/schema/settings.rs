@@ -1,6 +1,6 @@
 //! `ottla schema config` and `ottla schema mode`: show and set the compatibility level and the mode.
 
-use security::percent_encoded;
+use http_client::percent_encoded;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use super::client::BearerCredentials;
 use super::location::ResourceLocation;
 use super::token_source::{Endpoint, TokenSource};
-use crate::http::basic_authorization;
-use crate::{JaasModule, Secret, SettingLookup, TlsSettings};
+use crate::{JaasModule, SettingLookup, TlsSettings};
+use http_client::{Authorization, basic_authorization};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -71,7 +71,7 @@ fn reject_unsupported(value: Lookup<'_>) -> Result<(), String> {
     Ok(())
 }
 
-fn authorization(value: Lookup<'_>, option: Lookup<'_>) -> Result<Secret, String> {
+fn authorization(value: Lookup<'_>, option: Lookup<'_>) -> Result<Authorization, String> {
     let find = |name: &str, java: &str| {
         let names = [format!("sasl.oauthbearer.client.credentials.{name}"), format!("sasl.oauthbearer.{name}")];
         let found = names.iter().find_map(|key| value(key)).or_else(|| option(java));

@@ -1,7 +1,11 @@
 //! The location of a key set or a token: an https, http or file URL.
 
-use crate::http::{HttpUrl, percent_decoded};
+use http_client::{HttpLimits, HttpUrl, percent_decoded};
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// The limits for fetching key sets and tokens, which are a few kilobytes.
+pub(super) const HTTP_LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), response_max_bytes: 1 << 20 };
 
 /// A parsed URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +28,7 @@ impl ResourceLocation {
                 let path = rest.unwrap_or(&url["file:".len()..]);
                 let path = path.strip_prefix("localhost").unwrap_or(path);
                 if path.starts_with('/') {
-                    Ok(ResourceLocation::File(decode_path(path)))
+                    Ok(ResourceLocation::File(percent_decoded(path).into()))
                 } else {
                     Err(invalid("the path is not absolute"))
                 }
@@ -45,11 +49,6 @@ impl std::fmt::Display for ResourceLocation {
             ResourceLocation::Http(http_url) => f.write_str(&http_url.text),
         }
     }
-}
-
-/// Percent-decodes a path.
-fn decode_path(path: &str) -> PathBuf {
-    PathBuf::from(percent_decoded(path))
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! A client's token sources: a file, an OAuth token endpoint, or self-issued unsigned tokens.
 
 use super::jwt::{Jwt, encode_unsigned};
+use super::location::HTTP_LIMITS;
 use crate::escape::sanitize_for_log;
-use crate::http::{HttpLimits, HttpRequest, HttpUrl, http_request};
 use crate::{ClientTls, Secret, TlsSettings};
+use http_client::{Authorization, HttpRequest, HttpUrl, http_request};
 use serde_json::{Map, Value};
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -30,7 +31,7 @@ pub(crate) enum TokenSource {
 pub(crate) struct Endpoint {
     pub(super) url: HttpUrl,
     pub(super) tls: Option<TlsSettings>,
-    pub(super) authorization: Secret,
+    pub(super) authorization: Authorization,
     pub(super) form: String,
     pub(super) cached: Mutex<Option<CachedToken>>,
 }
@@ -94,7 +95,8 @@ impl Endpoint {
             authorization: Some(&self.authorization),
             body: Some(("application/x-www-form-urlencoded", &self.form)),
         };
-        let response = http_request(&self.url, tls.map(|tls| tls.config()), request, HttpLimits::SMALL)?;
+        let response = http_request(&self.url, tls.as_ref().map(ClientTls::for_http), request, HTTP_LIMITS);
+        let response = response.map_err(|error| error.to_string())?;
         let document: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let text = |name: &str| document.get(name).and_then(Value::as_str);
         if response.status != 200 {

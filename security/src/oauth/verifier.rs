@@ -2,11 +2,12 @@
 
 use super::jwks::{ALGORITHMS, Jwk, read_keys};
 use super::jwt::Jwt;
-use super::location::ResourceLocation;
+use super::location::{HTTP_LIMITS, ResourceLocation};
 use super::settings::{BearerSettings, JwksSettings, URL};
 use crate::escape::sanitize_for_log;
-use crate::http::{HttpLimits, get_public};
+use crate::tls::concerns_truststore_location;
 use crate::{BearerIdentity, ClientTls};
+use http_client::{HttpError, HttpRequest, http_request};
 use std::fs::File;
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -194,10 +195,13 @@ fn fetch(settings: &JwksSettings) -> Result<Vec<Jwk>, String> {
         }
         ResourceLocation::Http(http) => {
             let tls = settings.tls.as_ref().map(ClientTls::load).transpose()?;
-            let response = get_public(http, tls.map(|tls| tls.config()).as_ref(), HttpLimits::SMALL);
-            let response = response.map_err(|problem| match problem.contains("ssl.truststore.location") {
-                true => format!("{problem}; {JAAS_TRUSTSTORE_HINT}"),
-                false => problem,
+            let tls = tls.as_ref().map(ClientTls::for_http);
+            let response = http_request(http, tls, HttpRequest::get(&http.target), HTTP_LIMITS);
+            let response = response.map_err(|failure| match &failure {
+                HttpError::Tls { error, .. } if concerns_truststore_location(error) => {
+                    format!("{failure}; {JAAS_TRUSTSTORE_HINT}")
+                }
+                _ => failure.to_string(),
             })?;
             if response.status != 200 {
                 return Err(format!("{location}: the request failed with status {}", response.status));

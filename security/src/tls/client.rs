@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use http_client::HttpTls;
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -9,12 +10,14 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use super::ciphers::GROUPS;
+use super::explain::explain_https;
 use super::identity::TlsIdentity;
+use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::settings::TlsSettings;
 use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
 use super::source::KeystoreSource;
 use super::system_roots;
-use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
+use super::trust::TrustStore;
 use crate::certificate::{Certificate, CertificateInfo};
 use crate::der::{Reader, SEQUENCE};
 
@@ -59,6 +62,11 @@ impl ClientTls {
     /// The rustls client configuration.
     pub fn config(&self) -> Arc<ClientConfig> {
         self.config.clone()
+    }
+
+    /// The configuration for requests to https URLs.
+    pub fn for_http(&self) -> HttpTls {
+        HttpTls { config: self.config(), explain: explain_https }
     }
 
     /// Warnings about settings that work, but perhaps not as intended.
@@ -107,16 +115,12 @@ impl ServerCertVerifier for BrokerCertVerifier {
             trust.check(certificate, intermediates, now, PeerRole::Broker)?;
         }
         if self.verifies_host_name {
-            let info = CertificateInfo::read(certificate).map_err(rejection)?;
+            let info = CertificateInfo::read(certificate).map_err(CertificateRejection::Other)?;
             let host = host.to_str();
             if !info.matches_host(&host) {
                 let names = if info.names.is_empty() { info.subject } else { info.names.join(", ") };
-                return Err(rejection(format!(
-                    "the broker's certificate is for {}, not for {host}: connect to a name in the certificate, \
-                     reissue it with a subjectAltName for {host}, or set ssl.endpoint.identification.algorithm to an \
-                     empty value",
-                    sanitize_peer_text(&names)
-                )));
+                let names = sanitize_peer_text(&names);
+                return Err(CertificateRejection::WrongHost { names, host: host.into_owned() }.into());
             }
         }
         Ok(ServerCertVerified::assertion())

@@ -2,6 +2,8 @@
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible};
 
+use super::rejection::CertificateRejection;
+
 /// Returns a log message for a failed handshake, on either side. If a certificate was rejected, the message names it.
 pub fn explain_tls(error: &Error) -> String {
     let explanation = match error {
@@ -28,9 +30,7 @@ pub fn explain_tls(error: &Error) -> String {
         Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon) => {
             "no cipher suite in common with the peer: remove ssl.cipher.suites on both sides, or list a common suite"
         }
-        Error::AlertReceived(
-            AlertDescription::UnknownCA | AlertDescription::CertificateUnknown | AlertDescription::BadCertificate,
-        ) => {
+        Error::AlertReceived(alert) if is_distrust(*alert) => {
             "the peer does not trust the certificate presented to it: add the CA certificate to its \
              ssl.truststore.location or ssl.ca.location, and connect to a name in the certificate"
         }
@@ -43,4 +43,25 @@ pub fn explain_tls(error: &Error) -> String {
         _ => return error.to_string(),
     };
     explanation.into()
+}
+
+/// Like [`explain_tls`], for a client whose peer is an HTTP server and not a broker.
+pub(super) fn explain_https(error: &Error) -> String {
+    CertificateRejection::of(error).map_or_else(|| explain_tls(error), |rejection| rejection.message("its certificate"))
+}
+
+/// Whether the explanation of a client's `error` refers the user to `ssl.truststore.location`.
+pub(crate) fn concerns_truststore_location(error: &Error) -> bool {
+    match error {
+        Error::AlertReceived(alert) => is_distrust(*alert),
+        _ => CertificateRejection::of(error).is_some_and(CertificateRejection::concerns_truststore_location),
+    }
+}
+
+/// Whether the alert means that the peer does not trust the certificate presented to it.
+fn is_distrust(alert: AlertDescription) -> bool {
+    matches!(
+        alert,
+        AlertDescription::UnknownCA | AlertDescription::CertificateUnknown | AlertDescription::BadCertificate
+    )
 }

@@ -9,6 +9,7 @@ mod explain;
 mod handshake;
 mod identity;
 mod private_key;
+mod rejection;
 mod server;
 mod session;
 mod settings;
@@ -17,6 +18,7 @@ mod source;
 mod system_roots;
 mod trust;
 
+pub(crate) use explain::concerns_truststore_location;
 pub(crate) use private_key::PrivateKey;
 
 pub use client::ClientTls;

@@ -11,10 +11,11 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, NamedGroup, Server
 
 use super::ciphers::{CHEAP_GROUPS, GROUPS};
 use super::identity::TlsIdentity;
+use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::settings::{ClientAuth, TlsSettings, content_digest};
 use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
 use super::source::KeystoreSource;
-use super::trust::{PeerRole, TrustStore, rejection, sanitize_peer_text};
+use super::trust::TrustStore;
 use crate::certificate::{Certificate, CertificateInfo};
 use crate::keystore::write_pem;
 
@@ -231,16 +232,17 @@ impl ClientVerifier {
         if self.hosts.is_empty() {
             return Ok(());
         }
-        let info = CertificateInfo::read(certificate).map_err(rejection)?;
+        let info = CertificateInfo::read(certificate).map_err(CertificateRejection::Other)?;
         if self.hosts.iter().any(|host| info.matches_host(host)) {
             return Ok(());
         }
-        Err(rejection(format!(
+        let message = format!(
             "the certificate {} does not match any node of the cluster ({}): reissue it with a subjectAltName for one \
              of them, or set ottla.cluster.secret to the same value on every node",
             sanitize_peer_text(&info.subject),
             self.hosts.join(", ")
-        )))
+        );
+        Err(CertificateRejection::Other(message).into())
     }
 }
 

@@ -1,31 +1,26 @@
 //! Verifies peer certificates against a trust store.
 
-use std::ffi::OsStr;
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertStore};
+use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
 use super::ciphers::ring_provider;
 use super::identity::read_store;
+use super::rejection::{CertificateRejection, PeerRole, TrustProblem, TrustStoreOrigin, sanitize_peer_text};
 use super::signatures::is_signed_with;
 use super::source::KeystoreSource;
 use crate::certificate::{CLIENT_AUTH, Certificate, SERVER_AUTH};
 
-/// The maximum length of a peer-supplied name in a message.
-const LOGGED_NAME_MAX_CHARS: usize = 200;
 /// Each candidate costs signature checks, and an unauthenticated peer chooses how many it presents.
 const INTERMEDIATES_MAX: usize = 8;
 
 pub(super) struct TrustStore {
-    /// The setting and its file, for messages.
-    name: String,
-    path: String,
+    origin: TrustStoreOrigin,
     /// The trusted CA certificates.
     roots: Arc<RootCertStore>,
     /// All trusted certificates, including leaf certificates.
@@ -38,15 +33,8 @@ pub(super) struct TrustStore {
 
 impl fmt::Debug for TrustStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Trust").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("TrustStore").field("name", &self.origin.name).finish_non_exhaustive()
     }
-}
-
-/// The role of the peer that presents a certificate.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum PeerRole {
-    Client,
-    Broker,
 }
 
 impl TrustStore {
@@ -83,7 +71,8 @@ impl TrustStore {
             .then(verifier)
             .transpose()
             .map_err(|error| format!("{name} cannot be used ({error}): use a file with the CA certificate"))?;
-        Ok(TrustStore { name, path: source.path().into(), roots, certificates, hints, client_verifier })
+        let origin = TrustStoreOrigin { setting: source.setting, name, path: source.path().into() };
+        Ok(TrustStore { origin, roots, certificates, hints, client_verifier })
     }
 
     /// The CA names sent to a client, so that it can choose its certificate.
@@ -122,7 +111,7 @@ impl TrustStore {
                 verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms.all)
             })
         };
-        checked.map_err(|error| rejection(self.error_message(&certificate, &error, peer)))
+        checked.map_err(|error| self.rejection(&certificate, &error, peer).into())
     }
 
     /// Verifies certificates that Java accepts but webpki rejects: version 1 (the `openssl x509 -req` default), leaves
@@ -178,61 +167,27 @@ impl TrustStore {
         self.certificates.iter().filter_map(|der| Certificate::read(der)).filter(move |known| known.subject == subject)
     }
 
-    fn error_message(&self, certificate: &Certificate<'_>, error: &Error, peer: PeerRole) -> String {
+    fn rejection(&self, certificate: &Certificate<'_>, error: &Error, peer: PeerRole) -> CertificateRejection {
+        let Error::InvalidCertificate(error) = error else { return CertificateRejection::Other(error.to_string()) };
         let info = certificate.info();
-        let (subject, issuer) = (sanitize_peer_text(&info.subject), sanitize_peer_text(&info.issuer));
-        let role = if peer == PeerRole::Client { "client" } else { "broker" };
-        let version = if info.version < 3 { " (X.509 version 1)" } else { "" };
-        let Error::InvalidCertificate(error) = error else { return error.to_string() };
-        let (name, path) = (&self.name, &self.path);
-        let reason = match error {
+        let (issuer, store) = (sanitize_peer_text(&info.issuer), self.origin.clone());
+        let problem = match error {
             CertificateError::UnknownIssuer
                 if self.with_subject(certificate.issuer).any(|known| !known.can_sign_certificates()) =>
             {
-                format!(
-                    "is signed by {issuer}, whose certificate in {name} is not a CA certificate: have the {role}'s \
-                     certificate signed by a CA, or reissue the signer's certificate with basicConstraints=CA:TRUE"
-                )
+                TrustProblem::IssuerIsNotCa { issuer, store }
             }
-            CertificateError::UnknownIssuer => {
-                let extension = Path::new(path).extension().and_then(OsStr::to_str);
-                let path = crate::escape::ShellWord(path);
-                let remedy = match extension {
-                    // Do not suggest changing the system trust store, which other programs use too.
-                    _ if !name.starts_with("ssl.") => {
-                        "set ssl.truststore.location to a file with that CA certificate".to_owned()
-                    }
-                    Some("pem" | "crt" | "cer") => {
-                        format!("add that CA certificate, for example with `cat ca.crt >> {path}`")
-                    }
-                    _ => format!(
-                        "add that CA certificate, for example with `keytool -importcert -alias ca -file ca.crt \
-                         -keystore {path}`"
-                    ),
-                };
-                format!(
-                    "is signed by {issuer}, which is not in {name}: {remedy}, or configure the {role} to send its full \
-                     certificate chain"
-                )
+            CertificateError::UnknownIssuer => TrustProblem::UnknownIssuer { issuer, store },
+            CertificateError::BadSignature => TrustProblem::BadSignature { issuer, store },
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => TrustProblem::Expired,
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => TrustProblem::NotValidYet,
+            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+                TrustProblem::WrongPurpose
             }
-            CertificateError::BadSignature => format!(
-                "is not signed with the key of {issuer} in {name}: the CA was probably recreated, so replace its \
-                 certificate there, or reissue the {role}'s certificate"
-            ),
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it".into(),
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "is not valid yet: synchronize the clocks on both sides".into()
-            }
-            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => format!(
-                "is not valid for {role} authentication: reissue it with extendedKeyUsage=serverAuth,clientAuth, or \
-                 without that extension"
-            ),
-            other => format!(
-                "cannot be used ({}): reissue it as X.509 version 3, with SHA-256 and CA:FALSE",
-                sanitize_peer_text(&other.to_string())
-            ),
+            other => TrustProblem::Unusable(sanitize_peer_text(&other.to_string())),
         };
-        format!("the {role}'s certificate {subject}{version} {reason}")
+        let subject = sanitize_peer_text(&info.subject);
+        CertificateRejection::Untrusted { peer, subject, is_version_1: info.version < 3, problem }
     }
 }
 
@@ -245,28 +200,4 @@ fn check_validity(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Er
         return Err(CertificateError::NotValidYet.into());
     }
     Ok(())
-}
-
-/// The reason for rejecting a certificate, for the log. The peer receives `certificate_unknown`, as it does from
-/// Kafka.
-#[derive(Debug)]
-struct CertificateRejection(String);
-
-impl fmt::Display for CertificateRejection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for CertificateRejection {}
-
-pub(super) fn rejection(message: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(CertificateRejection(message)))).into()
-}
-
-/// Sanitizes and truncates peer-supplied text for logging.
-pub(super) fn sanitize_peer_text(text: &str) -> String {
-    let short: String =
-        text.chars().take(LOGGED_NAME_MAX_CHARS).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
-    if short.len() < text.len() { format!("{short}…") } else { short }
 }

@@ -14,9 +14,6 @@ struct Row {
 }
 
 const CLOCKS: [&str; 2] = ["Instant::now", "SystemTime"];
-/// Fetches keys, tokens and schemas over HTTP, and is therefore the only file in `security` allowed to use sockets and
-/// clocks.
-const HTTP_CLIENT: &str = "security/src/http/mod.rs";
 
 /// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
 const TABLE: &[Row] = &[
@@ -50,10 +47,11 @@ const TABLE: &[Row] = &[
         forbidden: &["tokio", "std::net", "std::fs"],
     },
     Row { name: "raft", dir: "raft", may_import: &["protocol", "storage", "state", "security"], forbidden: &[] },
+    Row { name: "http-client", dir: "libs/http-client", may_import: &[], forbidden: &["tokio"] },
     Row {
         name: "security",
         dir: "security",
-        may_import: &[],
+        may_import: &["http-client"],
         forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
     },
     Row { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
@@ -105,8 +103,20 @@ const TABLE: &[Row] = &[
         name: "broker",
         dir: "broker",
         may_import: &[
-            "protocol", "state", "storage", "raft", "security", "client", "declared", "re2", "registry", "schemas",
-            "console", "readable", "snippets",
+            "protocol",
+            "state",
+            "storage",
+            "raft",
+            "security",
+            "client",
+            "declared",
+            "re2",
+            "registry",
+            "schemas",
+            "console",
+            "readable",
+            "snippets",
+            "http-client",
         ],
         forbidden: &[],
     },
@@ -114,7 +124,17 @@ const TABLE: &[Row] = &[
         name: "cli",
         dir: "cli",
         may_import: &[
-            "protocol", "raft", "security", "client", "declared", "re2", "readable", "schemas", "snippets", "load",
+            "protocol",
+            "raft",
+            "security",
+            "client",
+            "declared",
+            "re2",
+            "readable",
+            "schemas",
+            "snippets",
+            "load",
+            "http-client",
         ],
         forbidden: &[],
     },
@@ -143,7 +163,7 @@ pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut
     let Some((dir, _)) = file.split_once("/src/") else { return };
     let Some(row) = TABLE.iter().find(|row| row.dir == dir) else { return };
     // xtask's own tables contain the forbidden strings.
-    if row.name == "xtask" || file == HTTP_CLIENT {
+    if row.name == "xtask" {
         return;
     }
     for (number, line) in source.code_lines() {

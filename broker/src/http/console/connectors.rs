@@ -5,7 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use security::{ClientTls, HttpLimits, HttpRequest, HttpUrl, http_request_within, percent_encoded};
+use http_client::{HttpLimits, HttpRequest, HttpUrl, http_request_within, percent_encoded};
+use security::ClientTls;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
@@ -99,7 +100,8 @@ async fn send(
         // Some servers require `Content-Length: 0` on a request without a body.
         let body = (method != "GET").then_some(("application/json", ""));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
-        http_request_within(cluster, tls.as_ref().map(ClientTls::config), request, LIMITS)
+        http_request_within(cluster, tls.as_ref().map(ClientTls::for_http), request, LIMITS)
+            .map_err(|error| error.to_string())
     });
     // DNS resolution can take longer than the request timeout.
     let result = timeout(2 * LIMITS.timeout, task)

@@ -1,8 +1,6 @@
-//! Tests against a local HTTP issuer of keys and tokens, and against servers that send invalid responses.
+//! Tests against a local HTTP issuer of keys and tokens.
 
-use super::super::location::ResourceLocation;
 use super::*;
-use crate::http::{HttpLimits, HttpRequest, http_request};
 use crate::{CertificateAuthority, ServerTls, TlsSettings};
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -95,38 +93,6 @@ fn jwks_redirects_are_followed() {
     assert!(requests.recv().unwrap().starts_with("GET /new "));
     let loop_error = verifier.refresh(NOW_MS).unwrap_err();
     assert!(loop_error.ends_with("/new: redirected to /new: use that URL instead"), "{loop_error}");
-}
-
-#[test]
-fn valid_responses_are_parsed_and_malformed_or_oversized_ones_fail() {
-    let endless = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(2 << 20));
-    let long = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{}", 2 << 20, "x".repeat(2 << 20));
-    let cases = [
-        ("HTTP/1.1 200 OK\r\n\r\nabc".into(), Ok("abc")),
-        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nab\r\n1\r\nc\r\n0\r\n\r\n".into(), Ok("abc")),
-        ("HTTP/1.0 404 No\ncontent-length: 1\n\nabc".into(), Ok("a")),
-        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("the response is truncated")),
-        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(), Err("invalid chunked encoding")),
-        ("HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(), Err("redirected to https://elsewhere/")),
-        ("SSH-2.0-x\r\n".into(), Err("the response is not valid HTTP")),
-        (String::new(), Err("the response is not valid HTTP")),
-        (long, Err("the response is truncated or exceeds")),
-        (endless, Err("the response is truncated or exceeds")),
-    ];
-    let (address, _requests) =
-        start_issuer(cases.iter().map(|(response, _): &(String, _)| response.clone()).collect(), None);
-    let Ok(ResourceLocation::Http(url)) = ResourceLocation::parse("k", &format!("http://{address}/")) else {
-        panic!("not an HTTP location")
-    };
-    let request = HttpRequest { method: "GET", target: "/", authorization: None, body: None };
-    for (response, expected) in cases {
-        let response = &response[..response.len().min(80)];
-        match (http_request(&url, None, request, HttpLimits::SMALL), expected) {
-            (Ok(found), Ok(body)) => assert_eq!(String::from_utf8(found.body).unwrap(), body, "{response}"),
-            (Err(found), Err(reason)) => assert!(found.contains(reason), "{response}: {found}"),
-            (found, _) => panic!("{response}: {:?}", found.map(|response| response.status)),
-        }
-    }
 }
 
 #[test]

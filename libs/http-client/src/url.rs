@@ -1,6 +1,6 @@
 //! Parsing and resolution of http and https URLs.
 
-use super::proxy::HttpProxy;
+use crate::proxy::HttpProxy;
 
 /// A parsed http or https URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl HttpUrl {
 
     /// Resolves a `Location` header against this URL (RFC 3986, section 5). `None` if the result is not an HTTP URL, or
     /// would downgrade from https to http.
-    pub(super) fn resolve(&self, location: &[u8]) -> Option<HttpUrl> {
+    pub(crate) fn resolve(&self, location: &[u8]) -> Option<HttpUrl> {
         // Some servers send spaces and UTF-8 unencoded.
         let encode = |byte: &u8| match byte.is_ascii_graphic() {
             true => char::from(*byte).to_string(),
@@ -86,7 +86,7 @@ impl HttpUrl {
     }
 
     /// Scheme, host and port. Credentials are valid for one origin only.
-    pub(super) fn origin(&self) -> String {
+    pub(crate) fn origin(&self) -> String {
         format!("{}://{}", self.scheme(), self.authority().to_ascii_lowercase())
     }
 
@@ -95,12 +95,12 @@ impl HttpUrl {
     }
 
     /// The host in URL form, with brackets around an IPv6 address.
-    pub(super) fn url_host(&self) -> String {
+    pub(crate) fn url_host(&self) -> String {
         if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
     }
 
     /// The value of the `Host` header.
-    pub(crate) fn authority(&self) -> String {
+    pub fn authority(&self) -> String {
         let host = self.url_host();
         let is_default_port = self.port == if self.is_tls { 443 } else { 80 };
         if is_default_port { host } else { format!("{host}:{}", self.port) }
@@ -137,7 +137,7 @@ pub fn percent_encoded(name: &str) -> String {
 }
 
 /// Decodes the `%XX` escapes of a part of a URL.
-pub(crate) fn percent_decoded(text: &str) -> String {
+pub fn percent_decoded(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, tail)) = rest.split_first() {

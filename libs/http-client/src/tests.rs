@@ -1,14 +1,17 @@
 //! The client against scripted servers and proxies on loopback.
 
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
+use std::time::Duration;
 
-use rustls::ServerConnection;
+use rustls::{ServerConnection, StreamOwned};
+use security::{CertificateAuthority, ClientTls, ServerTls, TlsSettings};
 
 use super::*;
-use crate::{CertificateAuthority, ClientTls, ServerTls, TlsSettings};
 
+const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), response_max_bytes: 1 << 20 };
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 /// Reads one request, sends `response` and returns the request.
@@ -22,7 +25,8 @@ fn respond(stream: &mut (impl Read + Write), response: &[u8]) -> String {
     let mut request = String::from_utf8(request).unwrap();
     let length = request.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     Read::take(&mut *stream, length.unwrap_or(0)).read_to_string(&mut request).unwrap();
-    stream.write_all(response).and_then(|()| stream.flush()).unwrap();
+    // The client disconnects early when it reaches its size limit.
+    stream.write_all(response).and_then(|()| stream.flush()).unwrap_or_default();
     request
 }
 
@@ -45,14 +49,16 @@ fn redirect(status: u16, location: &str) -> Vec<u8> {
 fn target_url(url: &str, proxy: Option<SocketAddr>) -> HttpUrl {
     let get = |key: &str| proxy.map(|at| if key == "proxy.host" { at.ip().to_string() } else { at.port().to_string() });
     let mut proxy = HttpProxy::from_registry_settings(&get).unwrap();
-    proxy.iter_mut().for_each(|proxy| proxy.authorization = Some(Secret::new("Basic proxy")));
+    proxy.iter_mut().for_each(|proxy| proxy.authorization = Some(Authorization("Basic proxy".into())));
     HttpUrl { proxy: proxy.map(Box::new), ..HttpUrl::parse("k", url).unwrap() }
 }
 
-fn send(method: &str, target_url: &HttpUrl, tls: Option<Arc<ClientConfig>>) -> Result<String, String> {
-    let (authorization, body) = (Secret::new("Basic user"), (method != "GET").then_some(("text/plain", "body")));
+fn send(method: &str, target_url: &HttpUrl, tls: Option<HttpTls>) -> Result<String, String> {
+    let (authorization, body) =
+        (Authorization("Basic user".into()), (method != "GET").then_some(("text/plain", "body")));
     let request = HttpRequest { method, target: &target_url.target, authorization: Some(&authorization), body };
-    http_request(target_url, tls, request, HttpLimits::SMALL).map(|response| String::from_utf8(response.body).unwrap())
+    let response = http_request(target_url, tls, request, LIMITS).map_err(|error| error.to_string())?;
+    Ok(String::from_utf8(response.body).unwrap())
 }
 
 #[test]
@@ -61,6 +67,35 @@ fn informational_responses_and_latin_1_headers_are_skipped() {
     let last = b"HTTP/1.1 200 OK\r\nSet-Cookie: a=caf\xe9\r\nContent-Length: 2\r\n\r\nok";
     let (address, _requests) = server(vec![[&interim[..], last].concat()]);
     assert_eq!(send("POST", &target_url(&format!("http://{address}"), None), None).as_deref(), Ok("ok"));
+}
+
+#[test]
+fn valid_responses_are_parsed_and_malformed_or_oversized_ones_fail() {
+    let endless = format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(2 << 20));
+    let long = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{}", 2 << 20, "x".repeat(2 << 20));
+    let cases = [
+        ("HTTP/1.1 200 OK\r\n\r\nabc".into(), Ok("abc")),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2;x=y\r\nab\r\n1\r\nc\r\n0\r\n\r\n".into(), Ok("abc")),
+        ("HTTP/1.0 404 No\ncontent-length: 1\n\nabc".into(), Ok("a")),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("the response is truncated")),
+        ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(), Err("invalid chunked encoding")),
+        ("HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(), Err("redirected to https://elsewhere/")),
+        ("SSH-2.0-x\r\n".into(), Err("the response is not valid HTTP")),
+        (String::new(), Err("the response is not valid HTTP")),
+        (long, Err("the response is truncated or exceeds")),
+        (endless, Err("the response is truncated or exceeds")),
+    ];
+    let (address, _requests) =
+        server(cases.iter().map(|(response, _): &(String, _)| response.clone().into_bytes()).collect());
+    let url = target_url(&format!("http://{address}/"), None);
+    for (response, expected) in cases {
+        let response = &response[..response.len().min(80)];
+        match (http_request(&url, None, HttpRequest::get("/"), LIMITS), expected) {
+            (Ok(found), Ok(body)) => assert_eq!(String::from_utf8(found.body).unwrap(), body, "{response}"),
+            (Err(found), Err(reason)) => assert!(found.to_string().contains(reason), "{response}: {found}"),
+            (found, _) => panic!("{response}: {:?}", found.map(|response| response.status)),
+        }
+    }
 }
 
 #[test]
@@ -74,8 +109,9 @@ fn a_complete_response_does_not_wait_for_the_close_and_a_missing_one_times_out()
     });
     assert_eq!(send("GET", &target_url, None).as_deref(), Ok("ok"));
     let _open = server.join().unwrap();
-    let error = get_public(&target_url, None, HttpLimits { timeout: Duration::from_millis(50), ..HttpLimits::SMALL });
-    assert!(error.as_ref().is_err_and(|error| error.contains("timed out")), "{error:?}");
+    let limits = HttpLimits { timeout: Duration::from_millis(50), ..LIMITS };
+    let error = http_request(&target_url, None, HttpRequest::get("/"), limits);
+    assert!(error.as_ref().is_err_and(|error| error.to_string().contains("timed out")), "{error:?}");
 }
 
 #[test]
@@ -108,11 +144,12 @@ fn a_request_body_is_repeated_only_for_307_and_308_within_its_origin() {
 fn a_confined_request_stays_below_its_url() {
     let (address, _requests) = server(vec![redirect(302, "b"), OK.into(), redirect(302, "../elsewhere")]);
     let target_url = target_url(&format!("http://{address}/connect"), None);
-    let request = HttpRequest { method: "GET", target: "/connect/a", authorization: None, body: None };
-    assert_eq!(http_request_within(&target_url, None, request, HttpLimits::SMALL).unwrap().body, b"ok");
+    let request = HttpRequest::get("/connect/a");
+    assert_eq!(http_request_within(&target_url, None, request, LIMITS).unwrap().body, b"ok");
     assert!(
-        http_request_within(&target_url, None, request, HttpLimits::SMALL)
+        http_request_within(&target_url, None, request, LIMITS)
             .unwrap_err()
+            .to_string()
             .contains("redirected to ../elsewhere")
     );
 }
@@ -139,6 +176,7 @@ fn https_goes_through_a_connect_tunnel() {
     };
     let server_tls = ServerTls::load(&TlsSettings::for_server(&settings).unwrap()).unwrap();
     let client_tls = ClientTls::load(&TlsSettings::for_client(&settings).unwrap()).unwrap();
+    let tls = HttpTls { config: client_tls.config(), explain: ToString::to_string };
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let target_url = target_url("https://registry.invalid/a", Some(listener.local_addr().unwrap()));
     let proxy = thread::spawn(move || {
@@ -148,9 +186,9 @@ fn https_goes_through_a_connect_tunnel() {
         let mut tunnel = StreamOwned::new(ServerConnection::new(server_tls.config()).unwrap(), socket);
         (outer, respond(&mut tunnel, OK.as_bytes()))
     });
-    let error = send("GET", &target_url, Some(client_tls.config())).unwrap_err();
+    let error = send("GET", &target_url, Some(tls.clone())).unwrap_err();
     assert!(error.contains("407") && error.contains("proxy.host"), "{error}");
-    assert_eq!(send("GET", &target_url, Some(client_tls.config())).as_deref(), Ok("ok"));
+    assert_eq!(send("GET", &target_url, Some(tls)).as_deref(), Ok("ok"));
     let (outer, inner) = proxy.join().unwrap();
     assert!(outer.starts_with("CONNECT registry.invalid:443 HTTP/1.1\r\n"), "{outer}");
     assert!(outer.contains("Basic proxy") && !outer.contains("Basic user"), "{outer}");

@@ -22,12 +22,12 @@ const READ_BYTES: usize = 16 << 10;
 const HEADERS_MAX: usize = 500;
 
 /// A socket, or TLS over one.
-pub(super) trait Stream: Read + Write + Send {}
+pub(crate) trait Stream: Read + Write + Send {}
 
 impl<S: Read + Write + Send> Stream for S {}
 
 /// Sends `request` and returns the final response; hyper skips 1xx responses. Reads at most `max_bytes` in total.
-pub(super) fn exchange(
+pub(crate) fn exchange(
     stream: &mut dyn Stream,
     request: Request<String>,
     max_bytes: u64,

@@ -1,32 +1,21 @@
-//! A blocking HTTP/1.1 client for JWKS and token endpoints, Schema Registries and Kafka Connect. It makes one
-//! connection per request, and bounds the size of the response and the total time.
-//!
-//! This is the only module of the crate that opens sockets. Call it from a thread that may block.
+//! Sends requests, directly or through a proxy, and decides which redirects to follow.
 
-mod blocking;
-mod proxy;
-#[cfg(test)]
-mod tests;
-mod url;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-pub use proxy::HttpProxy;
-pub(crate) use url::percent_decoded;
-pub use url::{HttpUrl, percent_encoded};
-
-use crate::escape::sanitize_for_log;
-use crate::{Secret, base64, explain_tls};
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+
+use crate::proxy_selection::proxy_for;
+use crate::socket::{DeadlineSocket, connect};
+use crate::{Authorization, HttpError, HttpProxy, HttpUrl, blocking};
 
 const REDIRECTS_MAX: usize = 3;
-/// The number of resolved addresses to try, since some may be unreachable.
-const ADDRESSES_MAX: usize = 4;
+/// The length at which a refused redirect's target is truncated in the error.
+const LOCATION_MAX_CHARS: usize = 100;
 /// Limit for a proxy's response to CONNECT.
 const TUNNEL_RESPONSE_MAX_BYTES: u64 = 64 << 10;
 
@@ -38,9 +27,16 @@ pub struct HttpRequest<'a> {
     /// Path and query, percent-encoded.
     pub target: &'a str,
     /// The value of the `Authorization` header.
-    pub authorization: Option<&'a Secret>,
+    pub authorization: Option<&'a Authorization>,
     /// The media type and the body.
     pub body: Option<(&'a str, &'a str)>,
+}
+
+impl<'a> HttpRequest<'a> {
+    /// A GET request without credentials.
+    pub fn get(target: &'a str) -> HttpRequest<'a> {
+        HttpRequest { method: "GET", target, authorization: None, body: None }
+    }
 }
 
 /// An HTTP response.
@@ -52,9 +48,13 @@ pub struct HttpResponse {
     pub body: Vec<u8>,
 }
 
-/// Builds a Basic `Authorization` header value from `name:password`.
-pub fn basic_authorization(user_info: &str) -> Secret {
-    Secret::new(format!("Basic {}", base64::encode(user_info.as_bytes())))
+/// What a request needs to reach an https URL.
+#[derive(Clone, Debug)]
+pub struct HttpTls {
+    /// The trust store and the client certificate.
+    pub config: Arc<ClientConfig>,
+    /// Describes a failure and its remedy, which depends on how `config` was built.
+    pub explain: fn(&rustls::Error) -> String,
 }
 
 /// The time and size limits of a request.
@@ -66,24 +66,19 @@ pub struct HttpLimits {
     pub response_max_bytes: u64,
 }
 
-impl HttpLimits {
-    /// The limits for key sets and tokens, which are a few kilobytes.
-    pub(crate) const SMALL: HttpLimits = HttpLimits { timeout: Duration::from_secs(10), response_max_bytes: 1 << 20 };
-}
-
 /// Sends a request to `url` and follows redirects.
 ///
 /// A redirect never downgrades https to http. Only GET requests follow one to another origin, and without their
 /// `Authorization` header. Other methods are repeated after 307 and 308, and become GET after 303.
 ///
 /// # Errors
-/// A message that starts with the URL.
+/// If there is no final response. A response with an error status is not an error.
 pub fn http_request(
     url: &HttpUrl,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<HttpTls>,
     request: HttpRequest<'_>,
     limits: HttpLimits,
-) -> Result<HttpResponse, String> {
+) -> Result<HttpResponse, HttpError> {
     send_following_redirects(url, tls, request, limits, &|_| true)
 }
 
@@ -91,21 +86,21 @@ pub fn http_request(
 /// users, which must not reach anything that the operator has not configured.
 pub fn http_request_within(
     url: &HttpUrl,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<HttpTls>,
     request: HttpRequest<'_>,
     limits: HttpLimits,
-) -> Result<HttpResponse, String> {
+) -> Result<HttpResponse, HttpError> {
     let is_below = |next: &HttpUrl| next.origin() == url.origin() && next.target.starts_with(&url.join_path("/"));
     send_following_redirects(url, tls, request, limits, &is_below)
 }
 
 fn send_following_redirects(
     url: &HttpUrl,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<HttpTls>,
     mut request: HttpRequest<'_>,
     limits: HttpLimits,
     is_allowed: &dyn Fn(&HttpUrl) -> bool,
-) -> Result<HttpResponse, String> {
+) -> Result<HttpResponse, HttpError> {
     let client = Client { tls, deadline: Instant::now() + limits.timeout, max_bytes: limits.response_max_bytes };
     let mut url = HttpUrl { target: request.target.to_owned(), ..url.clone() };
     let mut redirects = 0;
@@ -123,8 +118,7 @@ fn send_following_redirects(
             redirects < REDIRECTS_MAX && is_repeatable && (client.tls.is_some() || !next.is_tls)
         };
         let Some(next) = url.resolve(location.as_bytes()).filter(can_follow).filter(is_allowed) else {
-            let location = sanitize_for_log(&String::from_utf8_lossy(location.as_bytes()));
-            return Err(format!("{}: redirected to {location}: use that URL instead", url.text));
+            return Err(HttpError::Redirect { url: url.text, location: printable_location(location) });
         };
         if next.origin() != url.origin() {
             request.authorization = None;
@@ -134,32 +128,31 @@ fn send_following_redirects(
     }
 }
 
-/// Sends a GET request for `url` without credentials. Errors are as for [`http_request`].
-pub(crate) fn get_public(
-    url: &HttpUrl,
-    tls: Option<&Arc<ClientConfig>>,
-    limits: HttpLimits,
-) -> Result<HttpResponse, String> {
-    let request = HttpRequest { method: "GET", target: &url.target, authorization: None, body: None };
-    http_request(url, tls.cloned(), request, limits)
-}
-
 /// The state shared by a request and its redirects.
 struct Client {
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<HttpTls>,
     deadline: Instant,
     max_bytes: u64,
 }
 
 impl Client {
     /// Sends one request for the target of `url`, on a new connection.
-    fn send(&self, url: &HttpUrl, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, String> {
-        let proxy = HttpProxy::for_url(url, &|name| std::env::var(name).ok());
-        let proxy = proxy.map_err(|problem| format!("{}: {problem}", url.text))?;
-        self.exchange(url, proxy.as_ref(), request).map_err(|error| match &proxy {
-            None => format!("{}: {}", url.text, describe_io_error(&error)),
-            Some(proxy) => format!("{}: {} (through the proxy {proxy})", url.text, describe_io_error(&error)),
-        })
+    fn send(&self, url: &HttpUrl, request: HttpRequest<'_>) -> Result<Response<Vec<u8>>, HttpError> {
+        let proxy = proxy_for(url, &|name| std::env::var(name).ok());
+        let proxy = proxy.map_err(|reason| HttpError::InvalidProxy { url: url.text.clone(), reason })?;
+        self.exchange(url, proxy.as_ref(), request).map_err(|error| self.classify(&error, url, proxy.as_ref()))
+    }
+
+    /// Separates TLS failures, which rustls wraps in I/O errors, from the others.
+    fn classify(&self, error: &io::Error, url: &HttpUrl, proxy: Option<&HttpProxy>) -> HttpError {
+        let url = url.text.clone();
+        let route = proxy.map(|proxy| format!(" (through the proxy {proxy})")).unwrap_or_default();
+        match (error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()), &self.tls) {
+            (Some(error), Some(tls)) => {
+                HttpError::Tls { url, reason: (tls.explain)(error) + &route, error: Box::new(error.clone()) }
+            }
+            _ => HttpError::Io { url, reason: format!("{error}{route}") },
+        }
     }
 
     fn exchange(
@@ -168,15 +161,15 @@ impl Client {
         proxy: Option<&HttpProxy>,
         request: HttpRequest<'_>,
     ) -> io::Result<Response<Vec<u8>>> {
-        let address = proxy.map_or((url.host.as_str(), url.port), |proxy| (proxy.host.as_str(), proxy.port));
+        let (host, port) = proxy.map_or((url.host.as_str(), url.port), |proxy| (proxy.host.as_str(), proxy.port));
         if !url.is_tls {
             let request = build(url, proxy, request)?;
-            return blocking::exchange(&mut connect(address, self.deadline)?, request, self.max_bytes);
+            return blocking::exchange(&mut connect(host, port, self.deadline)?, request, self.max_bytes);
         }
-        let config = self.tls.clone().ok_or_else(|| io::Error::other("TLS is not configured for this URL"))?;
+        let tls = self.tls.as_ref().ok_or_else(|| io::Error::other("TLS is not configured for this URL"))?;
         let name = ServerName::try_from(url.host.clone()).map_err(|_| io::Error::other("invalid host name"))?;
-        let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
-        let mut socket = connect(address, self.deadline)?;
+        let session = ClientConnection::new(Arc::clone(&tls.config), name).map_err(io::Error::other)?;
+        let mut socket = connect(host, port, self.deadline)?;
         if let Some(proxy) = proxy {
             open_tunnel(&mut socket, url, proxy)?;
         }
@@ -184,12 +177,11 @@ impl Client {
     }
 }
 
-/// Describes an I/O error, explaining any TLS error that it wraps.
-fn describe_io_error(error: &io::Error) -> String {
-    let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    // The peer here is an HTTP server, not a broker.
-    let describe = |tls_error| explain_tls(tls_error).replace("the broker's certificate", "its certificate");
-    tls_error.map_or_else(|| error.to_string(), describe)
+/// Escapes and truncates a `Location` header for a message, because the server chooses it.
+fn printable_location(location: &HeaderValue) -> String {
+    let location = String::from_utf8_lossy(location.as_bytes());
+    let shown: String = location.chars().take(LOCATION_MAX_CHARS).collect();
+    format!("{}{}", shown.escape_debug(), if shown.len() < location.len() { "…" } else { "" })
 }
 
 /// With a `proxy`, builds the form that a forward proxy expects: an absolute URL, and the proxy's credentials.
@@ -228,56 +220,4 @@ fn open_tunnel(socket: &mut DeadlineSocket, url: &HttpUrl, proxy: &HttpProxy) ->
         status if status.is_success() => Ok(()),
         status => Err(io::Error::other(format!("CONNECT was refused with status {status}"))),
     }
-}
-
-fn connect(address: (&str, u16), deadline: Instant) -> io::Result<DeadlineSocket> {
-    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "cannot resolve the host");
-    for address in address.to_socket_addrs()?.take(ADDRESSES_MAX) {
-        match TcpStream::connect_timeout(&address, time_left(deadline)? / 2) {
-            Ok(socket) => return Ok(DeadlineSocket { socket, deadline }),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(last_error)
-}
-
-fn time_left(deadline: Instant) -> io::Result<Duration> {
-    let remaining = deadline.saturating_duration_since(Instant::now());
-    if remaining.is_zero() {
-        Err(io::Error::new(io::ErrorKind::TimedOut, "the request timed out"))
-    } else {
-        Ok(remaining)
-    }
-}
-
-/// A socket with one deadline for all its reads and writes.
-struct DeadlineSocket {
-    socket: TcpStream,
-    deadline: Instant,
-}
-
-impl Read for DeadlineSocket {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.set_read_timeout(Some(time_left(self.deadline)?))?;
-        self.socket.read(buffer).map_err(map_timeout)
-    }
-}
-
-impl Write for DeadlineSocket {
-    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
-        self.socket.set_write_timeout(Some(time_left(self.deadline)?))?;
-        self.socket.write(buffer).map_err(map_timeout)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.socket.flush()
-    }
-}
-
-/// Converts `WouldBlock`, which is how the OS reports a socket timeout, to `TimedOut`.
-fn map_timeout(error: io::Error) -> io::Error {
-    if error.kind() != io::ErrorKind::WouldBlock {
-        return error;
-    }
-    io::Error::new(io::ErrorKind::TimedOut, "the request timed out")
 }
