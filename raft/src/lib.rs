@@ -12,7 +12,6 @@
 
 mod clock;
 mod config;
-mod cpu_limiter;
 mod directory;
 mod error;
 mod format_version;
@@ -40,7 +39,6 @@ mod wal;
 mod power_loss;
 
 pub use config::{METADATA_DIR, MemberAddress, MultiNodeConfig, PeerCheck, QuorumConfig};
-pub use cpu_limiter::run_with_permits;
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use format_version::FILE_NAME as FORMAT_FILE;

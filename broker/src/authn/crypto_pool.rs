@@ -8,7 +8,7 @@ use std::future::Future;
 use std::sync::LazyLock;
 use std::thread::available_parallelism;
 
-use raft::run_with_permits;
+use cpu_limiter::run_with_permits;
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use cpu_limiter::run_with_permits;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -14,7 +15,6 @@ use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::pending_handshakes::Origin;
-use crate::cpu_limiter::run_with_permits;
 use crate::runtime::{TcpStream, blocking};
 use crate::types::Address;
 

@@ -46,7 +46,13 @@ const TABLE: &[Row] = &[
         may_import: &["storage"],
         forbidden: &["tokio", "std::net", "std::fs"],
     },
-    Row { name: "raft", dir: "raft", may_import: &["protocol", "storage", "state", "security"], forbidden: &[] },
+    Row { name: "cpu-limiter", dir: "libs/cpu-limiter", may_import: &[], forbidden: &["std::fs", "std::net"] },
+    Row {
+        name: "raft",
+        dir: "raft",
+        may_import: &["protocol", "storage", "state", "security", "cpu-limiter"],
+        forbidden: &[],
+    },
     Row { name: "http-client", dir: "libs/http-client", may_import: &[], forbidden: &["tokio"] },
     Row {
         name: "security",
@@ -116,6 +122,7 @@ const TABLE: &[Row] = &[
             "console",
             "readable",
             "snippets",
+            "cpu-limiter",
             "http-client",
         ],
         forbidden: &[],

@@ -1,5 +1,4 @@
-//! Limits the concurrency of CPU-heavy work that unauthenticated peers can trigger, such as TLS handshakes. The broker
-//! uses it too.
+//! Limits the concurrency of CPU-heavy work that unauthenticated peers can trigger, such as TLS handshakes.
 
 use std::future::Future;
 use std::sync::Arc;
