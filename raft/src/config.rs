@@ -1,5 +1,6 @@
 //! Quorum configuration.
 
+use std::fmt;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,9 +10,9 @@ use security::Secret;
 use state::liveness::LivenessConfig;
 use storage::{Disk, OsDisk};
 use tokio::sync::watch;
+use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
 use crate::error::RaftError;
-use crate::members::MemberTls;
 
 /// The directory of the metadata log, within the data directory.
 pub const METADATA_DIR: &str = "ottla-metadata";
@@ -76,6 +77,21 @@ pub struct MultiNodeConfig {
     pub peer_check: PeerCheck,
     /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.
     pub tls: Option<MemberTls>,
+}
+
+/// The TLS configuration for traffic between nodes. The callbacks run for every new connection, because certificates
+/// can be reloaded, and they may block on the disk.
+pub struct MemberTls {
+    /// The configuration for inbound connections.
+    pub server: Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>,
+    /// The configuration for outbound connections.
+    pub client: Box<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
+}
+
+impl fmt::Debug for MemberTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("MemberTls")
+    }
 }
 
 /// How a peer is authenticated if there is no cluster secret.

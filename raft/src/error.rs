@@ -75,7 +75,7 @@ pub enum ProposeError {
     /// The command exceeds the log's size limit and was not applied.
     #[error(
         "the command is {size_bytes} bytes, which exceeds the metadata log's limit of {} bytes",
-        crate::MAX_COMMAND_BYTES
+        crate::types::MAX_COMMAND_BYTES
     )]
     TooLarge {
         /// The command's encoded size.

@@ -18,10 +18,12 @@ mod format_version;
 mod frame;
 mod handles;
 mod initial_users;
+mod leader_lease;
 mod listing;
 mod members;
 mod meta_properties;
 mod metrics;
+mod mutex;
 mod network;
 mod node_state;
 mod proposals;
@@ -38,14 +40,13 @@ mod wal;
 #[cfg(test)]
 mod power_loss;
 
-pub use config::{METADATA_DIR, MemberAddress, MultiNodeConfig, PeerCheck, QuorumConfig};
+pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, PeerCheck, QuorumConfig};
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use format_version::FILE_NAME as FORMAT_FILE;
 pub use initial_users::{InitialUser, write_initial_users};
-pub use members::{MemberDescription, MemberTls, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
+pub use members::{MemberDescription, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
 pub use metrics::QuorumMetrics;
-pub use proposals::MAX_COMMAND_BYTES;
 pub use quorum::Quorum;
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
 #[cfg(simulation)]
@@ -53,3 +54,4 @@ pub use runtime::simulated;
 pub use state::cluster::RecoveryOutcome;
 pub use status::{QuorumMember, QuorumStatus};
 pub use storage::OsDisk;
+pub use types::MAX_COMMAND_BYTES;

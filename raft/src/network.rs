@@ -24,9 +24,8 @@ use openraft::raft::{
 use openraft::{OptionalSend, RPCTypes, RaftNetwork, RaftNetworkFactory, Snapshot};
 
 use self::replicator::Replicator;
-use crate::members::LeaderLease;
-use crate::snapshot::SnapshotFile;
-use crate::types::{Entry, LogId, Member, Raft, RaftId, SnapshotMeta, TypeConfig, Vote};
+use crate::leader_lease::LeaderLease;
+use crate::types::{Entry, LogId, Member, Raft, RaftId, SnapshotFile, SnapshotMeta, TypeConfig, Vote};
 
 /// The backoff between attempts to reach a member.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(100);

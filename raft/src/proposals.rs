@@ -15,10 +15,8 @@ use tokio::time::Instant;
 
 use crate::error::ProposeError;
 use crate::metrics::LatencyMetrics;
-use crate::types::{Proposal, Raft, node_id};
+use crate::types::{MAX_COMMAND_BYTES, Proposal, Raft, node_id};
 
-/// The maximum command size in bytes of JSON, enough for 10,000 partitions with dozens of replicas.
-pub const MAX_COMMAND_BYTES: usize = 8 << 20;
 /// The maximum number of commands in one entry.
 const BATCH_COMMANDS_MAX: usize = 256;
 /// The queue capacity. Proposers wait when the queue is full.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -21,6 +21,7 @@ use crate::initial_users;
 use crate::members::{Admitted, Node};
 use crate::meta_properties::MetaProperties;
 use crate::metrics::{LatencyMetrics, QuorumMetrics};
+use crate::mutex::lock;
 use crate::network::{Network, NoPeers, Transport};
 use crate::node_state::NodeState;
 use crate::proposals::Proposals;
@@ -272,11 +273,11 @@ impl Quorum {
         if let Err(error) = self.0.core.wal.flush().await {
             tracing::warn!(%error, "failed to flush the metadata log");
         }
-        let holds_lock = self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        let holds_lock = lock(&self.0.lock).is_some();
         if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
             node.save_positions(&self.0.core).await;
         }
-        drop(self.0.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(lock(&self.0.lock).take());
     }
 
     /// Waits for a voter change to finish. A joint configuration also needs a majority of the old voters, so stopping

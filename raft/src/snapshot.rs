@@ -17,7 +17,7 @@ use storage::files::{self, FileReader};
 use crate::error::RaftError;
 use crate::frame::{self, FrameReader, ReadError};
 use crate::listing::list;
-use crate::types::SnapshotMeta;
+use crate::types::{SnapshotFile, SnapshotMeta};
 
 /// The number of snapshots to keep. The older one is a fallback in case the newest is unreadable.
 const RETAINED_SNAPSHOTS: usize = 2;
@@ -44,13 +44,6 @@ struct Version {
 struct Footer {
     records: u64,
     crc32c: u32,
-}
-
-/// A snapshot file that is sent to or received from a peer.
-#[derive(Debug)]
-pub(crate) struct SnapshotFile {
-    /// The file's current or intended path.
-    pub(crate) path: PathBuf,
 }
 
 /// A snapshot loaded from disk.

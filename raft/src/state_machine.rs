@@ -13,10 +13,12 @@ use tokio::sync::watch;
 
 use crate::clock::wall_ms;
 use crate::error::RaftError;
+use crate::mutex::lock;
 use crate::runtime;
-use crate::snapshot::{self, SnapshotFile};
+use crate::snapshot;
 use crate::types::{
-    Entry, LogId, Member, Membership, Outcomes, RaftId, RaftStorageError, SnapshotMeta, TypeConfig, snapshot_failed,
+    Entry, LogId, Member, Membership, Outcomes, RaftId, RaftStorageError, SnapshotFile, SnapshotMeta, TypeConfig,
+    snapshot_failed,
 };
 
 /// The current image, shared with readers.
@@ -126,7 +128,7 @@ fn index(last: Option<LogId>) -> u64 {
 }
 
 fn set_newest(newest: &NewestSnapshot, meta: SnapshotMeta, path: PathBuf) {
-    *newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = Some((meta, path));
+    *lock(newest) = Some((meta, path));
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -191,7 +193,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, RaftStorageError> {
-        let newest = self.newest.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+        let newest = lock(&self.newest).clone();
         let Some((meta, path)) = newest else { return Ok(None) };
         // openraft calls this once at startup, when the file has just been verified, and later to send the snapshot to
         // a follower.

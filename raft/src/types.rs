@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use openraft::{AnyError, StorageError, StorageIOError, TokioRuntime};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use state::cluster::{Command, CommandResult};
-
-use crate::snapshot::SnapshotFile;
 
 /// The id of a quorum member: `generation << 32 | node.id`.
 ///
@@ -93,6 +92,16 @@ impl fmt::Display for Address {
         }
     }
 }
+
+/// A snapshot file that is sent to or received from a peer.
+#[derive(Debug)]
+pub(crate) struct SnapshotFile {
+    /// The file's current or intended path.
+    pub(crate) path: PathBuf,
+}
+
+/// The maximum command size in bytes of JSON, enough for 10,000 partitions with dozens of replicas.
+pub const MAX_COMMAND_BYTES: usize = 8 << 20;
 
 /// The version of the proposal encoding in the log.
 const PROPOSAL_VERSION: u16 = 1;

@@ -12,9 +12,10 @@ use state::liveness::{BrokerHeartbeatResponse, Heartbeat, LivenessConfig, Sessio
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::failure_detector;
 use super::node::Node;
-use super::{failure_detector, lock};
 use crate::handles::RaftHandles;
+use crate::mutex::lock;
 use crate::types::{Proposal, node_id};
 
 /// The delay before checking leadership again.

@@ -8,11 +8,11 @@ use state::cluster::{BrokerIncarnation, Command};
 use tokio::time::{sleep, timeout};
 
 use super::consistency_monitor::{self, DISPUTES_MAX, ImageComparison};
-use super::lock;
 use super::node::Node;
 use super::peer_poll::WaitReporter;
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
+use crate::mutex::lock;
 use crate::types::{Address, Membership, generation, node_id};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);

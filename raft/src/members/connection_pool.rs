@@ -25,10 +25,11 @@ use super::peer_positions::PeerPositions;
 use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
-use super::{MEMBERS_MAX, insert_bounded, lock};
+use super::{MEMBERS_MAX, insert_bounded};
 use crate::MemberAddress;
 use crate::config::QuorumConfig;
 use crate::frame::MAX_RECORD_BYTES;
+use crate::mutex::lock;
 use crate::runtime::{self, TcpStream, blocking};
 use crate::types::{Address, Member};
 

@@ -12,12 +12,12 @@ use state::cluster::Image;
 use tokio::time::{Instant, sleep};
 
 use super::connection_pool::Target;
-use super::lock;
 use super::message::{CallError, HandshakeRejected, Reply, Request};
 use super::node::Node;
 use super::peer_poll::PollRound;
 use crate::config::METADATA_DIR;
 use crate::handles::RaftHandles;
+use crate::mutex::lock;
 use crate::runtime::blocking;
 use crate::types::{is_quorum, node_id};
 

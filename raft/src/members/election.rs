@@ -16,11 +16,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::connection_pool::Target;
-use super::lock;
 use super::message::{Reply, Request};
 use super::node::Node;
 use crate::config::QuorumConfig;
 use crate::handles::RaftHandles;
+use crate::mutex::lock;
 use crate::runtime::jitter;
 use crate::types::{LogId, Membership, RaftId, Vote, is_quorum};
 

@@ -12,11 +12,11 @@ use state::cluster::BrokerIncarnation;
 
 use super::election;
 use super::handshake::Hello;
-use super::lock;
 use super::message::CallError;
 use super::node::Node;
 use crate::handles::RaftHandles;
 use crate::meta_properties::is_same_directory;
+use crate::mutex::lock;
 use crate::types::Member;
 
 /// The probe timeout. A live member on a working network responds sooner.

@@ -15,14 +15,13 @@ use state::cluster::MetadataVersion;
 use tokio::sync::watch;
 
 use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, Message, PROOF};
-use super::lock;
 use super::message::{CallError, HandshakeRejected};
 use super::secret_rollout::SecretRollout;
-use super::stream::MemberTls;
 use crate::clock::wall_ms;
-use crate::config::{METADATA_DIR, PeerCheck};
+use crate::config::{METADATA_DIR, MemberTls, PeerCheck};
 use crate::error::RaftError;
 use crate::meta_properties::{Recovery, random_uuid};
+use crate::mutex::lock;
 use crate::types::{Address, Member};
 
 /// The newest protocol version that this release supports. Two nodes use the lower of their versions.

@@ -26,7 +26,6 @@ mod forwarding;
 mod framed_stream;
 mod handshake;
 mod keepalive;
-mod leader_lease;
 mod listener;
 mod message;
 mod node;
@@ -43,14 +42,11 @@ mod stream;
 mod voters;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub(crate) use leader_lease::LeaderLease;
 pub(crate) use node::Node;
 pub(crate) use peer_positions::FILE_NAME as PEER_POSITIONS_FILE;
 pub use process_roles::{MemberDescription, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
 pub(crate) use startup::Admitted;
-pub use stream::MemberTls;
 
 /// The size limit of per-member maps, since a peer can claim a new identity in every handshake. An evicted member is
 /// added again at its next handshake.
@@ -66,9 +62,4 @@ fn insert_bounded<T>(map: &mut BTreeMap<String, T>, member_id: &str, latest: T) 
         map.pop_first();
     }
     map.insert(member_id.to_owned(), latest);
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Poisoning cannot occur, because panics abort the process.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,8 +10,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use storage::{Disk, files};
 
-use super::{insert_bounded, lock};
+use super::insert_bounded;
 use crate::error::RaftError;
+use crate::mutex::lock;
 use crate::wal::{WalPosition, WalStore};
 use crate::{frame, runtime};
 

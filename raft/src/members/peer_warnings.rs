@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::lock;
 use super::pending_handshakes::Origin;
+use crate::mutex::lock;
 use crate::types::Address;
 
 /// The maximum number of warnings per address and interval.

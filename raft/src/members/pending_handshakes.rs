@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::oneshot;
 
-use super::lock;
+use crate::mutex::lock;
 
 /// The maximum number of pending handshakes per source address.
 const PER_ADDRESS_MAX: usize = 16;

@@ -17,8 +17,8 @@ use crate::frame::MAX_RECORD_BYTES;
 use crate::handles::RaftHandles;
 use crate::network::{PeerReply, PeerRequest, serve};
 use crate::runtime::blocking;
-use crate::snapshot::{self, SnapshotFile};
-use crate::types::{LogId, SnapshotMeta, Vote, diverge, node_id};
+use crate::snapshot;
+use crate::types::{LogId, SnapshotFile, SnapshotMeta, Vote, diverge, node_id};
 
 /// Bounds the requests that accumulate from leader retries while the disk hangs.
 pub(super) const IN_PROGRESS_MAX: usize = 32;

@@ -1,6 +1,5 @@
 //! The transport between nodes: TCP, with TLS if the controller listener uses it.
 
-use std::fmt;
 use std::io::{self, ErrorKind, Result};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,10 +10,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::Acceptor;
-use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::pending_handshakes::Origin;
+use crate::config::MemberTls;
 use crate::runtime::{TcpStream, blocking};
 use crate::types::Address;
 
@@ -22,21 +21,6 @@ use crate::types::Address;
 /// permit and never queue behind unknown hosts.
 static NODE_PERMITS: Semaphore = Semaphore::const_new(1);
 static UNKNOWN_PEER_PERMITS: Semaphore = Semaphore::const_new(1);
-
-/// The TLS configuration for traffic between nodes. The callbacks run for every new connection, because certificates
-/// can be reloaded, and they may block on the disk.
-pub struct MemberTls {
-    /// The configuration for inbound connections.
-    pub server: Box<dyn Fn() -> Arc<ServerConfig> + Send + Sync>,
-    /// The configuration for outbound connections.
-    pub client: Box<dyn Fn() -> Arc<ClientConfig> + Send + Sync>,
-}
-
-impl fmt::Debug for MemberTls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("MemberTls")
-    }
-}
 
 /// A connection with another node.
 pub(super) enum Stream {

@@ -17,7 +17,7 @@ use super::{
     PeerError, PeerLink, PeerReply, PeerRequest, PendingReply, as_deposing, deposing_vote, unexpected_response,
     unreachable,
 };
-use crate::members::LeaderLease;
+use crate::leader_lease::LeaderLease;
 use crate::types::{LogId, RaftId, TypeConfig, Vote};
 
 /// After this long without a reply, the pending requests are dropped, because the connection may be dead.

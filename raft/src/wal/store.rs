@@ -5,7 +5,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
@@ -17,6 +17,7 @@ use super::memory_state::{EntryPosition, EntrySource, FILE_BYTES_MAX, WalState, 
 use super::writer::{self, Completion, FlushState, Job, WalFiles, Writer, WriterThread};
 use super::{record, recovery};
 use crate::error::RaftError;
+use crate::mutex::lock;
 use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
 use crate::{frame, runtime};
 
@@ -103,8 +104,7 @@ impl WalStore {
     }
 
     fn state(&self) -> MutexGuard<'_, WalState> {
-        // Poisoning cannot occur, because panics abort the process.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     async fn write(&self, plan: WritePlan) -> io::Result<()> {

@@ -7,7 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::storage::LogFlushed;
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::checkpoint::{Checkpoint, WalPosition};
 use super::memory_state::WritePlan;
+use crate::mutex::lock;
 use crate::types::{LogId, TypeConfig};
 
 /// The queue capacity. openraft awaits most writes one by one, so more than two are rarely queued.
@@ -117,7 +118,7 @@ impl Writer {
     }
 
     pub(super) fn state(&self) -> FlushState {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.state)
     }
 }
 
@@ -182,7 +183,7 @@ impl WriterThread {
 
     /// Writes and flushes everything that is queued, and returns the jobs to acknowledge.
     fn write_tasks(&mut self, first: Task) -> Vec<Job> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).flushing_since = Some(Instant::now());
+        lock(&self.state).flushing_since = Some(Instant::now());
         let mut jobs = Vec::new();
         for task in std::iter::successors(Some(first), |_| self.queue.try_recv().ok()) {
             match task {
@@ -212,7 +213,7 @@ impl WriterThread {
     }
 
     fn finish_group(&mut self, jobs: Vec<Job>) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = lock(&self.state);
         if let Some(since) = state.flushing_since.take().filter(|_| !jobs.is_empty()) {
             state.durable = self.checkpoint.durable;
             state.recent = [since.elapsed(), state.recent[0], state.recent[1]];

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use tokio::time::Instant;
 
-use super::lock;
+use crate::mutex::lock;
 use crate::types::{LeaderId, LogId, Membership, RaftId};
 
 /// The time at which each member last accepted a request from the leader.
@@ -56,12 +56,12 @@ impl LeaderLease {
     }
 
     /// Time since each member last accepted a request from the newest leader.
-    pub(super) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
+    pub(crate) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
         lock(&self.0).iter().flat_map(|record_ack| &record_ack.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
     /// Returns the latest time at which a majority of each configuration accepted `me` as `leader`.
-    pub(super) fn last_majority_ack(
+    pub(crate) fn last_majority_ack(
         &self,
         leader: LeaderId,
         me: RaftId,
