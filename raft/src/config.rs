@@ -118,7 +118,7 @@ pub struct MemberAddress {
 
 impl QuorumConfig {
     /// Returns the default configuration. Failover takes about 30 ms if the leader's process exits, because its
-    /// connections close (`members/failure_detector.rs`), and about a second if the leader is paused or unreachable.
+    /// connections close (`failure_detector.rs`), and about a second if the leader is paused or unreachable.
     pub fn new(dir: impl Into<PathBuf>, node_id: i32) -> QuorumConfig {
         QuorumConfig {
             disk: Arc::new(OsDisk),

@@ -2,7 +2,10 @@
 //!
 //! A [`Quorum`] replicates one [`state::cluster::Image`]. Commands are proposed, logged, flushed and applied; when a
 //! proposal returns, its change is visible in the image. A single-node quorum uses the same log, snapshots and
-//! elections as a multi-node one, but none of the networking in `members/`.
+//! elections as a multi-node one, but no networking.
+//!
+//! A multi-node quorum adds these layers, each of which uses only those after it: `server/`, `membership/`,
+//! `controller/`, `failure_detector.rs`, `consensus/`, `node/` and `transport/`.
 //!
 //! In the data directory, `meta.properties` holds the identity and `ottla-format` the format version.
 //! `ottla-metadata/` holds the write-ahead log (`wal/`) and the snapshots (`snapshot.rs`); its name has no partition
@@ -12,28 +15,35 @@
 
 mod clock;
 mod config;
+mod consensus;
+mod controller;
+mod description;
 mod directory;
 mod error;
+mod failure_detector;
 mod format_version;
 mod frame;
 mod handles;
 mod initial_users;
 mod leader_lease;
 mod listing;
-mod members;
+mod membership;
 mod meta_properties;
 mod metrics;
 mod mutex;
 mod network;
+mod node;
 mod node_state;
 mod proposals;
 mod quorum;
 mod recover;
 mod runtime;
+mod server;
 mod set_aside;
 mod snapshot;
 mod state_machine;
 mod status;
+mod transport;
 mod types;
 mod wal;
 
@@ -41,16 +51,18 @@ mod wal;
 mod power_loss;
 
 pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, PeerCheck, QuorumConfig};
+pub use description::{MemberDescription, QuorumDescription};
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use format_version::FILE_NAME as FORMAT_FILE;
 pub use initial_users::{InitialUser, write_initial_users};
-pub use members::{MemberDescription, QuorumDescription, StoredMembers, stored_members, wait_for_joiner};
+pub use membership::stored_members::{StoredMembers, stored_members};
 pub use metrics::QuorumMetrics;
 pub use quorum::Quorum;
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
 #[cfg(simulation)]
 pub use runtime::simulated;
+pub use server::wait_for_joiner;
 pub use state::cluster::RecoveryOutcome;
 pub use status::{QuorumMember, QuorumStatus};
 pub use storage::OsDisk;

@@ -1,6 +1,6 @@
 //! openraft's network layer, on top of a pluggable [`Transport`].
 //!
-//! A single node's transport rejects every request; the TCP transport is in `members/`.
+//! A single node's transport rejects every request; the TCP transport is in `transport/`.
 //!
 //! Both sender and receiver reject a batch whose first entry does not follow `prev_log_id`. openraft 0.9 may send such
 //! a batch when the log is purged ahead of a slow follower. Accepting it would leave a gap in the follower's log that

@@ -14,17 +14,20 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::{MultiNodeConfig, QuorumConfig};
+use crate::description::QuorumDescription;
 use crate::directory::{self, Lock, OpenedDirectory, run_blocking};
 use crate::error::{ProposeError, RaftError};
 use crate::handles::RaftHandles;
 use crate::initial_users;
-use crate::members::{Admitted, Node};
+use crate::membership::startup::Admitted;
 use crate::meta_properties::MetaProperties;
 use crate::metrics::{LatencyMetrics, QuorumMetrics};
 use crate::mutex::lock;
 use crate::network::{Network, NoPeers, Transport};
+use crate::node::Node;
 use crate::node_state::NodeState;
 use crate::proposals::Proposals;
+use crate::server;
 use crate::status::QuorumStatus;
 use crate::types::{Member, Raft, RaftId, node_id};
 
@@ -90,11 +93,11 @@ impl Quorum {
         let config = Arc::new(config);
         let (stop, stopped) = watch::channel(false);
         let identity = run_blocking(&config, directory::read_identity).await?;
-        let node = Node::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
+        let node = server::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
         let Admitted { opened, initial_voters, is_original } = node.start_up(&config, identity.is_some()).await?;
         let quorum = Quorum::run(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;
         let core = &quorum.0.core;
-        node.start_tasks(core.clone(), &stopped);
+        server::start_tasks(&node, core.clone(), &stopped);
         let started = async {
             if let Some(voters) = initial_voters {
                 core.raft.initialize(voters).await.map_err(RaftError::not_started)?;
@@ -206,7 +209,7 @@ impl Quorum {
     /// The time since each broker's last heartbeat. Empty unless this node is the active controller. Omits brokers
     /// that were already down when it was elected.
     pub fn heartbeat_ages(&self) -> BTreeMap<i32, Duration> {
-        self.0.node.as_ref().map(|node| node.controller.idle_times()).unwrap_or_default()
+        self.0.node.as_ref().map(|node| node.broker_sessions.idle_times()).unwrap_or_default()
     }
 
     /// Returns this node's view of the quorum.
@@ -215,9 +218,9 @@ impl Quorum {
     }
 
     /// The quorum as its leader sees it, on any node. `None` if no active controller responds.
-    pub async fn describe(&self) -> Option<crate::QuorumDescription> {
+    pub async fn describe(&self) -> Option<QuorumDescription> {
         match &self.0.node {
-            None => Some(crate::QuorumDescription::from_leader(&self.0.core, &BTreeMap::new())),
+            None => Some(QuorumDescription::from_leader(&self.0.core, &BTreeMap::new())),
             Some(node) => node.describe(&self.0.core).await,
         }
     }
@@ -324,7 +327,7 @@ impl Quorum {
     ) -> Result<Quorum, RaftError> {
         let OpenedDirectory { state: NodeState { meta, is_stale, is_restored }, lock, wal, machine } = opened;
         let id = meta.raft_id();
-        // A node of a cluster runs its own election timer: see `members/election.rs`.
+        // A node of a cluster runs its own election timer: see `consensus/election.rs`.
         let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.openraft()? };
         let (published, end_index_at_start, metrics) =
             (machine.published(), wal.end(), Arc::new(LatencyMetrics::default()));

@@ -19,6 +19,7 @@ use crate::listing::list;
 use crate::meta_properties::{MetaProperties, Recovery, random_uuid};
 use crate::node_state::NodeState;
 use crate::set_aside::set_aside;
+use crate::transport::peer_positions;
 use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, node_id};
 use crate::wal::{self, Checkpoint, SalvagedLog};
 use crate::{format_version, snapshot};
@@ -204,7 +205,7 @@ impl SalvagedMetadata {
             .map_err(RaftError::io("write a snapshot to", &dir))?;
         let old = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
-        let positions = dir.join(crate::members::PEER_POSITIONS_FILE);
+        let positions = dir.join(peer_positions::FILE_NAME);
         files::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
         NodeState::intact(self.meta).write(disk, data_dir)?;
         Ok(old)

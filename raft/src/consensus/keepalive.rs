@@ -1,0 +1,75 @@
+//! Preserves leadership while slow flushes block openraft.
+//!
+//! openraft neither sends nor handles heartbeats while it waits for a flush, so a flush that is slower than the
+//! election timeout would depose the leader at every write. When heartbeats are overdue, the leader sends keepalives,
+//! which both sides handle outside openraft. A node stops doing so when its flush exceeds the stall timeout, so a hung
+//! leader is still replaced.
+
+use std::time::Duration;
+
+use openraft::ServerState;
+use state::cluster::MetadataVersion;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::handles::RaftHandles;
+use crate::node::Node;
+use crate::transport::connection_pool::Target;
+use crate::transport::message::{Reply, Request};
+use crate::types::Vote;
+
+/// Sends keepalives whenever this node leads. Returns when openraft has stopped.
+pub(crate) async fn run(node: &Node, core: &RaftHandles) {
+    let (interval, mut metrics) = (node.lease / 3, core.raft.metrics());
+    while metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.is_ok() {
+        sleep(interval / 2).await;
+        send(node, core, interval).await;
+    }
+}
+
+async fn send(node: &Node, core: &RaftHandles, interval: Duration) {
+    let (vote, membership, idle_times) = (core.wal.vote(), core.membership(), node.leader_lease.idle_times());
+    let is_overdue = |id: &_| *id != core.id && idle_times.get(id).is_none_or(|idle| *idle > interval);
+    let overdue =
+        membership.voter_ids().filter(is_overdue).filter_map(|id| Some((id, membership.membership().get_node(&id)?)));
+    let overdue: Vec<_> =
+        overdue.filter(|(_, member)| node.connections.metadata_version(member) >= MetadataVersion::V2).collect();
+    if overdue.is_empty()
+        || !vote.committed
+        || vote.leader_id.node_id != core.id
+        || !is_responsive(node, core, interval).await
+    {
+        return;
+    }
+    let sent_at = Instant::now();
+    let call =
+        |member: &_| node.connections.call(Target::Member(Clone::clone(member)), Request::Keepalive(vote), interval);
+    let calls: Vec<_> = overdue.into_iter().map(|(id, member)| (id, call(member))).collect();
+    for (id, call) in calls {
+        if let Ok(Ok(response)) = timeout_at(sent_at + interval, call).await
+            && matches!(response.reply, Reply::Ack)
+        {
+            node.leader_lease.record_ack(vote.leader_id, id, sent_at);
+        }
+    }
+}
+
+/// Whether openraft responds, or waits for a flush that is not overdue.
+async fn is_responsive(node: &Node, core: &RaftHandles, limit: Duration) -> bool {
+    match core.wal.flush_state().flushing_since {
+        Some(_) => !is_stalled(node, core),
+        None => timeout(limit / 2, core.raft.with_raft_state(|_| ())).await.is_ok(),
+    }
+}
+
+fn is_stalled(node: &Node, core: &RaftHandles) -> bool {
+    core.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
+}
+
+/// Renews the lease of `leader` if this node has voted for it, and for no later candidate.
+pub(crate) fn handle(node: &Node, core: &RaftHandles, leader: Vote) -> Reply {
+    if core.wal.vote().leader_id != leader.leader_id || is_stalled(node, core) || node.has_failed() {
+        return Reply::Rejected(format!("node {} does not follow that leader", node.me.node_id));
+    }
+    node.elections.renew_leader_lease();
+    Reply::Ack
+}

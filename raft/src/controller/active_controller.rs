@@ -1,0 +1,121 @@
+//! The active controller. The quorum leader tracks broker sessions and proposes the resulting state changes, such as
+//! fencing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ServerState;
+use state::cluster::{Command, MetadataVersion};
+use tokio::sync::watch;
+
+use crate::failure_detector;
+use crate::handles::RaftHandles;
+use crate::node::Node;
+use crate::types::{Proposal, node_id};
+
+/// The delay before checking leadership again.
+const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Runs the active controller whenever this node is the leader.
+pub(crate) async fn run(node: Arc<Node>, core: RaftHandles, mut stop: watch::Receiver<bool>) {
+    let work = async {
+        loop {
+            let mut metrics = core.raft.metrics();
+            let elected = metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await;
+            let Ok(leader) = elected.map(|metrics| metrics.vote.leader_id) else { return };
+            let deposed =
+                metrics.wait_for(|metrics| metrics.state != ServerState::Leader || metrics.vote.leader_id != leader);
+            tokio::select! {
+                _ = deposed => {}
+                () = controller_loop(&node, &core) => {}
+            }
+            node.broker_sessions.deactivate();
+            tokio::time::sleep(LEADERSHIP_CHECK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = work => {}
+        _ = stop.changed() => {}
+    }
+}
+
+/// The active controller's main loop. Returns if this node turns out not to be the leader.
+async fn controller_loop(node: &Arc<Node>, core: &RaftHandles) {
+    let replaced = core.published.image().controller_id().filter(|id| *id != node.me.node_id);
+    if !announce_election(node, core).await {
+        return;
+    }
+    tracing::info!(replaced, "this node is the active controller");
+    node.broker_sessions.activate(&core.published.image(), replaced);
+    failure_detector::probe_all_members(node, core);
+    // At most one heartbeat interval is counted between two checks, so check more often than that.
+    let mut interval =
+        tokio::time::interval(node.broker_sessions.heartbeat_interval().max(Duration::from_millis(2)) / 2);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = interval.tick() => {}
+            () = node.broker_sessions.changed() => {}
+        }
+        // Without a majority, heartbeats may not be reaching this node, and a proposal could commit long after it
+        // became obsolete.
+        if !node.is_active_controller(core) {
+            continue;
+        }
+        if let Some(command) = version_upgrade(node, core)
+            && core.proposals.propose(command).await.is_ok()
+        {
+            tracing::info!(version = core.published.image().metadata_version().0, "metadata version raised");
+        }
+        for command in node.broker_sessions.decide(&core.published.image()) {
+            log_decision(&command);
+            let proposals = core.proposals.clone();
+            // The commands are valid in any order.
+            tokio::spawn(async move { proposals.propose(command).await });
+        }
+    }
+}
+
+/// Logs a change of a broker's state that the controller is about to propose.
+fn log_decision(command: &Command) {
+    let (incarnation, action) = match command {
+        Command::FenceBroker(incarnation) => {
+            (incarnation, "fencing broker: its session expired, or it asked to be fenced")
+        }
+        Command::UnfenceBroker(incarnation) => {
+            (incarnation, "unfencing broker: it has caught up with the metadata log")
+        }
+        Command::StopBroker(incarnation) => (incarnation, "starting the controlled shutdown of a broker"),
+        _ => return,
+    };
+    tracing::info!(broker_id = incarnation.broker_id, broker_epoch = incarnation.broker_epoch, "{action}");
+}
+
+/// Commits `ControllerElected`. Once that is applied locally, so are all earlier entries.
+async fn announce_election(node: &Node, core: &RaftHandles) -> bool {
+    let mut commands = Vec::new();
+    if let (None, Some(cluster_id)) = (core.published.image().cluster_id(), node.cluster_id()) {
+        commands.push(Command::ClusterCreated { cluster_id: cluster_id.clone(), features: BTreeMap::new() });
+    }
+    commands.extend(version_upgrade(node, core));
+    commands.push(Command::ControllerElected {
+        controller_id: node_id(core.id),
+        min_insync_replicas: node.min_insync_replicas,
+        unclean_leader_election: node.unclean_leader_election,
+    });
+    core.raft.client_write(Proposal(commands.into())).await.is_ok()
+}
+
+/// The command that raises the metadata version, once every member has announced support for a newer one.
+fn version_upgrade(node: &Node, core: &RaftHandles) -> Option<Command> {
+    let current = core.published.image().metadata_version();
+    if current >= MetadataVersion::LATEST {
+        return None;
+    }
+    let membership = core.membership();
+    let others = membership.nodes().filter(|(id, _)| **id != core.id);
+    let supported = others.map(|(_, member)| node.connections.metadata_version(member));
+    let supported = supported.fold(MetadataVersion::LATEST, Ord::min);
+    (supported > current).then_some(Command::RaiseMetadataVersion(supported))
+}

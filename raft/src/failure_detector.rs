@@ -1,0 +1,117 @@
+//! Fast failure detection: a closed connection reveals a process exit long before any timeout.
+//!
+//! When a peer's connection closes, this node reconnects. If the connection is refused, the process has exited: the
+//! controller fences its broker, and if it was the leader, the voters hold an election immediately. A paused process
+//! or a stalled network closes no connection, so the configured timeouts apply.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use state::cluster::BrokerIncarnation;
+
+use crate::consensus::election;
+use crate::handles::RaftHandles;
+use crate::meta_properties::is_same_directory;
+use crate::mutex::lock;
+use crate::node::Node;
+use crate::transport::handshake::Hello;
+use crate::transport::message::CallError;
+use crate::types::Member;
+
+/// The probe timeout. A live member on a working network responds sooner.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+/// The maximum number of probes. An exiting process may still accept connections and then reset them.
+const PROBES_MAX: usize = 20;
+const PROBE_BACKOFF: Duration = Duration::from_millis(5);
+
+/// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
+/// repeats it.
+pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
+    let Some(core) = node.core() else { return };
+    let member = peer.member();
+    {
+        let mut probing = lock(&node.probing);
+        if let Some(again) = probing.get_mut(&member.directory_id) {
+            *again = true;
+            return;
+        }
+        probing.insert(member.directory_id.clone(), false);
+    }
+    loop {
+        check_member(node, core, &member, true).await;
+        let mut probing = lock(&node.probing);
+        match probing.get_mut(&member.directory_id) {
+            Some(again) if *again => *again = false,
+            _ => {
+                probing.remove(&member.directory_id);
+                return;
+            }
+        }
+    }
+}
+
+/// Probes all members when this node becomes the controller. Only brokers whose process has exited are fenced; a
+/// broker that is merely slow keeps its full session timeout.
+pub(crate) fn probe_all_members(node: &Arc<Node>, core: &RaftHandles) {
+    let metrics = core.raft.metrics();
+    let members: Vec<Member> =
+        metrics.borrow().membership_config.membership().nodes().map(|(_, m)| m.clone()).collect();
+    for member in members.into_iter().filter(|member| member.node_id != node.me.node_id) {
+        let (node, core) = (Arc::clone(node), core.clone());
+        tokio::spawn(async move { check_member(&node, &core, &member, false).await });
+    }
+}
+
+async fn check_member(node: &Node, core: &RaftHandles, member: &Member, has_disconnected: bool) {
+    // Read the broker epoch before probing, so that a broker that restarts and registers meanwhile is not fenced.
+    let incarnation = broker_incarnation(core, member);
+    let Some(has_exited) = probe_for_exit(node, member).await.filter(|has_exited| *has_exited || has_disconnected)
+    else {
+        return;
+    };
+    let cause = if has_exited { "its process has exited" } else { "it is not responding" };
+    tracing::warn!(node = member.node_id, "node is unavailable: {cause}");
+    if let Some(incarnation) = incarnation {
+        node.broker_sessions.record_disconnect(incarnation, has_exited);
+    }
+    if has_exited {
+        elect_if_leader_exited(node, core, member).await;
+    }
+}
+
+fn broker_incarnation(core: &RaftHandles, member: &Member) -> Option<BrokerIncarnation> {
+    let (image, membership) = (core.published.image(), core.membership());
+    let broker = image.broker(member.node_id)?;
+    // The failure of an earlier generation of the node must not fence the current broker.
+    let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
+    let is_same = newest.directory_id == member.directory_id
+        && is_same_directory(&broker.directory_id.to_string(), &member.directory_id);
+    is_same.then_some(BrokerIncarnation { broker_id: broker.broker_id, broker_epoch: broker.epoch })
+}
+
+/// Returns `Some(true)` if the process has exited, `Some(false)` if it is unresponsive, and `None` if it responds.
+async fn probe_for_exit(node: &Node, member: &Member) -> Option<bool> {
+    for _ in 0..PROBES_MAX {
+        match tokio::time::timeout(PROBE_TIMEOUT, node.connections.probe(member)).await {
+            // A rejected handshake still shows that the process is alive.
+            Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return None,
+            Ok(Err(error)) if error.is_connection_refused() => return Some(true),
+            Ok(Err(CallError::Unreachable(error))) if is_broken(error.kind()) => {}
+            Ok(Err(_)) | Err(_) => return Some(false),
+        }
+        tokio::time::sleep(PROBE_BACKOFF).await;
+    }
+    Some(false)
+}
+
+fn is_broken(error: ErrorKind) -> bool {
+    matches!(error, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
+}
+
+/// Starts an election if `exited` was the leader.
+async fn elect_if_leader_exited(node: &Node, core: &RaftHandles, exited: &Member) {
+    if node.leader().is_some_and(|(_, leader)| leader.directory_id == exited.directory_id) {
+        election::on_leader_exit(node, core).await;
+    }
+}

@@ -1,0 +1,220 @@
+//! Decides whether a restarted node may take part in the quorum with the log it has.
+//!
+//! The decision is made before openraft starts, from the reports of the node itself and of its peers, so a stale node never
+//! votes or leads on the strength of its own log. The functions here are pure; `raft/src/membership/startup.rs` carries the decision out.
+
+use std::collections::BTreeSet;
+
+use crate::consensus::raft_requests::lost_entries_message;
+use crate::meta_properties::is_same_directory;
+use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
+use crate::types::{LogId, Member, RaftId, diverge, generation, is_quorum, node_id};
+use crate::wal::WalPosition;
+
+const RECOVER: &str =
+    "if the missing data cannot be restored, run `ottla cluster recover` on the node with the newest data";
+
+/// A node and the state that it reports.
+#[derive(Clone, Debug)]
+pub(super) struct NodeReport {
+    pub(super) member: Member,
+    pub(super) info: NodeInfo,
+}
+
+/// The inputs of the admission decision.
+pub(super) struct Evidence<'a> {
+    pub(super) own: &'a NodeReport,
+    pub(super) peers: &'a [NodeReport],
+    /// Whether every node of the configured list responded.
+    pub(super) is_list_complete: bool,
+    /// Whether absent nodes, which may be starting too, have had time to respond.
+    pub(super) grace_expired: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// Start with the stored log and identity.
+    Resume {
+        has_controller: bool,
+    },
+    /// Set the log aside and join through this controller as a learner of a new generation.
+    Rejoin(Member),
+    /// Every voter is present, and too many are stale to elect a leader without them. Start as the voter `id` in a later `term`
+    /// than any node has seen, and elect only a node that has `longest_log`.
+    Rebuild {
+        id: RaftId,
+        member: Member,
+        term: u64,
+        longest_log: LogId,
+    },
+    /// The node could resume, but an absent node may still contradict it.
+    AwaitAbsent,
+    Wait(String),
+    Stop(String),
+}
+
+impl NodeReport {
+    fn status(&self) -> Option<&NodeStatus> {
+        self.info.status.as_ref()
+    }
+
+    fn last_log_id(&self) -> Option<LogId> {
+        self.status()?.last_log_id
+    }
+
+    pub(super) fn committed(&self) -> Option<LogId> {
+        self.status()?.committed
+    }
+
+    fn condition(&self) -> LogHealth {
+        self.status().map_or(LogHealth::Intact, |status| status.health)
+    }
+
+    fn is_active_controller(&self) -> bool {
+        match self.status() {
+            Some(status) => status.is_active_controller,
+            // An older release reports only its leader.
+            None => self.info.leader.is_some_and(|leader| node_id(leader) == self.member.node_id),
+        }
+    }
+
+    /// The generations of a node in this report's membership.
+    fn generations(&self, node_id: i32) -> impl Iterator<Item = (&RaftId, &Member)> {
+        self.info.members.iter().filter(move |(_, member)| member.node_id == node_id)
+    }
+
+    fn is_sole_voter(&self) -> bool {
+        let voters = self.status().into_iter().flat_map(|status| status.voters.iter().flatten());
+        voters.map(|id| node_id(*id)).collect::<BTreeSet<_>>() == BTreeSet::from([self.member.node_id])
+    }
+}
+
+/// Returns the evidence, if any peer has some, that this node's directory was rolled back to an older state.
+pub(super) fn rollback_evidence(
+    own: &NodeReport,
+    own_id: RaftId,
+    durable: WalPosition,
+    peers: &[NodeReport],
+) -> Option<String> {
+    peers.iter().find_map(|peer| {
+        let witnessed = peer.status().and_then(|status| status.peer_positions.get(&own.member.directory_id));
+        let proof = if witnessed.is_some_and(|witnessed| *witnessed > durable) {
+            "has seen a later state of this node's metadata log"
+        } else if peer.generations(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
+            "has seen a later generation of this node"
+        } else if own.is_sole_voter() && peer.last_log_id() > own.last_log_id() {
+            "has a longer metadata log than its only voter"
+        } else {
+            return None;
+        };
+        Some(format!("node {} {proof}", peer.member.node_id))
+    })
+}
+
+pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
+    let Evidence { own, peers, .. } = *evidence;
+    if let Some(controller) = peers.iter().find(|peer| peer.is_active_controller()) {
+        return decide_with_controller(own, controller);
+    }
+    let all = || peers.iter().chain([own]);
+    let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
+    let voters = longest.status().map_or(&[][..], |status| &status.voters);
+    let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
+    // Only observers can detect a rollback of a sole voter.
+    let is_complete = evidence.is_list_complete
+        && match longest.is_sole_voter() {
+            true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
+            false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
+        };
+    if own.condition() == LogHealth::Intact {
+        return match is_quorum(voters, |id| report_of(id).is_some()) {
+            true if is_complete || evidence.grace_expired => Decision::Resume { has_controller: false },
+            true => Decision::AwaitAbsent,
+            false => Decision::Wait(format!("a majority of the voters must be running; {RECOVER}")),
+        };
+    }
+    let is_intact = |id: RaftId| {
+        let is_that_member = |report: &NodeReport| {
+            longest.info.members.get(&id).is_some_and(|member| member.directory_id == report.member.directory_id)
+        };
+        report_of(id).is_some_and(|report| report.condition() == LogHealth::Intact && is_that_member(report))
+    };
+    if is_quorum(voters, is_intact) {
+        return Decision::Wait(
+            "this node's metadata is stale, and the other voters have not elected a controller yet".to_owned(),
+        );
+    }
+    if !evidence.is_list_complete || !voters.iter().flatten().all(|id| report_of(*id).is_some()) {
+        return Decision::Wait(format!(
+            "this node's data directory is a copy, out of date or damaged, so it does not vote until every voter is running \
+             or the others have elected a controller; {RECOVER}"
+        ));
+    }
+    if !is_complete && !evidence.grace_expired {
+        return Decision::AwaitAbsent;
+    }
+    rebuild(evidence, longest).unwrap_or_else(|reason| Decision::Wait(format!("{reason}; {RECOVER}")))
+}
+
+fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Decision {
+    let (node_id, controller_id) = (own.member.node_id, controller.member.node_id);
+    if let (Some(committed), Some(status)) = (own.committed(), controller.status()) {
+        let is_too_short = status.last_log_id.is_none_or(|last| last.index < committed.index);
+        if is_too_short || status.last_log_id.iter().chain(&status.committed).any(|id| diverge(committed, *id)) {
+            return Decision::Stop(lost_entries_message(controller_id, committed));
+        }
+    }
+    let generations = || controller.generations(node_id).map(|(_, member)| member.directory_id.as_str());
+    let own_id = own.member.directory_id.as_str();
+    if own.committed().is_some() && generations().next().is_none() {
+        return Decision::Stop(format!(
+            "the active controller, node {controller_id}, has no record of node.id={node_id}, although this node has \
+             been a member: the controllers have lost their data. This node's files are unchanged. Restore the \
+             controllers' data directories, or empty this node's data directory to join them"
+        ));
+    }
+    let is_member = generations().any(|id| id == own_id);
+    if !is_member && generations().next().is_some() && !generations().any(|id| is_same_directory(id, own_id)) {
+        return Decision::Stop(format!(
+            "node {controller_id} has registered another data directory for node.id={node_id}, which replaced this \
+             one: use that directory, or an empty one"
+        ));
+    }
+    match is_member && own.condition() == LogHealth::Intact {
+        true => Decision::Resume { has_controller: true },
+        false => Decision::Rejoin(controller.member.clone()),
+    }
+}
+
+/// Decides once every voter has reported. The longest log is accepted, unless a node shows that more was committed or
+/// a voter's last log position is unknown.
+fn rebuild(evidence: &Evidence<'_>, longest: &NodeReport) -> Result<Decision, String> {
+    let all = || evidence.peers.iter().chain([evidence.own]);
+    let voters: BTreeSet<RaftId> =
+        longest.status().into_iter().flat_map(|status| status.voters.iter().flatten()).copied().collect();
+    let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
+    let is_unbounded = |report: &&NodeReport| {
+        let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);
+        report.status().is_none() || report.condition() == LogHealth::Lost || !(report.info.has_log || is_member)
+    };
+    if let Some(report) = all().filter(is_voter).find(is_unbounded) {
+        return Err(format!(
+            "no majority of the voters is intact, and the last log position of node {} is unknown",
+            report.member.node_id
+        ));
+    }
+    let Some(longest_log) = all().filter(is_voter).filter_map(NodeReport::last_log_id).max() else {
+        return Err("no voter has a readable metadata log".to_owned());
+    };
+    let is_beyond = |committed: LogId| committed.index > longest_log.index || diverge(committed, longest_log);
+    if let Some(report) = all().find(|report| report.committed().is_some_and(is_beyond)) {
+        return Err(format!("node {} had committed metadata that no voter can read", report.member.node_id));
+    }
+    let own = longest.generations(evidence.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
+    let (id, member) = own.ok_or("this node is not a voter, and the voters have not elected a controller")?;
+    let term = all().filter_map(|report| Some(report.status()?.term)).max().unwrap_or(0) + 1;
+    Ok(Decision::Rebuild { id: *id, member: member.clone(), term, longest_log })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,212 @@
+//! Bootstrap: decides whether a node without a log joins a cluster or creates one.
+//!
+//! The node polls the configured nodes and joins the cluster of any node that has a log. A new cluster is bootstrapped
+//! only if all of them report no log and the same list. The node with the lowest id then creates it, with all listed
+//! nodes as voters. A node that lost its disk therefore finds the others or waits for them, and never creates a second
+//! cluster.
+//!
+//! Every node persists the cluster id and its directory id before the cluster is created, so a node that restarts
+//! during bootstrap keeps its identity.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::peer_poll::{PollRound, WaitReporter};
+use crate::directory;
+use crate::error::RaftError;
+use crate::meta_properties::{MetaProperties, random_uuid};
+use crate::node::Node;
+use crate::transport::connection_pool::Target;
+use crate::transport::message::{CallError, HandshakeRejected, Reply, Request};
+use crate::types::{Member, RaftId, generation, raft_id};
+use crate::wal::WalPosition;
+
+/// The interval between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The bootstrap decision for a node without a log.
+pub(super) enum BootstrapDecision {
+    /// Bootstrap a cluster with these voters.
+    Bootstrap(BTreeMap<RaftId, Member>),
+    Join,
+    /// A peer has seen this directory with a log, so the node must not return under the same id.
+    HadLog,
+}
+
+impl Node {
+    /// Polls the other nodes until the bootstrap decision can be made.
+    pub(super) async fn decide_bootstrap(&self) -> Result<BootstrapDecision, RaftError> {
+        let mut progress = WaitReporter::new(self);
+        loop {
+            let round = self.poll_peers().await;
+            for (_, error) in &round.missing {
+                if let CallError::HandshakeRejected(reason @ HandshakeRejected::ClusterMismatch(_)) = error {
+                    return Err(reason.clone().into());
+                }
+            }
+            round.check_not_rejected()?;
+            let member_id = self.me.member_id().to_string();
+            let mut statuses = round.responses.iter().filter_map(|(_, info)| info.status.as_ref());
+            if statuses
+                .any(|status| status.peer_positions.get(&member_id).is_some_and(|at| *at > WalPosition::default()))
+            {
+                return Ok(BootstrapDecision::HadLog);
+            }
+            if let Some(decision) = self.join(&round, &mut progress).await? {
+                return Ok(decision);
+            }
+            if !round.responses.iter().any(|(_, info)| info.has_log)
+                && let Some(decision) = self.bootstrap_cluster(&round, &mut progress).await?
+            {
+                return Ok(decision);
+            }
+            progress.report(&round);
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Joins the cluster of a peer that has a log.
+    async fn join(
+        &self,
+        round: &PollRound,
+        progress: &mut WaitReporter,
+    ) -> Result<Option<BootstrapDecision>, RaftError> {
+        for (peer, info) in round.responses.iter().filter(|(_, info)| info.has_log) {
+            let Some(cluster_id) = &info.cluster_id else { continue };
+            self.persist_cluster_id(cluster_id, 0).await?;
+            let directory_id = self.me.member_id().to_string();
+            let existing = info.members.iter().find(|(_, member)| member.directory_id == directory_id);
+            let id = match existing {
+                Some((id, _)) => *id,
+                None => match self.request_join(&peer.member()).await {
+                    Ok(id) => id,
+                    Err(reason) => {
+                        progress.reason = Some(reason);
+                        continue;
+                    }
+                },
+            };
+            self.me.set_recovery(Some(round.recovery()));
+            self.persist_cluster_id(cluster_id, generation(id)).await?;
+            tracing::info!(cluster_id, "joining the cluster through node {}", peer.node_id);
+            return Ok(Some(BootstrapDecision::Join));
+        }
+        Ok(None)
+    }
+
+    /// Sends a join request and returns the Raft id that the leader assigned to this node.
+    pub(super) async fn request_join(&self, peer: &Member) -> Result<RaftId, String> {
+        let mut target = Target::Member(peer.clone());
+        // The first peer may redirect to the leader.
+        for _ in 0..2 {
+            let call = self.connections.call(target, Request::Join(self.me.member()), JOIN_TIMEOUT);
+            match call.await.map(|response| response.reply) {
+                Ok(Reply::Joined(id)) => return Ok(id),
+                Ok(Reply::NotLeader(Some(leader))) => target = Target::Member(leader),
+                Ok(Reply::NotLeader(None)) => return Err("the cluster has no active controller".to_owned()),
+                Ok(Reply::Rejected(reason)) => return Err(reason),
+                Ok(_) => return Err("unexpected response type".to_owned()),
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        Err("the active controller is changing".to_owned())
+    }
+
+    /// Bootstraps a cluster if this node has the lowest id and all other nodes agree.
+    async fn bootstrap_cluster(
+        &self,
+        round: &PollRound,
+        progress: &mut WaitReporter,
+    ) -> Result<Option<BootstrapDecision>, RaftError> {
+        if !round.missing.is_empty() {
+            return Ok(None);
+        }
+        if !round.is_self_listed {
+            progress.reason = Some(
+                "this node is not in the list of nodes, and the listed nodes have not bootstrapped a cluster yet"
+                    .to_owned(),
+            );
+            return Ok(None);
+        }
+        let own_list = self.node_info().unwrap_or_default().nodes;
+        if let Some((peer, _)) = round.responses.iter().find(|(_, info)| info.nodes != own_list) {
+            progress.reason = Some(format!(
+                "node {} has a different list of nodes: set the same controller.quorum.bootstrap.servers on all nodes",
+                peer.node_id
+            ));
+            return Ok(None);
+        }
+        let me = self.me.member();
+        let others = round.responses.iter().map(|(peer, _)| peer.member());
+        let members: BTreeMap<RaftId, Member> =
+            others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
+        if members.len() < self.connections.list().len() {
+            let reason = "two entries in the list of nodes have the same node.id: give each node a unique node.id, and list \
+                 each node once";
+            progress.reason = Some(reason.to_owned());
+            return Ok(None);
+        }
+        if let Some(first) = members.values().next().filter(|first| **first != me) {
+            progress.reason =
+                Some(format!("waiting for node {} to bootstrap the cluster; see its log for the cause", first.node_id));
+            return Ok(None);
+        }
+        let info = || round.responses.iter().find_map(|(_, info)| info.cluster_id.clone());
+        let cluster_id = match self.me.cluster_id.get().cloned().or_else(info) {
+            Some(cluster_id) => cluster_id,
+            None => random_uuid()?.to_string(),
+        };
+        self.persist_cluster_id(&cluster_id, 0).await?;
+        for (peer, _) in &round.responses {
+            let request = Request::PrepareBootstrap { cluster_id: cluster_id.clone() };
+            let call = self.connections.call(Target::Member(peer.member()), request, JOIN_TIMEOUT);
+            match call.await.map(|response| response.reply) {
+                Ok(Reply::Ack) => {}
+                Ok(Reply::Rejected(reason)) => {
+                    progress.reason = Some(reason);
+                    return Ok(None);
+                }
+                _ => {
+                    progress.reason = Some(format!("node {} has not confirmed the bootstrap yet", peer.node_id));
+                    return Ok(None);
+                }
+            }
+        }
+        tracing::info!(cluster_id, voters = members.len(), "bootstrapping a new cluster");
+        self.me.set_recovery(Some(round.recovery()));
+        Ok(Some(BootstrapDecision::Bootstrap(members)))
+    }
+
+    /// Persists the cluster id and this node's identity in the data directory.
+    async fn persist_cluster_id(&self, cluster_id: &str, generation: u32) -> Result<(), RaftError> {
+        let own = self.me.cluster_id.get_or_init(|| cluster_id.to_owned());
+        if own != cluster_id {
+            let reason =
+                format!("this node belongs to cluster {own}, but the other nodes belong to cluster {cluster_id}");
+            return Err(RaftError::Config(reason));
+        }
+        let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
+        let (node_id, directory_id) = (self.me.node_id, self.me.directory_id);
+        let properties = MetaProperties {
+            generation,
+            member_id: Some(self.me.member_id()).filter(|member_id| *member_id != directory_id),
+            recovery: self.me.recovery().unwrap_or_default(),
+            ..MetaProperties::new(own.clone(), node_id, directory_id)
+        };
+        let written = crate::runtime::blocking(move || directory::write_identity(&*disk, &dir, &properties)).await;
+        written.map_err(|error| RaftError::NotStarted(error.to_string()))?
+    }
+}
+
+/// Handles a bootstrap request by persisting the id of the new cluster.
+pub(crate) async fn handle_prepare_bootstrap(node: &Node, cluster_id: String) -> Reply {
+    if node.node_info().is_none_or(|info| info.has_log) {
+        return Reply::Rejected(format!("node {} may already have a metadata log", node.me.node_id));
+    }
+    match node.persist_cluster_id(&cluster_id, 0).await {
+        Ok(()) => Reply::Ack,
+        Err(error) => Reply::Rejected(error.to_string()),
+    }
+}

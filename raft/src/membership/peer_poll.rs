@@ -1,0 +1,141 @@
+//! Polls the other nodes for their state, and reports what a starting node is waiting for.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::config::MemberAddress;
+use crate::error::RaftError;
+use crate::meta_properties::Recovery;
+use crate::node::Node;
+use crate::transport::connection_pool::{CallResponse, Target};
+use crate::transport::handshake::Hello;
+use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, Request};
+use crate::types::Address;
+
+/// A waiting node first logs its reason after this time, and then at the longer interval.
+const FIRST_LOG_DELAY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The responses to one poll.
+pub(super) struct PollRound {
+    pub(super) responses: Vec<(Hello, NodeInfo)>,
+    /// The nodes that did not respond, with the errors.
+    pub(super) missing: Vec<(Address, CallError)>,
+    /// Whether this node is in the configured list.
+    pub(super) is_self_listed: bool,
+    /// Whether every other node of the configured list responded.
+    pub(super) is_list_complete: bool,
+}
+
+impl PollRound {
+    /// The latest recovery among the nodes that responded.
+    pub(super) fn recovery(&self) -> Recovery {
+        self.responses.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
+    }
+
+    /// Fails if a peer says that this node must not run.
+    pub(super) fn check_not_rejected(&self) -> Result<(), RaftError> {
+        let rejection = self.missing.iter().find_map(|(_, error)| match error {
+            CallError::HandshakeRejected(reason @ (HandshakeRejected::Duplicate(_) | HandshakeRejected::Fenced(_))) => {
+                Some(reason.clone())
+            }
+            _ => None,
+        });
+        rejection.map_or(Ok(()), |reason| Err(reason.into()))
+    }
+}
+
+impl Node {
+    /// Polls all other nodes of the configured list concurrently.
+    pub(super) async fn poll_peers(&self) -> PollRound {
+        self.poll_peers_within(self.connections.request_timeout / 2).await
+    }
+
+    pub(super) async fn poll_peers_within(&self, limit: Duration) -> PollRound {
+        self.poll_addresses(BTreeSet::new(), limit).await
+    }
+
+    /// Like `poll_peers`, but also polls the observers in this node's log whose addresses are known.
+    pub(super) async fn poll_peers_and_observers(&self) -> PollRound {
+        let membership = self.stored_membership();
+        let voters: Vec<_> = membership.voter_ids().collect();
+        let observers =
+            membership.nodes().filter(|(id, member)| !voters.contains(id) && member.node_id != self.me.node_id);
+        let addresses = observers.filter_map(|(_, member)| self.connections.advertised(&member.directory_id));
+        self.poll_addresses(addresses.collect(), self.connections.request_timeout / 2).await
+    }
+
+    async fn poll_addresses(&self, mut addresses: BTreeSet<Address>, limit: Duration) -> PollRound {
+        let is_self = |listed: &MemberAddress| {
+            listed.node_id == Some(self.me.node_id) || Address::from(listed) == self.me.address
+        };
+        let list = self.connections.list();
+        addresses.extend(list.iter().filter(|listed| !is_self(listed)).map(Address::from));
+        let call = |address: Address| {
+            let call = self.connections.call(Target::Address(address.clone()), Request::NodeInfo, limit);
+            (address, timeout(limit, call))
+        };
+        let calls: Vec<_> = addresses.into_iter().map(call).collect();
+        let mut round = PollRound {
+            responses: Vec::new(),
+            missing: Vec::new(),
+            is_self_listed: list.iter().any(is_self),
+            is_list_complete: true,
+        };
+        for (address, call) in calls {
+            let error = match call.await.unwrap_or_else(|_| Err(CallError::NoResponse(io::ErrorKind::TimedOut.into())))
+            {
+                // The configured list uses a different host name for this node.
+                Ok(CallResponse { peer, .. }) if self.me.is_myself(&peer) => {
+                    round.is_self_listed = true;
+                    continue;
+                }
+                Ok(CallResponse { peer, reply: Reply::NodeInfo(info) }) => {
+                    round.responses.push((peer, *info));
+                    continue;
+                }
+                Ok(CallResponse { reply: Reply::Rejected(reason), .. }) => {
+                    CallError::NoResponse(io::Error::other(reason))
+                }
+                Ok(_) => CallError::NoResponse(io::ErrorKind::InvalidData.into()),
+                Err(error) => error,
+            };
+            round.is_list_complete &= !self.connections.is_listed(&address);
+            round.missing.push((address, error));
+        }
+        // A node without a log can reach fenced nodes too, and must not join them.
+        let recovery = round.recovery();
+        round.responses.retain(|(peer, _)| peer.recovery().is_none_or(|peer_recovery| peer_recovery == recovery));
+        round.responses.iter().for_each(|(_, info)| self.connections.record_addresses(info));
+        round
+    }
+}
+
+/// Logs and publishes why a starting node is waiting.
+pub(super) struct WaitReporter {
+    log_at: Instant,
+    published: watch::Sender<Option<String>>,
+    pub(super) reason: Option<String>,
+}
+
+impl WaitReporter {
+    pub(super) fn new(node: &Node) -> WaitReporter {
+        WaitReporter { log_at: Instant::now() + FIRST_LOG_DELAY, published: node.wait_reason.clone(), reason: None }
+    }
+
+    pub(super) fn report(&mut self, round: &PollRound) {
+        self.published.send_replace(self.reason.clone());
+        let reason = self.reason.take();
+        if Instant::now() < self.log_at {
+            return;
+        }
+        self.log_at = Instant::now() + LOG_INTERVAL;
+        let missing = round.missing.iter().map(|(address, error)| format!("{address}: {error}"));
+        let reasons: Vec<String> = reason.into_iter().chain(missing).collect();
+        tracing::warn!("waiting for other nodes of the metadata quorum: {}", reasons.join("; "));
+    }
+}

@@ -1,0 +1,320 @@
+//! Opens the data directory of a cluster node and gets it admitted to the quorum.
+//!
+//! A node that has never had a log bootstraps or joins a cluster (`raft/src/membership/bootstrap.rs`). Any other node polls its peers until
+//! `raft/src/membership/admission.rs` reaches a decision. Its log is not changed before that.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::StorageHelper;
+use openraft::storage::RaftLogStorage;
+use storage::LogDir;
+use tokio::time::{Instant, sleep};
+
+use super::admission::{self, Decision, Evidence, NodeReport};
+use super::bootstrap::BootstrapDecision;
+use super::peer_poll::WaitReporter;
+use crate::config::QuorumConfig;
+use crate::directory::{self, Directory, MetadataLog, OpenedDirectory, run_blocking};
+use crate::error::RaftError;
+use crate::meta_properties::MetaProperties;
+use crate::node::{LogSummary, Node};
+use crate::node_state::NodeState;
+use crate::runtime::blocking;
+use crate::set_aside::set_aside;
+use crate::transport::message::LogHealth;
+use crate::transport::peer_positions::PeerPositions;
+use crate::transport::secret_rollout::{NodeIds, SecretRollout};
+use crate::types::{Member, Membership, RaftId, Vote, generation, node_id};
+use crate::wal::{Checkpoint, WalPosition};
+
+/// The interval between polls of the peers.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last node may be
+/// the only one that can contradict a restored directory.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// A node that may start openraft.
+pub(crate) struct Admitted {
+    pub(crate) opened: OpenedDirectory,
+    /// The initial voters, if this node bootstraps the cluster.
+    pub(crate) initial_voters: Option<BTreeMap<RaftId, Member>>,
+    /// Whether the node bootstraps the cluster or continues with its own log.
+    pub(crate) is_original: bool,
+}
+
+/// The state of a data directory at startup.
+struct StoredState {
+    directory: Directory,
+    /// `None` if the log is damaged.
+    log: Option<MetadataLog>,
+    summary: LogSummary,
+}
+
+impl Node {
+    /// Returns when this node may start openraft. `is_formatted` says whether the directory has `meta.properties`.
+    pub(crate) async fn start_up(&self, config: &Arc<QuorumConfig>, is_formatted: bool) -> Result<Admitted, RaftError> {
+        let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
+        let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
+        if summary.committed.is_none() && summary.last_log_id.is_none() {
+            // A node with an empty log may join the cluster regardless of any recovery.
+            self.me.set_recovery(None);
+        }
+        let was_member = summary.was_member();
+        self.set_summary(summary);
+        let pending = match &stored {
+            Some(stored) => self.members_without_secret(config, stored).await?,
+            None => NodeIds::new(),
+        };
+        self.me.rollout.load(pending);
+        let decision = if was_member { BootstrapDecision::HadLog } else { self.decide_bootstrap().await? };
+        match (decision, stored) {
+            (BootstrapDecision::HadLog, Some(mut stored)) => {
+                if !was_member {
+                    stored.summary.health = LogHealth::Lost;
+                }
+                self.readmit(config, stored).await
+            }
+            (decision, stored) => {
+                // Reopen the directory, because `decide_bootstrap` has changed the identity on disk.
+                drop(stored);
+                let opened = run_blocking(config, OpenedDirectory::open).await?;
+                let initial_voters =
+                    if let BootstrapDecision::Bootstrap(voters) = decision { Some(voters) } else { None };
+                Ok(Admitted { opened, is_original: initial_voters.is_some(), initial_voters })
+            }
+        }
+    }
+
+    async fn open_stored(&self, config: &Arc<QuorumConfig>) -> Result<StoredState, RaftError> {
+        let (mut stored, positions) = run_blocking(config, |config| {
+            let stored = StoredState::open(config)?;
+            let positions = PeerPositions::read_file(&*config.disk, &stored.directory.dir)?;
+            Ok((stored, positions))
+        })
+        .await?;
+        self.connections.peer_positions.load(positions);
+        if let Some(MetadataLog { wal, machine }) = &mut stored.log {
+            let membership = StorageHelper::new(wal, machine).get_membership().await.map_err(RaftError::not_started)?;
+            let membership = membership.effective();
+            stored.summary.membership =
+                Arc::new(Membership::new(*membership.log_id(), membership.membership().clone()));
+        }
+        Ok(stored)
+    }
+
+    /// The members that may still lack the cluster secret: all of them at this node's first start with one.
+    async fn members_without_secret(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: &StoredState,
+    ) -> Result<NodeIds, RaftError> {
+        let (dir, has_secret) = (stored.directory.dir.clone(), self.me.secret.is_some());
+        let saved = run_blocking(config, move |config| {
+            let saved = SecretRollout::read_file(&*config.disk, &dir)?;
+            if saved.is_some() && !has_secret {
+                SecretRollout::remove_file(&*config.disk, &dir)?;
+            }
+            Ok(saved)
+        });
+        let members = stored.summary.membership.nodes().map(|(_, member)| member.node_id);
+        let others: NodeIds = members.filter(|node_id| *node_id != self.me.node_id).collect();
+        let pending = saved.await?.unwrap_or(others);
+        Ok(if has_secret { pending } else { NodeIds::new() })
+    }
+
+    /// Polls the peers until this node is admitted or must stop.
+    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: StoredState) -> Result<Admitted, RaftError> {
+        let (mut progress, mut grace_start) = (WaitReporter::new(self), None);
+        let next_member_id = stored.directory.state.meta.next_member_id()?;
+        loop {
+            self.set_summary(stored.summary.clone());
+            let round = self.poll_peers_and_observers().await;
+            round.check_not_rejected()?;
+            let peers: Vec<NodeReport> = round
+                .responses
+                .iter()
+                .map(|(peer, info)| NodeReport { member: peer.member(), info: info.clone() })
+                .collect();
+            let own = NodeReport { member: self.me.member(), info: self.node_info().unwrap_or_default() };
+            if self.check_rollback(&mut stored, &own, &peers).await? {
+                continue;
+            }
+            let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= GRACE);
+            let evidence =
+                Evidence { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
+            match admission::decide(&evidence) {
+                Decision::Resume { has_controller } => {
+                    // Raft guarantees this only if no voter has been rolled back unnoticed.
+                    self.elections.require_log(peers.iter().filter_map(NodeReport::committed).max());
+                    return self.resume(stored, has_controller);
+                }
+                Decision::Rejoin(controller) => {
+                    self.me.set_member_id(next_member_id);
+                    match self.request_join(&controller).await {
+                        Ok(id) => {
+                            self.me.set_recovery(Some(round.recovery()));
+                            return self.rejoin(config, stored, id).await;
+                        }
+                        Err(reason) => progress.reason = Some(reason),
+                    }
+                    self.me.set_member_id(stored.directory.state.meta.member_id());
+                }
+                Decision::Rebuild { id, member, term, longest_log } => {
+                    self.elections.require_log(Some(longest_log));
+                    self.me.set_member_id(member.directory_id.parse().map_err(RaftError::not_started)?);
+                    return self.rebuild(config, stored, Vote::new(term, id)).await;
+                }
+                Decision::AwaitAbsent => grace_start = grace_start.or(Some(Instant::now())),
+                Decision::Wait(reason) => (progress.reason, grace_start) = (Some(reason), None),
+                Decision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
+            }
+            progress.report(&round);
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Durably marks the directory as restored if a peer shows that it was rolled back. Returns whether the mark is
+    /// new.
+    async fn check_rollback(
+        &self,
+        stored: &mut StoredState,
+        own: &NodeReport,
+        peers: &[NodeReport],
+    ) -> Result<bool, RaftError> {
+        let state = &mut stored.directory.state;
+        let proof = admission::rollback_evidence(own, state.meta.raft_id(), stored.summary.durable, peers);
+        let Some(proof) = proof.filter(|_| !(state.is_stale && state.is_restored)) else { return Ok(false) };
+        tracing::warn!("the data directory is an older copy: {proof}. This node does not vote until it has caught up");
+        *state = NodeState::restored(state.meta.clone());
+        if stored.summary.health == LogHealth::Intact {
+            stored.summary.health = LogHealth::Stale;
+        }
+        let (state, disk, dir) = (state.clone(), Arc::clone(&self.disk), self.dir.clone());
+        blocking(move || state.write(&*disk, &dir)).await.map_err(RaftError::not_started)??;
+        Ok(true)
+    }
+
+    fn resume(&self, stored: StoredState, has_controller: bool) -> Result<Admitted, RaftError> {
+        let StoredState { directory, log, .. } = stored;
+        let log = log.ok_or_else(|| RaftError::not_started("the metadata log is damaged"))?;
+        if !has_controller || node_id(log.wal.vote().leader_id.node_id) == self.me.node_id {
+            log.wal.forget_leader();
+        }
+        if has_controller {
+            // The previous process may have promised the controller not to vote for a while.
+            self.elections.renew_leader_lease();
+        }
+        Ok(Admitted { opened: OpenedDirectory::new(directory, log), initial_voters: None, is_original: true })
+    }
+
+    async fn rejoin(
+        &self,
+        config: &Arc<QuorumConfig>,
+        mut stored: StoredState,
+        id: RaftId,
+    ) -> Result<Admitted, RaftError> {
+        tracing::info!(generation = generation(id), "rejoining the metadata quorum as a learner");
+        stored.log = None;
+        let opened = self.reopen_as(config, stored, id).await?;
+        Ok(Admitted { opened, initial_voters: None, is_original: false })
+    }
+
+    async fn rebuild(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: StoredState,
+        vote: Vote,
+    ) -> Result<Admitted, RaftError> {
+        tracing::warn!(
+            "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
+        );
+        let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
+        // Supersedes every vote that this node may have forgotten.
+        opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
+        Ok(Admitted { opened, initial_voters: None, is_original: false })
+    }
+
+    /// Writes this node's current identity to the directory. A log that is not open is set aside, and an empty one begins.
+    async fn reopen_as(
+        &self,
+        config: &Arc<QuorumConfig>,
+        stored: StoredState,
+        id: RaftId,
+    ) -> Result<OpenedDirectory, RaftError> {
+        let StoredState { mut directory, log, .. } = stored;
+        let meta = MetaProperties {
+            generation: generation(id),
+            member_id: Some(self.me.member_id()),
+            recovery: self.me.recovery().unwrap_or_default(),
+            ..directory.state.meta.clone()
+        };
+        run_blocking(config, move |config| {
+            let disk = &*config.disk;
+            // Mark the node stale first, so that a crash cannot leave a partial log that looks intact.
+            directory.state.is_stale = true;
+            directory.state.write(disk, &config.dir)?;
+            let log = match log {
+                Some(log) => log,
+                None => {
+                    let path = set_aside(disk, &directory.dir, None)?;
+                    tracing::warn!(
+                        path = %path.display(),
+                        "moved the old metadata log aside; fetching it again from the controller"
+                    );
+                    MetadataLog::open(config, &directory.dir)?
+                }
+            };
+            directory::write_identity(disk, &config.dir, &meta)?;
+            directory.state.meta = meta;
+            Ok(OpenedDirectory::new(directory, log))
+        })
+        .await
+    }
+}
+
+impl StoredState {
+    /// Blocks on the disk.
+    fn open(config: &QuorumConfig) -> Result<StoredState, RaftError> {
+        let (disk, directory) = (&*config.disk, Directory::open(config)?);
+        if directory.state.is_stale {
+            tracing::warn!(
+                "the data directory is a copy or is incomplete; this node does not vote until it has caught up"
+            );
+        }
+        let log = match MetadataLog::open(config, &directory.dir) {
+            Ok(log) => Some(log),
+            Err(RaftError::Corrupt { path, position, reason }) => {
+                tracing::error!(
+                    path = %path.display(), position, reason,
+                    "the metadata log is damaged; this node does not vote until it has fetched the log from its peers"
+                );
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        let summary = match &log {
+            Some(log) if log.has_entries() => {
+                let health = if directory.state.is_stale { LogHealth::Stale } else { LogHealth::Intact };
+                let last_log_id = log.wal.last_log_id().max(log.machine.last_applied());
+                let committed = log.wal.committed().max(log.machine.last_applied());
+                LogSummary { health, last_log_id, committed, ..LogSummary::from_wal(&log.wal) }
+            }
+            Some(log) => {
+                let has_partitions =
+                    LogDir::any_partition(disk, &config.dir).map_err(RaftError::not_started)?.is_some();
+                let health =
+                    if directory.state.is_stale || has_partitions { LogHealth::Lost } else { LogHealth::Intact };
+                LogSummary { health, ..LogSummary::from_wal(&log.wal) }
+            }
+            None => match Checkpoint::read(disk, &directory.dir)? {
+                Some(Checkpoint { durable, committed }) if durable > WalPosition::default() => {
+                    LogSummary { health: LogHealth::Stale, durable, committed, ..LogSummary::default() }
+                }
+                _ => LogSummary { health: LogHealth::Lost, ..LogSummary::default() },
+            },
+        };
+        Ok(StoredState { directory, log, summary })
+    }
+}

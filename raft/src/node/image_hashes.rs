@@ -1,0 +1,55 @@
+//! Hashes the metadata image, at a limited rate, so that nodes can compare their images.
+
+use std::sync::Mutex;
+
+use state::cluster::Image;
+use tokio::time::Instant;
+
+use crate::handles::RaftHandles;
+use crate::mutex::lock;
+use crate::runtime::blocking;
+
+/// Hashing a large, changing image uses at most this fraction of a processor.
+const HASH_DUTY_DIVISOR: u32 = 20;
+
+/// The last hash of this node's image.
+#[derive(Default)]
+pub(crate) struct ImageHashes(Mutex<Option<CachedHash>>);
+
+#[derive(Clone, Copy)]
+struct CachedHash {
+    index: u64,
+    hash: u32,
+    next_at: Instant,
+}
+
+impl ImageHashes {
+    /// The hash of the image after entry `index`, if that is the current image and hashing is not rate-limited.
+    pub(crate) async fn hash_at(&self, core: &RaftHandles, index: u64) -> Option<u32> {
+        let (last, image, started) = (*lock(&self.0), core.published.image(), Instant::now());
+        match last {
+            Some(last) if last.index == index => return Some(last.hash),
+            Some(last) if started < last.next_at => return None,
+            _ if image.applied_index() != index => return None,
+            _ => {}
+        }
+        let (hash, elapsed) = blocking(move || {
+            let started = Instant::now();
+            (hash(&image), started.elapsed())
+        })
+        .await
+        .ok()?;
+        *lock(&self.0) = Some(CachedHash { index, hash, next_at: Instant::now() + elapsed * HASH_DUTY_DIVISOR });
+        Some(hash)
+    }
+}
+
+fn hash(image: &Image) -> u32 {
+    let mut json = Vec::new();
+    image.records().fold(0, |hash, record| {
+        json.clear();
+        // Snapshots use the same serialization, so this cannot fail.
+        let _ = serde_json::to_writer(&mut json, &record);
+        crc32c::crc32c_append(hash, &json)
+    })
+}

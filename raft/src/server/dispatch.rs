@@ -1,0 +1,41 @@
+//! Routes each request from another node to its handler.
+
+use std::io;
+
+use crate::consensus::{keepalive, raft_requests};
+use crate::membership::{bootstrap, voters};
+use crate::network::PeerRequest;
+use crate::node::Node;
+use crate::transport::framed_stream::FramedStream;
+use crate::transport::message::{Reply, Request};
+
+/// Handles a request. After an error, the connection must be closed.
+pub(super) async fn handle_request(node: &Node, request: Request, wire: &mut FramedStream) -> io::Result<Reply> {
+    let starting = || Reply::Rejected(format!("node {} is starting", node.me.node_id));
+    let Some(core) = node.core() else {
+        // A standalone node waits for this in `wait_for_joiner`.
+        node.node_arrived.notify_one();
+        return match request {
+            Request::NodeInfo => Ok(node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo)),
+            Request::PrepareBootstrap { cluster_id } => Ok(bootstrap::handle_prepare_bootstrap(node, cluster_id).await),
+            Request::Snapshot { .. } => Err(io::Error::other("this node is not ready for a snapshot")),
+            _ => Ok(starting()),
+        };
+    };
+    Ok(match request {
+        Request::AppendEntries(request) => raft_requests::handle(node, core, PeerRequest::AppendEntries(request)).await,
+        Request::Vote(request) => raft_requests::handle(node, core, PeerRequest::Vote(request)).await,
+        Request::Snapshot { vote, meta } => raft_requests::receive_snapshot(node, core, vote, meta, wire).await?,
+        Request::ImageHash { index } => Reply::ImageHash(node.image_hashes.hash_at(core, index).await),
+        Request::NodeInfo => node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo),
+        Request::PrepareBootstrap { cluster_id } => bootstrap::handle_prepare_bootstrap(node, cluster_id).await,
+        Request::Join(member) => voters::handle_join(node, core, member).await,
+        Request::Keepalive(leader) => keepalive::handle(node, core, leader),
+        Request::Describe => node.handle_describe(core),
+        Request::CommitIndex => node.handle_commit_index(core).await,
+        Request::Propose(command) => node.handle_propose(core, command).await,
+        Request::Heartbeat(heartbeat) => {
+            Reply::Heartbeat(node.handle_heartbeat(core, &heartbeat).map_err(|error| error.0))
+        }
+    })
+}

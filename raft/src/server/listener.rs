@@ -1,0 +1,180 @@
+//! The controller listener, which accepts and serves connections from other nodes.
+
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, watch};
+
+use super::address_check::{self, AddressChecks};
+use super::dispatch;
+use crate::failure_detector;
+use crate::frame::MAX_RECORD_BYTES;
+use crate::node::Node;
+use crate::runtime::{TcpListener, TcpStream};
+use crate::transport::framed_stream::{FramedStream, REPLY, REQUEST};
+use crate::transport::handshake::{Hello, Role};
+use crate::transport::message::{CallError, Request};
+use crate::transport::peer_warnings::WarningSubject;
+use crate::transport::pending_handshakes::{HandshakeSlot, Origin, PendingHandshakes};
+use crate::transport::stream::Stream;
+
+/// A connection is closed if its handshake takes longer than this.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The connection limit when peers are not authenticated.
+const UNAUTHENTICATED_CONNECTIONS_MAX: usize = 2048;
+
+/// The state that all sockets and connections of the listener share.
+struct Listener {
+    node: Arc<Node>,
+    handshakes: Arc<PendingHandshakes>,
+    address_checks: AddressChecks,
+    /// `None` if peers are authenticated.
+    unauthenticated_limits: Option<UnauthenticatedLimits>,
+}
+
+/// Bounds the memory of peers that are served without authentication.
+struct UnauthenticatedLimits {
+    connections: Semaphore,
+    /// One permit per byte of the requests that are being received.
+    request_bytes: Semaphore,
+}
+
+impl Default for UnauthenticatedLimits {
+    fn default() -> UnauthenticatedLimits {
+        UnauthenticatedLimits {
+            connections: Semaphore::new(UNAUTHENTICATED_CONNECTIONS_MAX),
+            request_bytes: Semaphore::new(MAX_RECORD_BYTES),
+        }
+    }
+}
+
+/// Accepts connections until `stop` changes or is dropped, then releases the ports.
+pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::Receiver<bool>) {
+    let listener = Arc::new(Listener {
+        node: Arc::clone(node),
+        handshakes: Arc::default(),
+        address_checks: AddressChecks::default(),
+        unauthenticated_limits: node.me.admits_any_host().then(UnauthenticatedLimits::default),
+    });
+    for socket in sockets {
+        tokio::spawn(accept(Arc::clone(&listener), socket, stop.clone()));
+    }
+}
+
+/// Accepts without backpressure, because limits depend on the source address, which is known only after accepting.
+async fn accept(listener: Arc<Listener>, socket: TcpListener, mut stop: watch::Receiver<bool>) {
+    loop {
+        let accepted = tokio::select! {
+            accepted = socket.accept() => accepted,
+            _ = stop.changed() => return,
+        };
+        match accepted {
+            Ok((stream, address)) => {
+                let slot = listener.handshakes.acquire(listener.node.connections.origin(address.ip()));
+                tokio::spawn(handle_connection(Arc::clone(&listener), stream, address, slot, stop.clone()));
+            }
+            Err(error) => {
+                tracing::warn!(%error, "failed to accept a connection on the controller listener");
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+            }
+        }
+    }
+}
+
+/// Performs the handshake on an inbound connection, then serves its requests.
+async fn handle_connection(
+    listener: Arc<Listener>,
+    stream: TcpStream,
+    address: SocketAddr,
+    mut slot: HandshakeSlot,
+    mut stop: watch::Receiver<bool>,
+) {
+    let node = &listener.node;
+    let (origin, role) = (slot.origin, node.me.role());
+    let outcome = tokio::select! {
+        outcome = accept_handshake(&listener, stream, address.ip(), origin) => outcome,
+        () = slot.evicted() => return,
+        _ = stop.changed() => return,
+    };
+    drop(slot);
+    let warnings = &node.connections.warnings;
+    match outcome {
+        Ok(Some((peer, wire))) => {
+            let limits = listener.unauthenticated_limits.as_ref();
+            let Ok(_permit) = limits.map(|limits| limits.connections.try_acquire()).transpose() else {
+                let reason = "too many connections from unauthenticated nodes: set ottla.cluster.secret on every node";
+                return warnings.warn_rejected(origin, address, reason);
+            };
+            serve(&listener, peer, role, wire, stop).await;
+        }
+        Ok(None) => {}
+        Err(CallError::HandshakeRejected(reason)) => warnings.warn_rejected(origin, address, &reason.to_string()),
+        Err(error) => match error.tls_failure() {
+            Some(reason) => warnings.warn_rejected(origin, address, &format!("TLS handshake failed: {reason}")),
+            None if matches!(&error, CallError::Unreachable(error) if error.kind() == ErrorKind::InvalidData) => {
+                let reason = "the peer does not speak the Ottla controller protocol: Kafka clients must connect \
+                              to a broker's listener, and all nodes need the same security protocol on this one";
+                warnings.warn_rejected(origin, address, reason);
+            }
+            None => tracing::debug!(%address, %error, "controller connection closed before the handshake"),
+        },
+    }
+}
+
+async fn accept_handshake(
+    listener: &Listener,
+    stream: TcpStream,
+    ip: IpAddr,
+    origin: Origin,
+) -> Result<Option<(Hello, FramedStream)>, CallError> {
+    let node = &*listener.node;
+    let authorize = |caller: Hello| async move {
+        if node.me.must_check_address(&caller) {
+            address_check::check(node, &listener.address_checks, &caller, origin).await?;
+        }
+        node.connections.check_not_duplicate(&caller).await
+    };
+    let outcome = async {
+        let stream = Stream::accept(stream, node.me.tls.as_ref(), origin).await.map_err(CallError::Unreachable)?;
+        let mut wire = FramedStream::new(stream).map_err(CallError::Unreachable)?;
+        let Some(peer) = node.me.handshake_inbound(&mut wire, authorize).await? else { return Ok(None) };
+        if let Some(warning) = node.me.clock_skew_warning(&peer) {
+            node.connections.warnings.warn(WarningSubject::Inbound(origin), &warning);
+        }
+        node.connections.record_inbound(&peer, ip);
+        Ok(Some((peer, wire)))
+    };
+    let timed = tokio::time::timeout(HANDSHAKE_TIMEOUT, outcome).await;
+    timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
+}
+
+/// Serves requests one at a time.
+async fn serve(listener: &Listener, peer: Hello, role: Role, mut wire: FramedStream, mut stop: watch::Receiver<bool>) {
+    let node = &listener.node;
+    let budget = listener.unauthenticated_limits.as_ref().map(|limits| &limits.request_bytes);
+    let served = async {
+        while let Some(message) = wire.receive_within(MAX_RECORD_BYTES, budget).await? {
+            let request: Request = node.connections.decode(&peer, REQUEST, message)?;
+            let reply = dispatch::handle_request(node, request, &mut wire).await?;
+            node.connections.send(&mut wire, &peer, REPLY, &reply).await?;
+        }
+        Ok::<_, std::io::Error>(())
+    };
+    let mut roles = node.me.role.subscribe();
+    tokio::select! {
+        // Check the role first: the peer's requests are addressed to the identity that this node had during the
+        // handshake.
+        biased;
+        _ = roles.wait_for(|current| *current != role) => return,
+        _ = stop.changed() => return,
+        served = served => {
+            if let Err(error) = served {
+                tracing::debug!(node = peer.node_id, %error, "connection to another node lost");
+            }
+        }
+    }
+    failure_detector::on_disconnect(node, &peer).await;
+}

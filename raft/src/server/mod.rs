@@ -1,0 +1,75 @@
+//! Runs a node of a multi-node quorum: the controller listener and the background tasks.
+//!
+//! `listener.rs` accepts connections, `address_check.rs` authenticates peers that have no secret, and `dispatch.rs`
+//! routes their requests.
+
+mod address_check;
+mod dispatch;
+mod listener;
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use crate::config::{MultiNodeConfig, QuorumConfig};
+use crate::consensus::{election, keepalive};
+use crate::controller::active_controller;
+use crate::directory::{self, run_blocking};
+use crate::error::RaftError;
+use crate::handles::RaftHandles;
+use crate::membership::{consistency_monitor, voters};
+use crate::meta_properties::MetaProperties;
+use crate::node::Node;
+use crate::runtime;
+use crate::transport::secret_rollout::NodeIds;
+
+/// Creates the node and starts its controller listener, which serves peers until `stop` changes or is dropped.
+pub(crate) async fn listen(
+    config: &QuorumConfig,
+    mut multi_node: MultiNodeConfig,
+    identity: Option<&MetaProperties>,
+    stop: &watch::Receiver<bool>,
+) -> Result<Arc<Node>, RaftError> {
+    let sockets = runtime::listeners(&mut multi_node)
+        .await
+        .map_err(|error| RaftError::NotStarted(format!("cannot listen for other nodes: {error}")))?;
+    let node = Arc::new(Node::new(config, multi_node, identity)?);
+    listener::listen(&node, sockets, stop);
+    Ok(node)
+}
+
+/// Starts the background tasks of a running member, including the controller and membership tasks that act while
+/// it leads.
+pub(crate) fn start_tasks(node: &Arc<Node>, core: RaftHandles, stop: &watch::Receiver<bool>) {
+    node.set_core(core.clone());
+    tokio::spawn(active_controller::run(Arc::clone(node), core.clone(), stop.clone()));
+    tokio::spawn(voters::run(Arc::clone(node), core.clone(), stop.clone()));
+    node.connections.peer_positions.start_reporting(core.wal.clone());
+    let (node, mut stop) = (Arc::clone(node), stop.clone());
+    tokio::spawn(async move {
+        tokio::select! {
+            () = election::run(&node, &core) => {}
+            () = keepalive::run(&node, &core) => {}
+            () = consistency_monitor::run(&node, &core) => {}
+            () = consistency_monitor::save_positions_periodically(&node, &core) => {}
+            _ = node.wait_for_failure() => {}
+            _ = stop.changed() => {}
+        }
+    });
+}
+
+/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node is told
+/// to retry. The sockets are closed when this returns.
+///
+/// # Errors
+/// If the data directory cannot be read, or the sockets cannot be used.
+pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<(), RaftError> {
+    let config = Arc::new(config);
+    let identity = run_blocking(&config, directory::read_identity).await?;
+    let (_stop, stopped) = watch::channel(false);
+    let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
+    // A standalone node has no other members.
+    node.me.rollout.load(NodeIds::new());
+    node.node_arrived.notified().await;
+    Ok(())
+}

@@ -1,0 +1,551 @@
+//! A pool of outbound connections to other nodes, opened on demand.
+//!
+//! A connection carries one request at a time, so no request queues behind a large one. A connection attempt runs to
+//! completion even if its caller is cancelled: openraft times out a message after 100 ms, so on a slow network no
+//! connection would otherwise ever be established.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use state::cluster::MetadataVersion;
+use storage::{Disk, DiskFile};
+use tokio::sync::oneshot;
+
+use super::framed_stream::{FILE_CHUNK, FramedStream, Message, REPLY, REQUEST};
+use super::handshake::{HandshakeAttempt, Hello, Identity, Role, request_confirmation};
+use super::member_map::{MEMBERS_MAX, insert_bounded};
+use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
+use super::peer_positions::PeerPositions;
+use super::peer_warnings::{PeerWarnings, WarningSubject};
+use super::pending_handshakes::Origin;
+use super::stream::Stream;
+use crate::config::{MemberAddress, QuorumConfig};
+use crate::frame::MAX_RECORD_BYTES;
+use crate::mutex::lock;
+use crate::runtime::{self, TcpStream, blocking};
+use crate::types::{Address, Member};
+
+/// The timeout for checking whether a node is still running when another process connects with its identity.
+const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
+/// How often the host name is resolved again during a connection attempt. A recreated container gets a new IP address,
+/// and the old one never responds.
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum number of idle connections per address.
+const IDLE_MAX: usize = 4;
+/// The chunk size for file transfers.
+const CHUNK_BYTES: usize = 256 * 1024;
+
+/// Connections to all other nodes.
+pub(crate) struct Connections {
+    me: Arc<Identity>,
+    disk: Arc<dyn Disk>,
+    /// The configured voters.
+    list: Vec<MemberAddress>,
+    pools: Mutex<BTreeMap<Address, Arc<AddressPool>>>,
+    /// The last advertised address of each member, by directory id.
+    advertised: Mutex<BTreeMap<String, Address>>,
+    /// The source IP of each member's last inbound connection, by directory id.
+    source_ips: Mutex<BTreeMap<String, IpAddr>>,
+    /// Each member's last handshake.
+    handshakes: Mutex<BTreeMap<String, Hello>>,
+    pub(crate) request_timeout: Duration,
+    pub(crate) peer_positions: PeerPositions,
+    /// Held for reading by each of openraft's vote requests.
+    pub(crate) votes_in_flight: Arc<tokio::sync::RwLock<()>>,
+    pub(crate) warnings: PeerWarnings,
+}
+
+/// The connection pool for one address.
+#[derive(Default)]
+struct AddressPool {
+    /// The IP addresses from the last name resolution.
+    resolved: Mutex<Vec<IpAddr>>,
+    idle: Mutex<Vec<Connection>>,
+    /// Held while connecting, because parallel attempts would not speed up a slow one.
+    connecting: Arc<tokio::sync::Mutex<()>>,
+}
+
+struct Connection {
+    wire: FramedStream,
+    peer: Hello,
+    /// This node's role in the handshake.
+    role: Role,
+}
+
+/// The destination of a request.
+#[derive(Clone, Debug)]
+pub(crate) enum Target {
+    /// Whichever node listens at this address.
+    Address(Address),
+    /// The member with this directory id, at any of its known addresses.
+    Member(Member),
+}
+
+/// A reply and the handshake of the peer that sent it.
+pub(crate) struct CallResponse {
+    pub(crate) peer: Hello,
+    pub(crate) reply: Reply,
+}
+
+impl Connections {
+    pub(crate) fn new(me: Arc<Identity>, config: &QuorumConfig, list: Vec<MemberAddress>) -> Connections {
+        Connections {
+            me,
+            disk: Arc::clone(&config.disk),
+            list,
+            pools: Mutex::default(),
+            advertised: Mutex::default(),
+            source_ips: Mutex::default(),
+            handshakes: Mutex::default(),
+            request_timeout: Duration::from_millis(config.request_timeout_ms),
+            peer_positions: PeerPositions::default(),
+            votes_in_flight: Arc::default(),
+            warnings: PeerWarnings::default(),
+        }
+    }
+
+    pub(crate) fn is_listed(&self, address: &Address) -> bool {
+        self.list.iter().any(|listed| Address::from(listed) == *address)
+    }
+
+    /// The voters in this node's configuration.
+    pub(crate) fn list(&self) -> &[MemberAddress] {
+        &self.list
+    }
+
+    /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `timeout`
+    /// after it is sent, and is cancelled if the future is dropped.
+    pub(crate) fn call(
+        self: &Arc<Self>,
+        target: Target,
+        request: Request,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<CallResponse, CallError>> + Send + use<> {
+        self.call_with_file(target, request, None, timeout)
+    }
+
+    /// Like `call`, but sends `file` after the request.
+    pub(super) fn call_with_file(
+        self: &Arc<Self>,
+        target: Target,
+        request: Request,
+        file: Option<PathBuf>,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<CallResponse, CallError>> + Send + use<> {
+        let (mut sender, receiver) = oneshot::channel();
+        let connections = Arc::clone(self);
+        tokio::spawn(async move {
+            let exchange = async {
+                let (address, connection) = connections.connection_to_target(&target).await?;
+                let exchange = connections.exchange(address, connection, &request, file);
+                let timed = tokio::time::timeout(timeout, exchange).await;
+                timed.unwrap_or_else(|_| Err(CallError::NoResponse(ErrorKind::TimedOut.into())))
+            };
+            let result = tokio::select! {
+                result = exchange => result,
+                () = sender.closed() => return,
+            };
+            let _ = sender.send(result);
+        });
+        async move { receiver.await.unwrap_or_else(|_| Err(CallError::NoResponse(ErrorKind::BrokenPipe.into()))) }
+    }
+
+    async fn connection_to_target(self: &Arc<Self>, target: &Target) -> Result<(Address, Connection), CallError> {
+        let member = match target {
+            Target::Address(address) => return Ok((address.clone(), self.connection(address).await?)),
+            Target::Member(member) => member,
+        };
+        let mut last_error = None;
+        for address in self.addresses(member) {
+            match self.connection(&address).await {
+                Ok(connection) if connection.peer.directory_id == member.directory_id => {
+                    return Ok((address, connection));
+                }
+                Ok(connection) => {
+                    // Not logged: another member now has this address, as happens after a disk is replaced.
+                    let message = format!("{address} now belongs to node {}", connection.peer.node_id);
+                    self.pool(&address).put_back(connection);
+                    last_error
+                        .get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
+                }
+                Err(error) => last_error = Some(error),
+            }
+        }
+        Err(last_error.unwrap_or_else(|| {
+            let message = format!("the address of node {} is unknown", member.node_id);
+            CallError::Unreachable(io::Error::new(ErrorKind::AddrNotAvailable, message))
+        }))
+    }
+
+    /// Returns a member's candidate addresses, most likely first. An address that appears only in the log is never
+    /// dialed: this directory may be a copy, and the address may belong to the original cluster.
+    fn addresses(&self, member: &Member) -> Vec<Address> {
+        let advertised = self.advertised(&member.directory_id);
+        let listed = self.list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
+        let stored = member.address.clone().filter(|address| self.is_listed(address));
+        let mut addresses = Vec::new();
+        for address in advertised.into_iter().chain(stored).chain(listed) {
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        addresses
+    }
+
+    /// Returns the address that a member last advertised.
+    pub(crate) fn advertised(&self, directory_id: &str) -> Option<Address> {
+        lock(&self.advertised).get(directory_id).cloned()
+    }
+
+    /// Records a peer's handshake and advertised address.
+    pub(super) fn record_handshake(&self, peer: &Hello) {
+        insert_bounded(&mut lock(&self.advertised), &peer.directory_id, peer.address.clone());
+        insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
+    }
+
+    /// Learns, from a listed node's report, the addresses of members that have not connected to this node yet.
+    pub(crate) fn record_addresses(&self, info: &NodeInfo) {
+        // An older release dials the addresses in its log, so they belong to the cluster that it runs in.
+        let stored =
+            || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
+        let mut advertised = lock(&self.advertised);
+        for (member_id, address) in info.status.as_ref().map_or_else(stored, |status| status.addresses.clone()) {
+            if !advertised.contains_key(&member_id) {
+                insert_bounded(&mut advertised, &member_id, address);
+            }
+        }
+    }
+
+    /// Rejects a caller if another process with the same identity still responds.
+    pub(crate) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), HandshakeRejected> {
+        let previous = lock(&self.handshakes).get(&caller.directory_id).cloned();
+        let Some(previous) = previous.filter(|previous| !previous.is_same_process(caller)) else { return Ok(()) };
+        match tokio::time::timeout(DUPLICATE_PROBE_TIMEOUT, self.connect(&previous.address)).await {
+            Ok(Ok(connection)) if connection.peer.is_same_process(&previous) => {
+                Err(HandshakeRejected::Duplicate(format!(
+                    "node {} is already running at {}, and the node at {} has a copy of its data directory. To test a \
+                 backup, start it with a list of nodes that excludes the running cluster",
+                    previous.node_id, previous.address, caller.address
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the process that listens at `address` sent the handshake `caller`.
+    pub(crate) async fn confirm(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
+        if caller.has_secret.is_some() {
+            let confirmed = async {
+                let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
+                request_confirmation(&mut self.open_wire(address, &resolved).await?, caller).await
+            };
+            return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
+        }
+        // An older release can only be identified by its instance id, which is not secret. That suffices only if the
+        // node at the address is itself such a release without the secret, since it admits any host anyway.
+        let Ok(connection) = self.connection(address).await else { return false };
+        let peer = &connection.peer;
+        let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
+        self.pool(address).put_back(connection);
+        is_same
+    }
+
+    /// Logs a failure to connect that needs an operator: a rejected handshake, or a TLS error.
+    fn log_failure(&self, address: &Address, error: &CallError) {
+        let reason = match (error, error.tls_failure()) {
+            (CallError::HandshakeRejected(reason), _) => reason.to_string(),
+            (_, Some(reason)) => format!("TLS handshake with the node at {address} failed: {reason}"),
+            _ => return,
+        };
+        self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
+    }
+
+    /// Sends a request or a reply, with this node's log position if the peer's protocol supports it.
+    pub(crate) async fn send(
+        &self,
+        wire: &mut FramedStream,
+        peer: &Hello,
+        kind: u8,
+        message: &impl Serialize,
+    ) -> io::Result<()> {
+        match peer.uses_envelopes() {
+            true => wire.send_json(kind, &Envelope { position: self.peer_positions.own_position(), message }).await,
+            false => wire.send_json(kind, message).await,
+        }
+    }
+
+    /// Decodes what [`Connections::send`] sent, and records the peer's log position.
+    pub(crate) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
+        // Checked for each message, because a connection can outlive the start or end of the secret rollout.
+        if peer.has_proven_secret {
+            self.me.rollout.mark_proven(peer.node_id);
+        } else if !self.me.waives_secret(peer) {
+            return Err(io::Error::new(
+                ErrorKind::PermissionDenied,
+                "the node has not authenticated with the cluster secret",
+            ));
+        }
+        if !peer.uses_envelopes() {
+            return message.json(kind);
+        }
+        let Envelope { position, message } = message.json(kind)?;
+        if let Some(position) = position {
+            self.peer_positions.record(&peer.directory_id, position);
+        }
+        Ok(message)
+    }
+
+    /// The newest metadata version that a member announced in its last handshake.
+    pub(crate) fn metadata_version(&self, member: &Member) -> MetadataVersion {
+        lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version).unwrap_or_default()
+    }
+
+    /// Records the handshake and source IP of an inbound connection.
+    pub(crate) fn record_inbound(&self, peer: &Hello, ip: IpAddr) {
+        insert_bounded(&mut lock(&self.source_ips), &peer.directory_id, ip.to_canonical());
+        self.record_handshake(peer);
+    }
+
+    /// Classifies a source IP. It belongs to a node if one listens there or has connected from there.
+    pub(crate) fn origin(&self, ip: IpAddr) -> Origin {
+        let ip = ip.to_canonical();
+        let listens = lock(&self.pools).values().any(|pool| lock(&pool.resolved).contains(&ip));
+        let is_node = listens || lock(&self.source_ips).values().any(|source_ip| *source_ip == ip);
+        if is_node { Origin::Node(ip) } else { Origin::unknown(ip) }
+    }
+
+    /// Checks over a new connection whether a member responds. Also returns `ConnectionRefused` if another member has
+    /// taken its address.
+    pub(crate) async fn probe(&self, member: &Member) -> Result<(), CallError> {
+        let mut last_error = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
+        for address in self.addresses(member) {
+            last_error = match self.connect(&address).await {
+                Ok(connection) if connection.peer.directory_id == member.directory_id => {
+                    self.pool(&address).put_back(connection);
+                    return Ok(());
+                }
+                Ok(_) => CallError::Unreachable(ErrorKind::ConnectionRefused.into()),
+                Err(error) => error,
+            };
+        }
+        Err(last_error)
+    }
+
+    async fn connection(self: &Arc<Self>, address: &Address) -> Result<Connection, CallError> {
+        let pool = self.pool(address);
+        loop {
+            if let Some(connection) = pool.take(&self.me.role()) {
+                return Ok(connection);
+            }
+            let guard = Arc::clone(&pool.connecting).lock_owned().await;
+            if let Some(connection) = pool.take(&self.me.role()) {
+                return Ok(connection);
+            }
+            let (connections, address, pool) = (Arc::clone(self), address.clone(), Arc::clone(&pool));
+            let connected = tokio::spawn(async move {
+                let connected = connections.connect(&address).await.map(|connection| pool.put_back(connection));
+                if let Err(error) = &connected {
+                    connections.log_failure(&address, error);
+                }
+                drop(guard);
+                connected
+            });
+            connected.await.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::Interrupted.into())))?;
+        }
+    }
+
+    fn pool(&self, address: &Address) -> Arc<AddressPool> {
+        let mut pools = lock(&self.pools);
+        // A peer can announce a new address in every handshake.
+        if pools.len() >= MEMBERS_MAX && !pools.contains_key(address) {
+            pools.retain(|pooled, pool| self.is_listed(pooled) || Arc::strong_count(pool) > 1);
+        }
+        Arc::clone(pools.entry(address.clone()).or_default())
+    }
+
+    async fn connect(&self, address: &Address) -> Result<Connection, CallError> {
+        let connected = async {
+            loop {
+                let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
+                *lock(&self.pool(address).resolved) =
+                    resolved.iter().map(|resolved| resolved.ip().to_canonical()).collect();
+                tokio::select! {
+                    connected = self.connect_to(address, &resolved) => return connected,
+                    () = wait_for_address_change(&resolved, || resolve(address)) => {}
+                }
+            }
+        };
+        let timed = tokio::time::timeout(self.request_timeout, connected).await;
+        timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
+    }
+
+    async fn connect_to(&self, address: &Address, resolved: &[SocketAddr]) -> Result<Connection, CallError> {
+        match self.handshake(address, resolved, HandshakeAttempt::WithSecret).await {
+            Err(CallError::HandshakeRejected(HandshakeRejected::Unauthenticated(_)))
+                if !self.me.rollout.pending().is_empty() =>
+            {
+                self.handshake(address, resolved, HandshakeAttempt::WithoutSecret).await
+            }
+            result => result,
+        }
+    }
+
+    async fn open_wire(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
+        let stream = open(resolved).await.map_err(CallError::Unreachable)?;
+        let stream = Stream::connect(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
+        FramedStream::new(stream).map_err(CallError::Unreachable)
+    }
+
+    async fn handshake(
+        &self,
+        address: &Address,
+        resolved: &[SocketAddr],
+        attempt: HandshakeAttempt,
+    ) -> Result<Connection, CallError> {
+        let mut wire = self.open_wire(address, resolved).await?;
+        let role = self.me.role();
+        let peer = self.me.handshake_outbound(&mut wire, attempt).await?;
+        if self.me.secret.is_some() && !peer.has_proven_secret {
+            let reason = format!(
+                "node {} at {address} has no cluster secret yet, and is accepted without it for up to 24 hours: restart it \
+                 with the same ottla.cluster.secret",
+                peer.node_id
+            );
+            self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
+        }
+        if let Some(doubt) = self.me.clock_skew_warning(&peer) {
+            self.warnings.warn(WarningSubject::Outbound(address.clone()), &doubt);
+        }
+        self.record_handshake(&peer);
+        Ok(Connection { wire, peer, role })
+    }
+
+    async fn exchange(
+        &self,
+        address: Address,
+        mut connection: Connection,
+        request: &Request,
+        file: Option<PathBuf>,
+    ) -> Result<CallResponse, CallError> {
+        let reply = async {
+            let wire = &mut connection.wire;
+            self.send(wire, &connection.peer, REQUEST, request).await?;
+            if let Some(path) = file {
+                self.send_file(wire, path).await?;
+            }
+            let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(ErrorKind::UnexpectedEof)?;
+            self.decode(&connection.peer, REPLY, message)
+        };
+        let reply = reply.await.map_err(CallError::NoResponse)?;
+        let peer = connection.peer.clone();
+        self.pool(&address).put_back(connection);
+        Ok(CallResponse { peer, reply })
+    }
+
+    async fn send_file(&self, wire: &mut FramedStream, path: PathBuf) -> io::Result<()> {
+        let disk = Arc::clone(&self.disk);
+        let file = blocking(move || disk.open(&path, false)).await??;
+        let mut position = 0;
+        loop {
+            let file = Arc::clone(&file);
+            let chunk = blocking(move || read_chunk(&*file, position)).await??;
+            // An empty chunk marks the end of the file.
+            wire.send(FILE_CHUNK, &chunk).await?;
+            if chunk.is_empty() {
+                return Ok(());
+            }
+            position += chunk.len() as u64;
+        }
+    }
+
+    /// Closes the idle connections.
+    pub(crate) fn close(&self) {
+        lock(&self.pools).clear();
+    }
+}
+
+impl AddressPool {
+    /// Takes an idle connection, discarding those that the peer has closed or that were opened under another role.
+    fn take(&self, role: &Role) -> Option<Connection> {
+        let mut idle = lock(&self.idle);
+        while let Some(mut connection) = idle.pop() {
+            if connection.role == *role && connection.wire.is_idle() {
+                return Some(connection);
+            }
+        }
+        None
+    }
+
+    fn put_back(&self, connection: Connection) {
+        let mut idle = lock(&self.idle);
+        if idle.len() < IDLE_MAX {
+            idle.push(connection);
+        }
+    }
+}
+
+impl From<&MemberAddress> for Address {
+    fn from(listed: &MemberAddress) -> Address {
+        Address { host: listed.host.clone(), port: listed.port }
+    }
+}
+
+async fn resolve(address: &Address) -> io::Result<Vec<SocketAddr>> {
+    runtime::resolve(&address.host, address.port).await
+}
+
+/// Waits until the host name no longer resolves to any address in `resolved`.
+async fn wait_for_address_change<F>(resolved: &[SocketAddr], mut resolve: impl FnMut() -> F)
+where
+    F: Future<Output = io::Result<Vec<SocketAddr>>>,
+{
+    loop {
+        tokio::time::sleep(RESOLVE_INTERVAL).await;
+        // A temporary resolution failure provides no better address.
+        let has_moved = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| resolved.contains(address));
+        if resolve().await.is_ok_and(has_moved) {
+            return;
+        }
+    }
+}
+
+/// Tries each resolved address in turn. Returns `ConnectionRefused` only if all of them refuse.
+async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
+    for (i, address) in resolved.iter().enumerate() {
+        match TcpStream::connect(*address).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) if i == 0 || error.kind() != ErrorKind::ConnectionRefused => last_error = error,
+            Err(_) => {}
+        }
+    }
+    Err(last_error)
+}
+
+fn read_chunk(file: &dyn DiskFile, position: u64) -> io::Result<Vec<u8>> {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let count = file.read_at(&mut chunk, position)?;
+    chunk.truncate(count);
+    Ok(chunk)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn connection_attempt_restarts_only_when_the_name_resolves_to_new_addresses() {
+        let [old, other, new] = [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 9093)));
+        let not_found = || Err(ErrorKind::NotFound.into());
+        let mut results = [Ok(vec![other, old]), not_found(), Ok(vec![new])].into_iter();
+        wait_for_address_change(&[old], || std::future::ready(results.next().unwrap())).await;
+        assert_eq!(results.len(), 0);
+    }
+}

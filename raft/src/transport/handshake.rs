@@ -1,0 +1,486 @@
+//! The handshake that starts every connection between nodes.
+//!
+//! The caller sends its `Hello`, and the listener replies with its own. Both then prove knowledge of the secret, in
+//! the same order. A proof is an HMAC-SHA-256 over both `Hello` messages, each of which has a fresh nonce, so it
+//! cannot be replayed on another connection. Without TLS, the traffic that follows is not encrypted.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use protocol::Uuid;
+use security::{HmacAlgorithm, Secret};
+use serde::{Deserialize, Serialize};
+use state::cluster::MetadataVersion;
+use tokio::sync::watch;
+
+use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, Message, PROOF};
+use super::message::{CallError, HandshakeRejected};
+use super::secret_rollout::SecretRollout;
+use crate::clock::wall_ms;
+use crate::config::{METADATA_DIR, MemberTls, PeerCheck};
+use crate::error::RaftError;
+use crate::meta_properties::{Recovery, random_uuid};
+use crate::mutex::lock;
+use crate::types::{Address, Member};
+
+/// The newest protocol version that this release supports. Two nodes use the lower of their versions.
+const PROTOCOL_VERSION: u16 = 2;
+/// The size limit of a handshake message. It is small because the sender is not authenticated yet.
+const HANDSHAKE_BYTES_MAX: usize = 4 * 1024;
+
+/// The clock skew in milliseconds above which a warning is logged. It must exceed the handshake latency.
+const CLOCK_SKEW_MAX_MS: u64 = 10_000;
+
+const CALLER: u8 = 0;
+const LISTENER: u8 = 1;
+
+/// The handshake message that identifies a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    protocol: u16,
+    /// `None` until the node belongs to a cluster.
+    cluster_id: Option<String>,
+    pub(crate) node_id: i32,
+    pub(crate) directory_id: String,
+    /// The node's advertised address.
+    pub(crate) address: Address,
+    /// Random for each connection.
+    pub(crate) nonce: String,
+    /// The node's wall clock, in milliseconds since 1970.
+    #[serde(default)]
+    now_ms: Option<i64>,
+    /// The newest metadata version that the node can apply.
+    #[serde(default)]
+    pub(crate) metadata_version: MetadataVersion,
+    /// Random for each process.
+    #[serde(default)]
+    instance: Option<String>,
+    /// `None` while the node has no log, and always in protocol 1.
+    #[serde(default)]
+    recovery: Option<Recovery>,
+    /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
+    /// either.
+    #[serde(default)]
+    pub(crate) has_secret: Option<bool>,
+    /// Whether the node proved the cluster secret on this connection. Set by the receiver.
+    #[serde(skip)]
+    pub(super) has_proven_secret: bool,
+}
+
+/// The credential to offer a pending member whose release does not report whether it has the cluster secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HandshakeAttempt {
+    WithSecret,
+    WithoutSecret,
+}
+
+impl Hello {
+    /// Whether requests and replies are wrapped in an `Envelope`.
+    pub(super) fn uses_envelopes(&self) -> bool {
+        self.protocol >= 2
+    }
+
+    /// `None` if the node may join any recovery of its cluster.
+    pub(crate) fn recovery(&self) -> Option<Recovery> {
+        if self.protocol >= 2 { self.recovery.clone() } else { Some(Recovery::default()) }
+    }
+
+    /// Whether both handshakes come from the same process. Protocol 1 has no instance id, so only the addresses are
+    /// compared.
+    pub(super) fn is_same_process(&self, other: &Hello) -> bool {
+        (&self.instance, &self.address) == (&other.instance, &other.address)
+    }
+
+    pub(crate) fn member(&self) -> Member {
+        Member { node_id: self.node_id, directory_id: self.directory_id.clone(), address: Some(self.address.clone()) }
+    }
+}
+
+/// This node's identity and credentials.
+pub(crate) struct Identity {
+    pub(crate) node_id: i32,
+    pub(crate) directory_id: Uuid,
+    /// Random for each process.
+    pub(crate) instance: Uuid,
+    pub(crate) role: watch::Sender<Role>,
+    pub(crate) address: Address,
+    /// Never changes once set.
+    pub(crate) cluster_id: OnceLock<String>,
+    pub(crate) secret: Option<Secret>,
+    pub(crate) peer_check: PeerCheck,
+    pub(crate) rollout: SecretRollout,
+    /// The nonces of the handshakes that this node has begun and not finished.
+    pub(crate) outbound_nonces: Mutex<BTreeSet<Vec<u8>>>,
+    pub(crate) tls: Option<Arc<MemberTls>>,
+}
+
+/// Removes a nonce from [`Identity::outbound_nonces`] when its handshake ends or is cancelled.
+struct NonceGuard<'a> {
+    identity: &'a Identity,
+    nonce: Vec<u8>,
+}
+
+impl Drop for NonceGuard<'_> {
+    fn drop(&mut self) {
+        lock(&self.identity.outbound_nonces).remove(&self.nonce);
+    }
+}
+
+/// The part of a node's identity that can change during its startup. Connections made under another role are closed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Role {
+    pub(crate) member_id: Uuid,
+    pub(crate) recovery: Option<Recovery>,
+}
+
+impl Identity {
+    pub(crate) fn member(&self) -> Member {
+        Member {
+            node_id: self.node_id,
+            directory_id: self.member_id().to_string(),
+            address: Some(self.address.clone()),
+        }
+    }
+
+    pub(crate) fn role(&self) -> Role {
+        self.role.borrow().clone()
+    }
+
+    pub(crate) fn member_id(&self) -> Uuid {
+        self.role.borrow().member_id
+    }
+
+    pub(crate) fn set_member_id(&self, member_id: Uuid) {
+        self.role.send_modify(|role| role.member_id = member_id);
+    }
+
+    pub(crate) fn recovery(&self) -> Option<Recovery> {
+        self.role().recovery
+    }
+
+    pub(crate) fn set_recovery(&self, recovery: Option<Recovery>) {
+        self.role.send_modify(|role| role.recovery = recovery);
+    }
+
+    /// Whether this process has connected to itself through another address.
+    pub(crate) fn is_myself(&self, other: &Hello) -> bool {
+        other.instance == Some(self.instance.to_string())
+    }
+
+    /// Whether this process is in the middle of a handshake that it began with this nonce.
+    pub(crate) fn has_outbound_nonce(&self, nonce: &[u8]) -> bool {
+        lock(&self.outbound_nonces).contains(nonce)
+    }
+
+    /// Whether a caller that passed the handshake has yet to be authenticated by its address.
+    pub(crate) fn must_check_address(&self, caller: &Hello) -> bool {
+        match self.peer_check {
+            _ if caller.has_proven_secret => false,
+            PeerCheck::Password(_) => false,
+            PeerCheck::Address => true,
+            PeerCheck::None => self.secret.is_some(),
+        }
+    }
+
+    /// Whether any host that reaches the port passes the handshake.
+    pub(crate) fn admits_any_host(&self) -> bool {
+        self.secret.is_none() && self.tls.is_none() && self.peer_check == PeerCheck::None
+    }
+
+    /// Whether this node accepts the peer without the cluster secret.
+    pub(super) fn waives_secret(&self, peer: &Hello) -> bool {
+        self.secret.is_none() || (peer.has_secret != Some(true) && self.rollout.is_pending(peer.node_id))
+    }
+
+    /// Performs the caller's side of the handshake.
+    pub(super) async fn handshake_outbound(
+        &self,
+        wire: &mut FramedStream,
+        attempt: HandshakeAttempt,
+    ) -> Result<Hello, CallError> {
+        let own = self.hello().map_err(CallError::Unreachable)?;
+        let guard = NonceGuard { identity: self, nonce: own.nonce.clone().into_bytes() };
+        lock(&self.outbound_nonces).insert(guard.nonce.clone());
+        let own = send_hello(wire, &own).await?;
+        let peer_hello = receive_or_rejection(wire).await?;
+        let mut hello: Hello = peer_hello.json(HELLO).map_err(CallError::Unreachable)?;
+        self.check(&hello).map_err(CallError::HandshakeRejected)?;
+        let lacks_secret = hello.has_secret == Some(false) || attempt == HandshakeAttempt::WithoutSecret;
+        hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.waives_secret(&hello));
+        let key = self.key_for(&hello);
+        wire.send(PROOF, &proof(key, &proof_transcript(CALLER, &own, peer_hello.payload())))
+            .await
+            .map_err(CallError::Unreachable)?;
+        if !is_valid_proof(
+            &receive_or_rejection(wire).await?,
+            key,
+            &proof_transcript(LISTENER, &own, peer_hello.payload()),
+        ) {
+            return Err(CallError::HandshakeRejected(self.secret_mismatch(&hello)));
+        }
+        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
+        Ok(hello)
+    }
+
+    /// Performs the listener's side of the handshake. `authorize` may reject the caller after its proof is verified. Returns
+    /// `None` if the peer only asked this node to confirm one of its own outbound handshakes.
+    pub(crate) async fn handshake_inbound<F: Future<Output = Result<(), HandshakeRejected>>>(
+        &self,
+        wire: &mut FramedStream,
+        authorize: impl FnOnce(Hello) -> F,
+    ) -> Result<Option<Hello>, CallError> {
+        let first_message = receive_message(wire).await?;
+        if first_message.kind() == CONFIRM {
+            let is_own = self.has_outbound_nonce(first_message.payload());
+            return wire.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
+        }
+        let mut hello: Hello = first_message.json(HELLO).map_err(CallError::Unreachable)?;
+        if let Err(reason) = self.check(&hello) {
+            return Err(reject(wire, reason).await);
+        }
+        let own = send_hello(wire, &self.hello().map_err(CallError::Unreachable)?).await?;
+        let (peer_proof, transcript) =
+            (receive_message(wire).await?, proof_transcript(CALLER, first_message.payload(), &own));
+        hello.has_proven_secret =
+            self.secret.is_some() && is_valid_proof(&peer_proof, self.secret.as_ref(), &transcript);
+        let key = self.key_for(&hello);
+        if !hello.has_proven_secret {
+            if self.secret.is_some() {
+                self.rollout.wait_until_loaded().await;
+            }
+            if !(self.waives_secret(&hello) && is_valid_proof(&peer_proof, key, &transcript)) {
+                return Err(reject(wire, self.secret_mismatch(&hello)).await);
+            }
+        }
+        if let Err(reason) = authorize(hello.clone()).await {
+            return Err(reject(wire, reason).await);
+        }
+        wire.send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own)))
+            .await
+            .map_err(CallError::Unreachable)?;
+        // Checked after sending the proof, so that the caller can trust this node's `Hello` and reach the same
+        // conclusion.
+        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
+        Ok(Some(hello))
+    }
+
+    /// The HMAC key for both proofs on a connection with this peer.
+    fn key_for(&self, peer: &Hello) -> Option<&Secret> {
+        match &self.peer_check {
+            _ if peer.has_proven_secret => self.secret.as_ref(),
+            PeerCheck::Password(password) => Some(password),
+            PeerCheck::None | PeerCheck::Address => None,
+        }
+    }
+
+    fn hello(&self) -> io::Result<Hello> {
+        let Role { member_id, recovery } = self.role();
+        Ok(Hello {
+            protocol: PROTOCOL_VERSION,
+            cluster_id: self.cluster_id.get().cloned(),
+            node_id: self.node_id,
+            directory_id: member_id.to_string(),
+            address: self.address.clone(),
+            nonce: random_uuid().map_err(io::Error::other)?.to_string(),
+            now_ms: Some(wall_ms()),
+            metadata_version: MetadataVersion::LATEST,
+            instance: Some(self.instance.to_string()),
+            recovery,
+            has_secret: Some(self.secret.is_some()),
+            has_proven_secret: false,
+        })
+    }
+
+    /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
+    pub(crate) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
+        let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
+        // The thresholds avoid common skews, such as one hour, at which the message would alternate between
+        // handshakes.
+        let unit = match ahead_ms.unsigned_abs() {
+            skew_ms if skew_ms <= CLOCK_SKEW_MAX_MS => return None,
+            ..50_000 => "seconds",
+            50_000..3_000_000 => "minutes",
+            3_000_000..80_000_000 => "hours",
+            _ => "days",
+        };
+        let (ahead, behind) = if ahead_ms > 0 { (other.node_id, self.node_id) } else { (self.node_id, other.node_id) };
+        Some(format!(
+            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so records, offsets and tokens \
+             may expire early or late; synchronize the clocks with chrony or systemd-timesyncd"
+        ))
+    }
+
+    fn check(&self, other: &Hello) -> Result<(), HandshakeRejected> {
+        let (id, other_id, address) = (self.node_id, other.node_id, &other.address);
+        if let (Some(own), Some(peer)) = (self.cluster_id.get(), &other.cluster_id)
+            && own != peer
+        {
+            return Err(HandshakeRejected::ClusterMismatch(format!(
+                "cluster id mismatch: node {id} belongs to cluster {own}, but node {other_id} at {address} belongs \
+                 to cluster {peer}. To move a node to another cluster, give it an empty data directory and no \
+                 cluster id; otherwise correct its list of nodes (controller.quorum.bootstrap.servers)"
+            )));
+        }
+        if id == other_id && !self.is_myself(other) {
+            return Err(HandshakeRejected::Unauthenticated(format!(
+                "two nodes have node.id={id}, this node and the one at {address}: give each node a unique node.id"
+            )));
+        }
+        Ok(())
+    }
+
+    fn check_recovery(&self, other: &Hello) -> Result<(), HandshakeRejected> {
+        let (Some(own), Some(peer)) = (self.recovery(), other.recovery()) else { return Ok(()) };
+        let (id, address) = (other.node_id, &other.address);
+        if own == peer {
+            Ok(())
+        } else if own.count > peer.count {
+            Err(HandshakeRejected::Unauthenticated(format!(
+                "node {id} at {address} is fenced: it has the metadata from before `ottla cluster recover`"
+            )))
+        } else {
+            Err(HandshakeRejected::Fenced(format!(
+                "this node is fenced: `ottla cluster recover` has restarted the cluster from another directory, and node {id} \
+                 at {address} belongs to the recovered cluster. This node's files are unchanged. To join that cluster, copy \
+                 what you need from the data directory, move {METADATA_DIR} out of it, and start the node again"
+            )))
+        }
+    }
+
+    fn secret_mismatch(&self, other: &Hello) -> HandshakeRejected {
+        HandshakeRejected::Unauthenticated(format!(
+            "node {} and node {} at {} do not have the same secret: set the same ottla.cluster.secret on all nodes",
+            self.node_id, other.node_id, other.address
+        ))
+    }
+}
+
+/// Asks the node at the other end whether it is the process that sent `caller`.
+pub(super) async fn request_confirmation(wire: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
+    wire.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
+    receive_message(wire).await?.json(CONFIRM).map_err(CallError::Unreachable)
+}
+
+/// Returns the bytes that were sent, which the proofs cover.
+async fn send_hello(wire: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
+    let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
+    wire.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
+    Ok(bytes)
+}
+
+/// Computes the proof, which is empty without a key.
+fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
+    key.map_or_else(Vec::new, |key| HmacAlgorithm::Sha256.sign(key, transcript))
+}
+
+fn is_valid_proof(peer_proof: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
+    let is_valid = |key| HmacAlgorithm::Sha256.verify(key, transcript, peer_proof.payload());
+    peer_proof.kind() == PROOF && key.map_or(peer_proof.payload().is_empty(), is_valid)
+}
+
+/// Builds the transcript that a proof covers: the prover's role and both `Hello` messages.
+fn proof_transcript(role: u8, caller: &[u8], listener_hello: &[u8]) -> Vec<u8> {
+    let length = (caller.len() as u64).to_le_bytes();
+    [&[role], length.as_slice(), caller, listener_hello].concat()
+}
+
+/// Receives a handshake message without interpreting rejections. The listener uses this, so that an unauthenticated
+/// caller cannot inject text into the log.
+async fn receive_message(wire: &mut FramedStream) -> Result<Message, CallError> {
+    let message = wire.receive(HANDSHAKE_BYTES_MAX).await.map_err(CallError::Unreachable)?;
+    message.ok_or_else(|| CallError::Unreachable(ErrorKind::UnexpectedEof.into()))
+}
+
+/// Receives the listener's next handshake message, converting a rejection to an error.
+async fn receive_or_rejection(wire: &mut FramedStream) -> Result<Message, CallError> {
+    let message = receive_message(wire).await?;
+    match message.kind() {
+        HANDSHAKE_REJECTED => Err(match message.json(HANDSHAKE_REJECTED) {
+            Ok(reason) => CallError::HandshakeRejected(reason),
+            Err(error) => CallError::Unreachable(error),
+        }),
+        _ => Ok(message),
+    }
+}
+
+/// Sends the rejection reason to the peer, on a best-effort basis.
+async fn reject(wire: &mut FramedStream, reason: HandshakeRejected) -> CallError {
+    let _ = wire.send_json(HANDSHAKE_REJECTED, &reason).await;
+    CallError::HandshakeRejected(reason)
+}
+
+impl From<HandshakeRejected> for RaftError {
+    fn from(reason: HandshakeRejected) -> RaftError {
+        RaftError::Config(reason.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::transport::stream::Stream;
+
+    fn identity(node_id: i32) -> Identity {
+        Identity {
+            node_id,
+            directory_id: Uuid::ZERO,
+            instance: Uuid([node_id as u8; 16]),
+            role: watch::Sender::new(Role { member_id: Uuid::ZERO, recovery: None }),
+            address: Address { host: "localhost".to_owned(), port: 1 },
+            cluster_id: OnceLock::new(),
+            secret: Some(Secret::new("between us")),
+            peer_check: PeerCheck::None,
+            rollout: SecretRollout::new(),
+            outbound_nonces: Mutex::default(),
+            tls: None,
+        }
+    }
+
+    #[test]
+    fn both_nodes_report_clock_skew_with_the_same_text() {
+        let (one, two) = (identity(1), identity(2));
+        let hello_from = |node: &Identity, ahead_ms: i64| {
+            let mut hello = node.hello().unwrap();
+            hello.now_ms = hello.now_ms.map(|now_ms| now_ms + ahead_ms);
+            hello
+        };
+        for (ahead_ms, expected) in [
+            (0, None),
+            (5_000, None),
+            (30_000, Some("node 2 is seconds ahead of node 1,")),
+            (-30_000, Some("node 1 is seconds ahead of node 2,")),
+            (5_400_000, Some("node 2 is hours ahead of node 1,")),
+            (i64::MIN / 2, Some("node 1 is days ahead of node 2,")),
+        ] {
+            let warnings = [
+                one.clock_skew_warning(&hello_from(&two, ahead_ms)),
+                two.clock_skew_warning(&hello_from(&one, -ahead_ms)),
+            ];
+            assert_eq!(warnings[0], warnings[1]);
+            assert_eq!(warnings[0].is_some(), expected.is_some(), "{ahead_ms}");
+            assert!(expected.is_none_or(|expected| warnings[0].as_ref().unwrap().contains(expected)), "{warnings:?}");
+        }
+        let mut older = hello_from(&two, 0);
+        older.now_ms = None;
+        assert_eq!(one.clock_skew_warning(&older), None, "an older release does not send its time");
+    }
+
+    #[tokio::test]
+    async fn listener_ignores_a_rejection_reason_sent_by_the_caller() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (server, _) = listener.accept().await.unwrap();
+        let (mut caller, mut server) =
+            (FramedStream::new(Stream::Plain(caller)).unwrap(), FramedStream::new(Stream::Plain(server)).unwrap());
+        let me = identity(1);
+        let reason = HandshakeRejected::Unauthenticated("the disk of node 1 is full".to_owned());
+        caller.send_json(HANDSHAKE_REJECTED, &reason).await.unwrap();
+        assert!(matches!(
+            me.handshake_inbound(&mut server, |_| async { Ok(()) }).await,
+            Err(CallError::Unreachable(_))
+        ));
+    }
+}

@@ -1,0 +1,125 @@
+//! Lets a running cluster add `ottla.cluster.secret` by a rolling restart.
+//!
+//! When a member first starts with the secret, the other members in its log are *pending*: they may still authenticate as they
+//! did before. A member stops being pending once it has proven the secret, and all of them do after [`WINDOW`]. The pending
+//! set is saved in `secret-rollout`, so a restart does not reopen it. A node with an empty directory has no pending members.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use storage::{Disk, files};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::error::RaftError;
+use crate::{frame, runtime};
+
+const FILE_NAME: &str = "secret-rollout";
+const KIND: u8 = 27;
+/// The rollout deadline, measured from process start. It closes the rollout for members that never return.
+const WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
+
+pub(crate) type NodeIds = BTreeSet<i32>;
+
+/// The members that may still connect without the secret.
+pub(crate) struct SecretRollout {
+    /// `None` until the data directory has been read.
+    pending: watch::Sender<Option<NodeIds>>,
+    /// The content of the file. Locked while the file is written.
+    saved: tokio::sync::Mutex<Option<NodeIds>>,
+    deadline: Instant,
+}
+
+impl SecretRollout {
+    pub(crate) fn new() -> SecretRollout {
+        SecretRollout {
+            pending: watch::Sender::new(None),
+            saved: tokio::sync::Mutex::default(),
+            deadline: Instant::now() + WINDOW,
+        }
+    }
+
+    /// Returns `None` if there is no file. A damaged file has no pending members. Blocks on the disk.
+    pub(crate) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Option<NodeIds>, RaftError> {
+        let path = dir.join(FILE_NAME);
+        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.map(|bytes| frame::decode_json(&bytes, KIND).unwrap_or_default()))
+    }
+
+    /// Removes the file on a node that runs without a secret, so that a later rollout can start afresh. Blocks on the
+    /// disk.
+    pub(crate) fn remove_file(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+        let path = dir.join(FILE_NAME);
+        disk.remove_file(&path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
+    }
+
+    pub(crate) fn load(&self, pending: NodeIds) {
+        self.pending.send_replace(Some(pending));
+    }
+
+    /// Waits until the data directory has been read, which includes the membership.
+    pub(crate) async fn wait_until_loaded(&self) {
+        // The sender is a field of `self`, so the channel cannot close.
+        let _ = self.pending.subscribe().wait_for(Option::is_some).await;
+    }
+
+    pub(crate) fn pending(&self) -> NodeIds {
+        self.pending.borrow().clone().filter(|_| Instant::now() < self.deadline).unwrap_or_default()
+    }
+
+    pub(super) fn is_pending(&self, node_id: i32) -> bool {
+        self.pending().contains(&node_id)
+    }
+
+    /// Records that a member has proven the secret, which is required of it from then on.
+    pub(super) fn mark_proven(&self, node_id: i32) {
+        self.pending.send_if_modified(|pending| pending.as_mut().is_some_and(|pending| pending.remove(&node_id)));
+    }
+
+    /// Writes the pending set, if it changed.
+    pub(crate) async fn save(&self, disk: &Arc<dyn Disk>, dir: &Path) {
+        let mut saved = self.saved.lock().await;
+        let pending = self.pending();
+        if saved.as_ref() == Some(&pending) {
+            return;
+        }
+        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), frame::encode_json(KIND, &pending));
+        if let Err(error) = runtime::blocking(move || files::write_file(&*disk, &path, &content?)).await.flatten() {
+            return tracing::debug!(%error, "failed to save the members that lack the cluster secret; retrying");
+        }
+        if pending.is_empty() {
+            tracing::info!("all nodes now authenticate with the cluster secret");
+        }
+        *saved = Some(pending);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use storage::OsDisk;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn members_are_pending_until_they_prove_the_secret_or_the_window_ends() {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), Arc::new(OsDisk) as Arc<dyn Disk>);
+        let stored = || SecretRollout::read_file(&*disk, dir.path()).unwrap();
+        let mut rollout = SecretRollout::new();
+        assert!(!rollout.is_pending(2) && stored().is_none());
+        rollout.load([2, 3].into());
+        rollout.mark_proven(2);
+        assert!(!rollout.is_pending(2) && rollout.is_pending(3) && !rollout.is_pending(4));
+        rollout.save(&disk, dir.path()).await;
+        assert_eq!(stored(), Some([3].into()));
+
+        rollout.deadline = Instant::now();
+        assert!(!rollout.is_pending(3));
+        rollout.save(&disk, dir.path()).await;
+        assert_eq!(stored(), Some(NodeIds::new()));
+
+        std::fs::write(dir.path().join(FILE_NAME), "damaged").unwrap();
+        assert_eq!(stored(), Some(NodeIds::new()));
+    }
+}
