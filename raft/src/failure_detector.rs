@@ -25,6 +25,13 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 const PROBES_MAX: usize = 20;
 const PROBE_BACKOFF: Duration = Duration::from_millis(5);
 
+/// What a new connection reveals about a member's process.
+enum ProbeOutcome {
+    Alive,
+    Exited,
+    Unresponsive,
+}
+
 /// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
 /// repeats it.
 pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
@@ -66,9 +73,10 @@ pub(crate) fn probe_all_members(node: &Arc<Node>, core: &RaftHandles) {
 async fn check_member(node: &Node, core: &RaftHandles, member: &Member, has_disconnected: bool) {
     // Read the broker epoch before probing, so that a broker that restarts and registers meanwhile is not fenced.
     let incarnation = broker_incarnation(core, member);
-    let Some(has_exited) = probe_for_exit(node, member).await.filter(|has_exited| *has_exited || has_disconnected)
-    else {
-        return;
+    let has_exited = match probe(node, member).await {
+        ProbeOutcome::Exited => true,
+        ProbeOutcome::Unresponsive if has_disconnected => false,
+        ProbeOutcome::Unresponsive | ProbeOutcome::Alive => return,
     };
     let cause = if has_exited { "its process has exited" } else { "it is not responding" };
     tracing::warn!(node = member.node_id, "node is unavailable: {cause}");
@@ -90,19 +98,18 @@ fn broker_incarnation(core: &RaftHandles, member: &Member) -> Option<BrokerIncar
     is_same.then_some(BrokerIncarnation { broker_id: broker.broker_id, broker_epoch: broker.epoch })
 }
 
-/// Returns `Some(true)` if the process has exited, `Some(false)` if it is unresponsive, and `None` if it responds.
-async fn probe_for_exit(node: &Node, member: &Member) -> Option<bool> {
+async fn probe(node: &Node, member: &Member) -> ProbeOutcome {
     for _ in 0..PROBES_MAX {
         match tokio::time::timeout(PROBE_TIMEOUT, node.connections.probe(member)).await {
             // A rejected handshake still shows that the process is alive.
-            Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return None,
-            Ok(Err(error)) if error.is_connection_refused() => return Some(true),
+            Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return ProbeOutcome::Alive,
+            Ok(Err(error)) if error.is_connection_refused() => return ProbeOutcome::Exited,
             Ok(Err(CallError::Unreachable(error))) if is_broken(error.kind()) => {}
-            Ok(Err(_)) | Err(_) => return Some(false),
+            Ok(Err(_)) | Err(_) => return ProbeOutcome::Unresponsive,
         }
         tokio::time::sleep(PROBE_BACKOFF).await;
     }
-    Some(false)
+    ProbeOutcome::Unresponsive
 }
 
 fn is_broken(error: ErrorKind) -> bool {

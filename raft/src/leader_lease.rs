@@ -27,37 +27,37 @@ impl LeaderLease {
     /// Records that a member accepted a request sent at `sent_at`.
     pub(crate) fn record_ack(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
         self.update(leader, |acks| {
-            let last_majority_ack = acks.sent.entry(member).or_insert(sent_at);
-            *last_majority_ack = sent_at.max(*last_majority_ack);
+            let latest = acks.sent.entry(member).or_insert(sent_at);
+            *latest = sent_at.max(*latest);
         });
     }
 
     pub(crate) fn record_match(&self, leader: LeaderId, member: RaftId, log_id: Option<LogId>) {
-        self.update(leader, |record_ack| {
-            let matched = record_ack.matched.entry(member).or_default();
+        self.update(leader, |acks| {
+            let matched = acks.matched.entry(member).or_default();
             *matched = log_id.max(*matched);
         });
     }
 
     /// The last entry that a member acknowledged to this leader.
     pub(crate) fn matched(&self, leader: LeaderId, member: RaftId) -> Option<LogId> {
-        *lock(&self.0).as_ref().filter(|record_ack| record_ack.leader == leader)?.matched.get(&member)?
+        *lock(&self.0).as_ref().filter(|acks| acks.leader == leader)?.matched.get(&member)?
     }
 
     /// Applies `change`, unless `leader` is older than the newest leader recorded.
     fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Acks)) {
-        let mut record_ack = lock(&self.0);
-        if record_ack.as_ref().is_none_or(|record_ack| record_ack.leader < leader) {
-            *record_ack = Some(Acks { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
+        let mut newest = lock(&self.0);
+        if newest.as_ref().is_none_or(|acks| acks.leader < leader) {
+            *newest = Some(Acks { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
         }
-        if let Some(record_ack) = record_ack.as_mut().filter(|record_ack| record_ack.leader == leader) {
-            change(record_ack);
+        if let Some(acks) = newest.as_mut().filter(|acks| acks.leader == leader) {
+            change(acks);
         }
     }
 
     /// Time since each member last accepted a request from the newest leader.
     pub(crate) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
-        lock(&self.0).iter().flat_map(|record_ack| &record_ack.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
+        lock(&self.0).iter().flat_map(|acks| &acks.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
     /// Returns the latest time at which a majority of each configuration accepted `me` as `leader`.
@@ -68,9 +68,8 @@ impl LeaderLease {
         membership: &Membership,
         now: Instant,
     ) -> Option<Instant> {
-        let record_ack = lock(&self.0);
-        let sent =
-            record_ack.as_ref().filter(|record_ack| record_ack.leader == leader).map(|record_ack| &record_ack.sent);
+        let acks = lock(&self.0);
+        let sent = acks.as_ref().filter(|acks| acks.leader == leader).map(|acks| &acks.sent);
         let member_ack_time = |id: &RaftId| if *id == me { Some(now) } else { sent?.get(id).copied() };
         let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();

@@ -66,7 +66,7 @@ impl NodeReport {
         self.status()?.committed
     }
 
-    fn condition(&self) -> LogHealth {
+    fn health(&self) -> LogHealth {
         self.status().map_or(LogHealth::Intact, |status| status.health)
     }
 
@@ -97,8 +97,8 @@ pub(super) fn rollback_evidence(
     peers: &[NodeReport],
 ) -> Option<String> {
     peers.iter().find_map(|peer| {
-        let witnessed = peer.status().and_then(|status| status.peer_positions.get(&own.member.directory_id));
-        let proof = if witnessed.is_some_and(|witnessed| *witnessed > durable) {
+        let seen = peer.status().and_then(|status| status.peer_positions.get(&own.member.directory_id));
+        let proof = if seen.is_some_and(|seen| *seen > durable) {
             "has seen a later state of this node's metadata log"
         } else if peer.generations(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
             "has seen a later generation of this node"
@@ -126,7 +126,7 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
             true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
             false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
         };
-    if own.condition() == LogHealth::Intact {
+    if own.health() == LogHealth::Intact {
         return match is_quorum(voters, |id| report_of(id).is_some()) {
             true if is_complete || evidence.grace_expired => Decision::Resume { has_controller: false },
             true => Decision::AwaitAbsent,
@@ -137,7 +137,7 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
         let is_that_member = |report: &NodeReport| {
             longest.info.members.get(&id).is_some_and(|member| member.directory_id == report.member.directory_id)
         };
-        report_of(id).is_some_and(|report| report.condition() == LogHealth::Intact && is_that_member(report))
+        report_of(id).is_some_and(|report| report.health() == LogHealth::Intact && is_that_member(report))
     };
     if is_quorum(voters, is_intact) {
         return Decision::Wait(
@@ -180,7 +180,7 @@ fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Decision
              one: use that directory, or an empty one"
         ));
     }
-    match is_member && own.condition() == LogHealth::Intact {
+    match is_member && own.health() == LogHealth::Intact {
         true => Decision::Resume { has_controller: true },
         false => Decision::Rejoin(controller.member.clone()),
     }
@@ -195,7 +195,7 @@ fn rebuild(evidence: &Evidence<'_>, longest: &NodeReport) -> Result<Decision, St
     let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
     let is_unbounded = |report: &&NodeReport| {
         let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);
-        report.status().is_none() || report.condition() == LogHealth::Lost || !(report.info.has_log || is_member)
+        report.status().is_none() || report.health() == LogHealth::Lost || !(report.info.has_log || is_member)
     };
     if let Some(report) = all().filter(is_voter).find(is_unbounded) {
         return Err(format!(

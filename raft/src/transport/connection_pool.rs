@@ -420,8 +420,8 @@ impl Connections {
             );
             self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
         }
-        if let Some(doubt) = self.me.clock_skew_warning(&peer) {
-            self.warnings.warn(WarningSubject::Outbound(address.clone()), &doubt);
+        if let Some(warning) = self.me.clock_skew_warning(&peer) {
+            self.warnings.warn(WarningSubject::Outbound(address.clone()), &warning);
         }
         self.record_handshake(&peer);
         Ok(Connection { wire, peer, role })

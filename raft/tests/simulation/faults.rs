@@ -131,8 +131,17 @@ fn same_directory(one: &Backup, other: &Backup) -> bool {
     directory_id(one) == directory_id(other)
 }
 
+/// How a voter is rolled back.
+struct Rollback {
+    /// Whether the backup is a block-level snapshot instead of a file-level copy.
+    is_snapshot: bool,
+    /// Whether the lagging voters have seen the voter's log after the backup.
+    has_witness: bool,
+}
+
 /// Leaves a majority running that consists of one restored voter and lagging voters. Returns the other members, which are down.
-fn start_stale_majority(world: &mut World, is_snapshot: bool, has_witness: bool) -> Vec<usize> {
+fn start_stale_majority(world: &mut World, rollback: Rollback) -> Vec<usize> {
+    let Rollback { is_snapshot, has_witness } = rollback;
     let voters = shuffled_voters(world);
     let (restored, lagging) = (voters[0], &voters[1..=voters.len() / 2]);
     if !has_witness {
@@ -155,7 +164,7 @@ fn start_stale_majority(world: &mut World, is_snapshot: bool, has_witness: bool)
 fn older_copy_with_lagging_node(world: &mut World) {
     let is_snapshot = world.random.bool();
     let has_witness = is_snapshot || world.random.bool();
-    start_stale_majority(world, is_snapshot, has_witness);
+    start_stale_majority(world, Rollback { is_snapshot, has_witness });
     if world.run_until(8_000, |world| world.members.iter().any(|node| world.quorum(*node).is_some())) {
         world.fail("a stale majority serves");
     }
@@ -164,7 +173,7 @@ fn older_copy_with_lagging_node(world: &mut World) {
 /// A block-level snapshot whose only witnesses are down. The majority serves old metadata; the witnesses must refuse to follow it,
 /// and a recovery from one of them must bring everything back.
 fn undetectable_rollback(world: &mut World) {
-    let absent = start_stale_majority(world, true, false);
+    let absent = start_stale_majority(world, Rollback { is_snapshot: true, has_witness: false });
     let acknowledged = world.load.borrow().acknowledged.clone();
     world.rewind_to(&Image::default());
     world.expect_progress(20_000);

@@ -15,9 +15,9 @@ fn member(node_id: i32) -> Member {
 }
 
 /// One of three voters, with a log that is committed up to its end.
-fn report(node_id: i32, condition: LogHealth, index: u64) -> NodeReport {
+fn report(node_id: i32, health: LogHealth, index: u64) -> NodeReport {
     let status = NodeStatus {
-        health: condition,
+        health,
         term: 2,
         last_log_id: Some(log_id(2, index)),
         committed: Some(log_id(2, index)),
@@ -47,8 +47,8 @@ fn decision(own: NodeReport, peers: &[NodeReport], is_grace_over: bool) -> Decis
 #[test]
 fn peer_that_saw_a_later_wal_position_proves_a_rollback() {
     let (own, position) = (report(1, LogHealth::Intact, 5), |offset| WalPosition { file: 0, offset });
-    let witnessed = BTreeMap::from([(member(1).directory_id, position(100))]);
-    let peers = [with_status(report(2, LogHealth::Intact, 9), |status| status.peer_positions = witnessed)];
+    let seen = BTreeMap::from([(member(1).directory_id, position(100))]);
+    let peers = [with_status(report(2, LogHealth::Intact, 9), |status| status.peer_positions = seen)];
     assert!(rollback_evidence(&own, 1, position(99), &peers).is_some());
     assert_eq!(rollback_evidence(&own, 1, position(100), &peers), None);
 }
@@ -92,8 +92,8 @@ fn stale_majority_waits_for_an_operator_if_committed_entries_may_be_lost() {
 #[test]
 fn a_node_stops_if_the_controller_lacks_its_committed_entries() {
     let rewritten = with_status(controller(2, 9), |status| status.last_log_id = Some(log_id(3, 9)));
-    for (condition, controller) in [(LogHealth::Intact, controller(2, 8)), (LogHealth::Stale, rewritten)] {
-        let decision = decision(report(1, condition, 9), &[controller], false);
+    for (health, controller) in [(LogHealth::Intact, controller(2, 8)), (LogHealth::Stale, rewritten)] {
+        let decision = decision(report(1, health, 9), &[controller], false);
         assert!(matches!(&decision, Decision::Stop(reason) if reason.contains("lost committed")), "{decision:?}");
     }
 }
