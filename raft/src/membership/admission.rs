@@ -1,7 +1,7 @@
 //! Decides whether a restarted node may take part in the quorum with the log it has.
 //!
 //! The decision is made before openraft starts, from the reports of the node itself and of its peers, so a stale node never
-//! votes or leads on the strength of its own log. The functions here are pure; `raft/src/membership/startup.rs` carries the decision out.
+//! votes or leads on the strength of its own log. The functions here are pure; `startup.rs` carries the decision out.
 
 use std::collections::BTreeSet;
 

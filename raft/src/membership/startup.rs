@@ -1,7 +1,7 @@
 //! Opens the data directory of a cluster node and gets it admitted to the quorum.
 //!
-//! A node that has never had a log bootstraps or joins a cluster (`raft/src/membership/bootstrap.rs`). Any other node polls its peers until
-//! `raft/src/membership/admission.rs` reaches a decision. Its log is not changed before that.
+//! A node that has never had a log bootstraps or joins a cluster (`bootstrap.rs`). Any other node polls its peers until
+//! `admission.rs` reaches a decision. Its log is not changed before that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
