@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use client::Acks;
-use protocol::records::Codec;
 
 use crate::acl::AclCommand;
 use crate::cert::CertCommand;
@@ -17,20 +16,22 @@ use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
 use crate::kafka_tools::{self, KafkaToolCall};
 use crate::log::LogCommand;
+use crate::output::OutputArgs;
 use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
 use crate::recover::RecoverArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
+use crate::target::CONFIG_VARIABLE;
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
+use crate::value_parsers::key_value;
 
 /// The setting that `--cluster` sets.
 const CLUSTER_KEY: &str = "controller.quorum.bootstrap.servers";
-/// The environment variables that supply the bootstrap servers and the client properties file.
+/// The environment variable that supplies the bootstrap servers.
 const BOOTSTRAP_VARIABLE: &str = "OTTLA_BOOTSTRAP_SERVER";
-pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
 
 /// The action selected by the command line.
 #[derive(Debug)]
@@ -226,19 +227,6 @@ enum ClusterCommand {
     Recover(RecoverArgs),
 }
 
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct OutputArgs {
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    pub(crate) output: Format,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    Table,
-    Json,
-}
-
 impl CommandLine {
     fn into_invocation(self, environment: &dyn Fn(&str) -> Option<String>) -> Result<Invocation, clap::Error> {
         let conflict = |text: &str| Self::command().error(ErrorKind::ArgumentConflict, text);
@@ -322,26 +310,6 @@ pub(crate) fn completion(shell: Shell) -> Vec<u8> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command_definition(), "ottla", &mut script);
     script
-}
-
-pub(crate) fn key_value(text: &str) -> Result<String, String> {
-    match text.split_once('=') {
-        Some((key, _)) if !key.trim().is_empty() => Ok(text.into()),
-        _ => Err("expected KEY=VALUE".into()),
-    }
-}
-
-pub(crate) fn acks(text: &str) -> Result<Acks, String> {
-    match text {
-        "all" | "-1" => Ok(Acks::All),
-        "1" | "leader" => Ok(Acks::Leader),
-        "0" | "none" => Ok(Acks::None),
-        _ => Err("expected all, 1 (leader only) or 0 (no acknowledgement)".into()),
-    }
-}
-
-pub(crate) fn codec(text: &str) -> Result<Codec, String> {
-    Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".into())
 }
 
 #[cfg(test)]

@@ -7,10 +7,9 @@ use protocol::messages::metadata::MetadataRequest;
 use serde::Serialize;
 
 use crate::admin::quorum::Node;
-use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
 use crate::health::{Membership, partition_risks};
-use crate::output::print_as;
+use crate::output::{OutputArgs, print_as};
 use crate::table::Table;
 
 #[derive(Serialize)]

@@ -5,11 +5,10 @@ use client::Cluster;
 use serde::Serialize;
 
 use crate::admin::configs::{self, Change, ResourceType, source};
-use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
-use crate::output::{print_as, print_text};
+use crate::output::{OutputArgs, print_as, print_text};
 use crate::table::Table;
-use crate::units::config_entry;
+use crate::value_parsers::config_entry;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {

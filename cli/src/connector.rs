@@ -14,10 +14,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
 use crate::kafka_tools::Properties;
-use crate::output::{print_as, print_text};
+use crate::output::{OutputArgs, print_as, print_text};
 use crate::table::Table;
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";

@@ -18,7 +18,7 @@ use crate::admin::best_effort;
 use crate::consume_range;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
-use crate::units::{duration_ms, timestamp_ms};
+use crate::value_parsers::{duration_ms, timestamp_ms};
 
 use crate::output::print_data;
 use crate::print::{PrintArgs, RecordFormat, write_record, write_row};

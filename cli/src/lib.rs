@@ -39,7 +39,6 @@ mod interrupts;
 mod json_file;
 mod kafka_tools;
 mod log;
-
 mod output;
 mod perf;
 mod print;
@@ -58,9 +57,9 @@ mod table;
 mod target;
 mod topic;
 mod topic_apply;
-mod units;
 mod user;
 mod user_apply;
+mod value_parsers;
 
 use std::process::ExitCode;
 
@@ -90,7 +89,7 @@ pub fn run(tool: Tool, settings: BrokerSettings) -> ExitCode {
         NativeCommand::Log(LogCommand::Dump(args)) => (log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
-        subcommand => match target::resolve(&tool) {
+        subcommand => match target::resolve(tool.bootstrap.as_deref(), tool.config.as_deref()) {
             Ok((target, properties)) => {
                 let outcome = match subcommand {
                     NativeCommand::Schema(args) => schema::run(args, &properties, &target),

@@ -2,11 +2,24 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
+use clap::{Args, ValueEnum};
 use security::escape;
 use serde::Serialize;
 
-use crate::arguments::{Format, OutputArgs};
 use crate::failure::Outcome;
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct OutputArgs {
+    /// Output format
+    #[arg(short, long, value_enum, default_value_t = Format::Table)]
+    pub(crate) output: Format,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    Table,
+    Json,
+}
 
 /// Prints `items` as a table or as JSON, according to `--output`.
 pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl FnOnce(&T) -> String) -> Outcome {

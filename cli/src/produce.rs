@@ -8,12 +8,12 @@ use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, partition_for
 use protocol::ErrorCode;
 use protocol::records::Codec;
 
-use crate::arguments::{acks, codec, key_value};
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::schema::{Encoder, Registry, RegistryArgs};
 use crate::stdin;
+use crate::value_parsers::{acks, codec, key_value};
 
 #[derive(Debug, Args)]
 pub(crate) struct ProduceArgs {

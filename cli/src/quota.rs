@@ -7,9 +7,8 @@ use client::Cluster;
 use serde::Serialize;
 
 use crate::admin::quotas::{self, EntityComponent, EntityQuotas};
-use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
-use crate::output::{print_as, print_text};
+use crate::output::{OutputArgs, print_as, print_text};
 use crate::table::Table;
 
 /// The name that selects the default quota.
@@ -74,7 +73,7 @@ fn limit(text: &str) -> Result<(String, f64), String> {
     let wrong = || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
     let (key, limit) = text.split_once('=').ok_or_else(wrong)?;
     let key = to_kafka_name(key);
-    let limit = if key.ends_with("_byte_rate") { crate::units::size_bytes(limit)? } else { limit.to_owned() };
+    let limit = if key.ends_with("_byte_rate") { crate::value_parsers::size_bytes(limit)? } else { limit.to_owned() };
     Ok((key, limit.trim().parse().map_err(|_| wrong())?))
 }
 

@@ -7,9 +7,8 @@ use clap::Args;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
 
-use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_as};
+use crate::output::{OutputArgs, commas, print_as};
 use crate::table::Table;
 
 #[derive(Debug, Args)]

@@ -1,26 +1,29 @@
 //! Resolves a command's bootstrap servers and security settings from the command line, the environment and a Kafka
 //! client properties file.
 
+use std::path::Path;
+
 use client::Target;
 
-use crate::arguments::Tool;
 use crate::failure::Failure;
 use crate::kafka_tools::Properties;
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+/// The environment variable that names the client properties file.
+pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
 
 /// Returns the target cluster of a native subcommand, and all client properties, which may configure other services.
 ///
 /// # Errors
 /// Fails if the properties file is unreadable or its security settings are invalid.
-pub(crate) fn resolve(tool: &Tool) -> Result<(Target, Properties), Failure> {
-    let path = tool.config.as_ref().map(|path| path.to_string_lossy());
+pub(crate) fn resolve(bootstrap: Option<&str>, config: Option<&Path>) -> Result<(Target, Properties), Failure> {
+    let path = config.map(Path::to_string_lossy);
     let mut properties = Properties::load_client(path.as_deref())?;
     let all = properties.clone();
     let security = properties.take_security()?;
     // The Java client's key, then librdkafka's.
     let from_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
-    let bootstrap = tool.bootstrap.clone().or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
+    let bootstrap = bootstrap.map(str::to_owned).or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
     Ok((Target { bootstrap, security }, all))
 }
 
@@ -29,16 +32,13 @@ mod tests {
     use std::io::Write;
 
     use super::*;
-    use crate::arguments::{Format, NativeCommand, OutputArgs};
 
     #[test]
     fn bootstrap_option_overrides_the_properties_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         writeln!(file, "bootstrap.servers = k:1").unwrap();
         let target = |bootstrap: Option<&str>, config: bool| {
-            let subcommand = NativeCommand::Cluster(OutputArgs { output: Format::Table });
-            let config = config.then(|| file.path().to_owned());
-            resolve(&Tool { bootstrap: bootstrap.map(str::to_owned), config, subcommand }).unwrap().0.bootstrap
+            resolve(bootstrap, config.then(|| file.path())).unwrap().0.bootstrap
         };
         assert_eq!(target(None, false), DEFAULT_BOOTSTRAP);
         assert_eq!(target(None, true), "k:1");

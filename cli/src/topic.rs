@@ -14,13 +14,12 @@ use crate::admin;
 use crate::admin::configs::{ResourceType, source};
 use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::admin::{best_effort, records};
-use crate::arguments::OutputArgs;
 use crate::failure::{Outcome, add_failure};
-use crate::output::{commas, or_empty, print_as, print_text};
+use crate::output::{OutputArgs, commas, or_empty, print_as, print_text};
 use crate::quorum_watch::warn_if_stale;
 use crate::table::Table;
 use crate::topic_apply::{self, TopicApplyArgs};
-use crate::units::config_entry;
+use crate::value_parsers::config_entry;
 
 /// The maximum number of topics that `topic list` warns about by name.
 const WARNINGS_MAX: usize = 10;

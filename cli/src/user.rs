@@ -9,9 +9,8 @@ use security::{Mechanism, Secret};
 use serde::Serialize;
 
 use crate::admin::scram::{self, ITERATIONS, Password};
-use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome, add_failure};
-use crate::output::{or_empty, print_as, print_text};
+use crate::output::{OutputArgs, or_empty, print_as, print_text};
 use crate::small_file::read_text;
 use crate::static_users;
 use crate::table::Table;

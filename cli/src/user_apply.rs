@@ -19,9 +19,8 @@ use crate::admin::acls::{
 };
 use crate::admin::quotas;
 use crate::admin::scram::ITERATIONS;
-use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, print_text};
+use crate::output::{Format, OutputArgs, print_as, print_text};
 use crate::{topic_apply, user};
 
 /// The quota entity type of users.

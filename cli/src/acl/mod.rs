@@ -22,9 +22,8 @@ use crate::admin::acls::{
 };
 use crate::admin::configs::{self, ResourceType, source};
 use crate::admin::nodes;
-use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, print_text};
+use crate::output::{OutputArgs, print_as, print_text};
 use crate::static_users;
 use crate::table::Table;
 

@@ -26,9 +26,9 @@ use protocol::messages::metadata::MetadataResponse;
 use tokio::time::timeout;
 
 use crate::CLIENT_ID;
-use crate::arguments::OutputArgs;
 use crate::failure::Outcome;
 use crate::health::partition_risks;
+use crate::output::OutputArgs;
 use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
 
@@ -51,7 +51,7 @@ pub(crate) struct DoctorArgs {
 }
 
 fn timeout_ms(text: &str) -> Result<u64, String> {
-    let timeout_ms = crate::units::duration_ms(text)?;
+    let timeout_ms = crate::value_parsers::duration_ms(text)?;
     (100..=600_000)
         .contains(&timeout_ms)
         .then_some(timeout_ms)

@@ -2,9 +2,8 @@
 
 pub(super) use client::health::{Finding, Level};
 
-use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, print_text};
+use crate::output::{Format, OutputArgs, print_as, print_text};
 
 /// Returns the label at the start of a finding's line.
 fn level_label(level: Level) -> &'static str {

@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use client::StartOffset;
 
-use crate::arguments::OutputArgs;
 use crate::clock::parse_timestamp_ms;
+use crate::output::OutputArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

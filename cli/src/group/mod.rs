@@ -16,10 +16,9 @@ use serde::Serialize;
 pub(crate) use self::arguments::GroupCommand;
 use self::arguments::GroupDescribeArgs;
 use crate::admin::{best_effort, groups};
-use crate::arguments::OutputArgs;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
-use crate::output::{or_empty, print_as};
+use crate::output::{OutputArgs, or_empty, print_as};
 use crate::table::Table;
 
 /// The maximum number of partitions for which the time lag is looked up.

@@ -12,10 +12,10 @@ use super::flags::{Flag, ParsedArgs, value};
 use super::properties::Properties;
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::admin::topics;
-use crate::arguments::acks;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::value_parsers::acks;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

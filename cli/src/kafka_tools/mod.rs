@@ -70,8 +70,8 @@ use self::flags::{ParsedArgs, switch, value};
 pub(crate) use self::pattern::Pattern;
 pub(crate) use self::properties::Properties;
 use crate::admin::endpoint::Endpoint;
-use crate::arguments::CONFIG_VARIABLE;
 use crate::failure::{Failure, Outcome};
+use crate::target::CONFIG_VARIABLE;
 
 /// The Apache Kafka release that these tools are compatible with.
 const KAFKA_VERSION: &str = "4.3.1";

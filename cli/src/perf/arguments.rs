@@ -10,7 +10,8 @@ use load::{ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLengt
 use protocol::records::Codec;
 
 use super::quantity::{bytes, duration};
-use crate::arguments::{OutputArgs, acks, codec, key_value};
+use crate::output::OutputArgs;
+use crate::value_parsers::{acks, codec, key_value};
 
 /// The default measurement and warm-up durations.
 const DURATION: Duration = Duration::from_secs(10);

@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 
 use load::{ClientSummary, Latency, Summary};
 
-use crate::arguments::OutputArgs;
 use crate::failure::{Failure, Outcome};
-use crate::output::print_as;
+use crate::output::{OutputArgs, print_as};
 
 pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
     print_as(output, summary, text)

@@ -6,8 +6,8 @@ use clap::{Args, Subcommand, ValueEnum};
 use schemas::SchemaKind;
 
 use super::versions::Reference;
-use crate::arguments::OutputArgs;
 use crate::failure::Failure;
+use crate::output::OutputArgs;
 
 /// The Schema Registry option.
 #[derive(Clone, Debug, Default, Args)]

@@ -12,9 +12,8 @@ use client::Cluster;
 use declared::{Change, DeclaredTopic, ParsedTopic, Plan, Source};
 use serde::Serialize;
 
-use crate::arguments::{Format, OutputArgs};
 use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, print_text};
+use crate::output::{Format, OutputArgs, print_as, print_text};
 
 /// The maximum size of a file, or of all the files in a directory. Ten thousand topics need about a quarter of it.
 const BYTES_MAX: u64 = 8 << 20;

@@ -1,6 +1,29 @@
-//! Durations, sizes and times in arguments, with the units that topic files accept.
+//! Parsers for option values that several commands share. Durations and sizes take the units that topic files accept.
+
+use client::Acks;
+use protocol::records::Codec;
 
 use crate::clock::{now_ms, parse_timestamp_ms};
+
+pub(crate) fn key_value(text: &str) -> Result<String, String> {
+    match text.split_once('=') {
+        Some((key, _)) if !key.trim().is_empty() => Ok(text.into()),
+        _ => Err("expected KEY=VALUE".into()),
+    }
+}
+
+pub(crate) fn acks(text: &str) -> Result<Acks, String> {
+    match text {
+        "all" | "-1" => Ok(Acks::All),
+        "1" | "leader" => Ok(Acks::Leader),
+        "0" | "none" => Ok(Acks::None),
+        _ => Err("expected all, 1 (leader only) or 0 (no acknowledgement)".into()),
+    }
+}
+
+pub(crate) fn codec(text: &str) -> Result<Codec, String> {
+    Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".into())
+}
 
 /// Converts a config value to the broker's units: `7d` to milliseconds and `1GiB` to bytes. Any other value is passed
 /// on unchanged for the broker to validate.
@@ -20,7 +43,7 @@ pub(crate) fn size_bytes(text: &str) -> Result<String, String> {
 
 /// Parses `KEY=VALUE` and converts the unit of the value.
 pub(crate) fn config_entry(text: &str) -> Result<String, String> {
-    let entry = crate::arguments::key_value(text)?;
+    let entry = key_value(text)?;
     let (name, value) = entry.split_once('=').unwrap_or((&entry, ""));
     Ok(format!("{name}={}", config_value(name.trim(), value)?))
 }
