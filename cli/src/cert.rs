@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
 
+use crate::broker_settings::BrokerSettings;
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::BrokerSettings;
 use crate::output::print_text;
 use crate::small_file::read_text;
 

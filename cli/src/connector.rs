@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::Properties;
 use crate::output::{OutputArgs, print_as, print_text};
+use crate::properties::Properties;
 use crate::table::Table;
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";

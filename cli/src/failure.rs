@@ -2,12 +2,13 @@
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 
 use client::ClientError;
 use protocol::ErrorCode;
 use security::escape;
 
-use crate::schema::RegistryError;
+use crate::registry_error::RegistryError;
 
 /// The reason why a command failed.
 #[derive(Debug)]
@@ -50,6 +51,12 @@ pub(crate) fn add_failure(outcome: &mut Outcome, failure: impl Into<Failure>) {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         Failure::Client(error)
+    }
+}
+
+impl From<RegistryError> for Failure {
+    fn from(error: RegistryError) -> Failure {
+        Failure::Registry(error)
     }
 }
 
@@ -220,6 +227,11 @@ impl fmt::Display for Failure {
             }
         }
     }
+}
+
+/// Returns a closure that adds the path to an I/O error.
+pub(crate) fn io_error_at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
+    move |error| Failure::Input(format!("{}: {error}", path.display()))
 }
 
 #[cfg(test)]

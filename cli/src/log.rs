@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use protocol::records::{Batch, BatchError};
 
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::{BATCH_MAX_BYTES, BatchReader};
+use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// Longer keys and values are truncated in the output.
 const SHOWN_BYTES: usize = 120;

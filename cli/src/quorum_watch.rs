@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::CLIENT_ID;
-use crate::admin::quorum;
+use crate::admin::quorum::{is_metadata_stale, lacks_controller};
 use crate::failure::{Failure, Outcome};
 
 /// Longer than a controller election, so that a failover is not mistaken for a lost quorum.
@@ -15,23 +15,6 @@ const LOST_AFTER: Duration = Duration::from_secs(5);
 /// How long a controller that lost its majority may take to resign.
 pub(crate) const RESIGN_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Returns whether the broker reports that there is no active controller. Returns false if the broker does not report
-/// the quorum state.
-async fn lacks_controller(cluster: &Cluster) -> bool {
-    let describe = async { quorum::describe_at(&*cluster.any().await?).await };
-    match timeout(REQUEST_TIMEOUT, describe).await {
-        Ok(Ok(described)) => described.state.leader_id < 0,
-        Ok(Err(error)) => error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        Err(_) => false,
-    }
-}
-
-/// Whether leaders and ISRs are only the last known ones, because no controller updates them.
-pub(crate) async fn is_metadata_stale(cluster: &Cluster) -> bool {
-    !cluster.is_one_broker() && lacks_controller(cluster).await
-}
 
 /// Prints a warning if the metadata is stale, and returns whether it is.
 pub(crate) async fn warn_if_stale(cluster: &Cluster) -> bool {

@@ -9,8 +9,8 @@ use security::Mechanism;
 use snippets::{ClientAuthn, ConnectionSettings};
 
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::Properties;
 use crate::output::print_text;
+use crate::properties::Properties;
 use crate::small_file::read_text;
 
 #[derive(Debug, Args)]

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::admin::topics;
 use crate::consume::ReadArgs;
-use crate::kafka_tools::Pattern;
+use crate::topic_pattern::Pattern;
 
 /// The default metadata refresh interval, as in Kafka's clients (`metadata.max.age.ms`).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);

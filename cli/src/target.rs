@@ -6,7 +6,7 @@ use std::path::Path;
 use client::Target;
 
 use crate::failure::Failure;
-use crate::kafka_tools::Properties;
+use crate::properties::Properties;
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// The environment variable that names the client properties file.

@@ -7,7 +7,7 @@ use client::{ClientError, Cluster, Retries, StartOffset, TopicPartition, list_of
 use protocol::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 
-use crate::quorum_watch;
+use super::quorum;
 
 /// Attempts per query. A failover briefly leaves partitions without a reachable leader.
 const ATTEMPTS: u32 = 3;
@@ -149,7 +149,7 @@ async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
             Err(error) => return Err(error),
         }
     }
-    if quorum_watch::is_metadata_stale(cluster).await {
+    if quorum::is_metadata_stale(cluster).await {
         groups.gaps.push("the cluster has no active controller".to_owned());
     }
     groups.found.sort_by(|a, b| a.group_id.cmp(&b.group_id));

@@ -1,16 +1,21 @@
 //! Describes the metadata quorum.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use client::{ClientError, Connection, health};
+use client::{ClientError, Cluster, Connection, health};
+use protocol::ErrorCode;
 use protocol::messages::DescribeQuorumRequest;
 use protocol::messages::describe_quorum::{DescribeQuorumResponse, RequestedPartitionData, RequestedTopicData};
 pub(crate) use protocol::messages::describe_quorum::{Node, PartitionData, ReplicaState};
+use tokio::time::timeout;
 
 use super::endpoint::Endpoint;
 
 /// Kafka's topic name for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
+/// The timeout for checking whether there is an active controller.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state of the quorum.
 #[derive(Debug)]
@@ -46,4 +51,20 @@ pub(crate) async fn describe_at(connection: &Connection) -> Result<QuorumInfo, C
     let mut state = topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
     ClientError::check("the metadata quorum", state.error_code, state.error_message.take())?;
     Ok(QuorumInfo { state, nodes })
+}
+
+/// Returns whether the broker reports that there is no active controller. Returns false if the broker does not report
+/// the quorum state.
+pub(crate) async fn lacks_controller(cluster: &Cluster) -> bool {
+    let request = async { describe_at(&*cluster.any().await?).await };
+    match timeout(PROBE_TIMEOUT, request).await {
+        Ok(Ok(described)) => described.state.leader_id < 0,
+        Ok(Err(error)) => error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        Err(_) => false,
+    }
+}
+
+/// Whether leaders and ISRs are only the last known ones, because no controller updates them.
+pub(crate) async fn is_metadata_stale(cluster: &Cluster) -> bool {
+    !cluster.is_one_broker() && lacks_controller(cluster).await
 }

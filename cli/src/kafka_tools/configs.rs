@@ -7,12 +7,12 @@ use client::Cluster;
 use security::escape;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::properties::Properties;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action, quotas};
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::admin::{groups, nodes, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::properties::Properties;
 
 /// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
 /// entity, and its config resource type.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::ClientError;
 use tokio::time::{Instant, sleep};
 
-use super::properties::Properties;
+use crate::properties::Properties;
 
 /// The default of Kafka's `default.api.timeout.ms`.
 const TIMEOUT_MS: u64 = 60_000;

@@ -7,11 +7,11 @@ use client::Acks;
 use protocol::records::Codec;
 
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
-use super::properties::Properties;
 use super::schema_reader::SchemaReader;
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::failure::{Failure, Outcome};
 use crate::produce::{Line, ProduceSettings, split, write};
+use crate::properties::Properties;
 use crate::schema::Encoder;
 
 pub(crate) const FLAGS: &[Flag] = &[

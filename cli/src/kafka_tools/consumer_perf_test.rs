@@ -4,17 +4,18 @@ use std::time::{Duration, Instant};
 
 use client::{Consumer, GroupConfig, GroupConsumer, StartOffset};
 
+use super::BOOTSTRAP_SERVER;
 use super::connect_with;
 use super::console_consumer::group_protocol;
 use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
-use super::properties::Properties;
-use super::{BOOTSTRAP_SERVER, pattern::Pattern};
 use crate::admin::topics;
 use crate::clock::now_ms;
 use crate::consume::leave;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::properties::Properties;
+use crate::topic_pattern::Pattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -6,10 +6,10 @@ use client::Target;
 use tokio::time::{Instant, sleep};
 
 use super::flags::{Flag, ParsedArgs, value};
-use super::properties::Properties;
 use super::security_settings;
 use crate::admin::nodes;
 use crate::failure::{Failure, Outcome};
+use crate::properties::Properties;
 
 /// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -9,12 +9,12 @@ use protocol::messages::create_topics::CreatableTopic;
 use protocol::records::Codec;
 
 use super::flags::{Flag, ParsedArgs, value};
-use super::properties::Properties;
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::admin::topics;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::properties::Properties;
 use crate::value_parsers::acks;
 
 pub(crate) const FLAGS: &[Flag] = &[

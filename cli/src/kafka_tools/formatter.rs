@@ -7,10 +7,10 @@ use protocol::records::TimestampType;
 use readable::{Coordinator, DecodedRecord};
 
 use super::flags::ParsedArgs;
-use super::properties::Properties;
 use super::record_format::RecordFormat;
 use super::schema_format::SchemaFormat;
 use crate::failure::Failure;
+use crate::properties::Properties;
 
 /// The current and former Java packages of the formatter classes.
 const PACKAGES: [&str; 8] = [

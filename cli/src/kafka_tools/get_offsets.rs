@@ -6,12 +6,12 @@ use client::TopicPartition;
 
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, split, switch, value};
-use super::pattern::Pattern;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::offsets::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP};
 use crate::admin::{offsets, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::topic_pattern::Pattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

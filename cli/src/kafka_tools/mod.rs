@@ -30,12 +30,10 @@ mod iso8601;
 mod leader_election;
 mod log_dirs;
 mod metadata_quorum;
-mod pattern;
 mod perf_latency;
 mod perf_payload;
 mod perf_writer;
 mod producer_perf_test;
-mod properties;
 mod quotas;
 mod reassign_partitions;
 mod record_format;
@@ -52,7 +50,6 @@ mod verifiable_consumer;
 mod verifiable_events;
 mod verifiable_producer;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -64,13 +61,12 @@ use security::ClientSecurity;
 
 pub(crate) use self::catalog::KAFKA_TOOLS;
 use self::connect_retry::ConnectRetry;
-pub(crate) use self::dump_log::{BATCH_MAX_BYTES, BatchReader};
 pub(crate) use self::flags::{Arity, Flag};
 use self::flags::{ParsedArgs, switch, value};
-pub(crate) use self::pattern::Pattern;
-pub(crate) use self::properties::Properties;
 use crate::admin::endpoint::Endpoint;
+use crate::broker_settings::BrokerSettings;
 use crate::failure::{Failure, Outcome};
+use crate::properties::Properties;
 use crate::target::CONFIG_VARIABLE;
 
 /// The Apache Kafka release that these tools are compatible with.
@@ -87,10 +83,6 @@ pub(crate) struct KafkaTool {
 }
 
 type ToolFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
-
-/// Resolves a broker's effective settings from an optional config file and the other config sources, in order of
-/// precedence. The binary supplies this function, because this crate does not know the broker's config sources.
-pub type BrokerSettings = fn(Option<PathBuf>) -> Result<BTreeMap<String, String>, String>;
 
 /// How a tool runs.
 pub(crate) enum Runner {

@@ -7,9 +7,9 @@ use protocol::records::Codec;
 use tokio::time::Instant;
 
 use super::flags::ParsedArgs;
-use super::properties::Properties;
 use crate::clock::now_ms;
 use crate::failure::Failure;
+use crate::properties::Properties;
 
 const DEFAULT_DURATION_MS: u64 = 3000;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);

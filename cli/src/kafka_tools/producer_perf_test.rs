@@ -10,10 +10,10 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::perf_latency::Latencies;
 use super::perf_payload::{Payload, print_warmup_notice, warmup};
 use super::perf_writer::Writer;
-use super::properties::Properties;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::properties::Properties;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("topic", "name", "Topic to produce to"),

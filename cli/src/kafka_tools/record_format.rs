@@ -7,8 +7,8 @@ use bytes::Bytes;
 use client::FetchedRecord;
 use protocol::records::TimestampType;
 
-use super::properties::Properties;
 use crate::failure::Failure;
+use crate::properties::Properties;
 
 /// The formatter's settings.
 pub(crate) struct RecordFormat {

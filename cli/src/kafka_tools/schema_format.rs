@@ -7,9 +7,9 @@ use bytes::Bytes;
 use client::FetchedRecord;
 
 use super::flags::ParsedArgs;
-use super::properties::Properties;
 use super::record_format::RecordFormat;
 use crate::failure::Failure;
+use crate::properties::Properties;
 use crate::schema::{Decoder, Part, Registry};
 
 /// A formatter that decodes records using a Schema Registry.

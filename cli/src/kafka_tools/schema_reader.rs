@@ -3,9 +3,9 @@
 use schemas::SchemaKind;
 
 use super::flags::ParsedArgs;
-use super::properties::Properties;
 use super::schema_format::registry;
 use crate::failure::Failure;
+use crate::properties::Properties;
 use crate::schema::Encoder;
 use crate::small_file;
 

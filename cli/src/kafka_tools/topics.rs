@@ -14,12 +14,12 @@ use protocol::{ErrorCode, Uuid};
 
 use super::errors::message;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::pattern::Pattern;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
 use crate::admin::topics::{BROKER_DEFAULT, TopicListing};
 use crate::admin::{configs, nodes, reassignments, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::{commas, print_text};
+use crate::topic_pattern::Pattern;
 
 type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
 

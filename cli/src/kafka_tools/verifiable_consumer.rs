@@ -8,12 +8,12 @@ use serde::Serialize;
 
 use super::console_consumer::group_protocol;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::properties::Properties;
 use super::verifiable_events::{Event, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::consume::leave;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
+use crate::properties::Properties;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -10,12 +10,12 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use super::flags::{Flag, ParsedArgs, value};
-use super::properties::Properties;
 use super::verifiable_events::{Event, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with, errors};
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
+use crate::properties::Properties;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

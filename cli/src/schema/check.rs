@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::arguments::SchemaCheckArgs;
-use super::error::RegistryError;
 use super::registry::Registry;
 use super::request_body;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_as;
+use crate::registry_error::RegistryError;
 
 /// The result of a compatibility check.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]

@@ -13,7 +13,7 @@ use super::discovery::discover;
 use super::registry::Registry;
 use super::versions::Version;
 use crate::failure::Failure;
-use crate::kafka_tools::Properties;
+use crate::properties::Properties;
 
 /// After this many consecutive unknown schema IDs, the records are assumed to be other data that starts with a zero
 /// byte.
@@ -201,7 +201,7 @@ mod tests {
     use protocol::records::TimestampType;
 
     use super::*;
-    use crate::kafka_tools::Properties;
+    use crate::properties::Properties;
 
     /// Starts a mock registry that sends these responses and signals each request.
     fn registry(responses: &[(u16, &'static str)], is_explicit: bool) -> (Registry, Receiver<()>) {

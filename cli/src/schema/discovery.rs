@@ -13,7 +13,7 @@ use super::registry::{PORT, Registry};
 use crate::CLIENT_ID;
 use crate::admin::nodes;
 use crate::failure::Failure;
-use crate::kafka_tools::Properties;
+use crate::properties::Properties;
 use crate::target::DEFAULT_BOOTSTRAP;
 
 const LISTENER_KEY: &str = "ottla.registry.listener";

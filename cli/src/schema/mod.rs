@@ -7,7 +7,6 @@ mod delete;
 mod diff;
 mod discovery;
 mod encoder;
-mod error;
 mod pretty;
 mod references;
 mod registry;
@@ -27,7 +26,6 @@ pub(crate) use arguments::{RegistryArgs, SchemaArgs};
 pub(crate) use decoder::{Decoder, Part};
 pub(crate) use discovery::locate;
 pub(crate) use encoder::Encoder;
-pub(crate) use error::RegistryError;
 pub(crate) use registry::Registry;
 
 use self::arguments::{SchemaCommand, SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs};
@@ -36,8 +34,8 @@ use self::registry::Registered;
 use self::settings::Setting;
 use self::versions::Version;
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::Properties;
 use crate::output::{print_as, print_text};
+use crate::properties::Properties;
 use crate::small_file;
 use crate::table::Table;
 

@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::error::RegistryError;
 use super::versions::Version;
 use crate::failure::Failure;
-use crate::kafka_tools::Properties;
+use crate::properties::Properties;
+use crate::registry_error::RegistryError;
 
 const URL: &str = "schema.registry.url";
 /// The environment variables that supply the URL.

@@ -5,10 +5,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::arguments::SchemaSettingArgs;
-use super::error::RegistryError;
 use super::registry::Registry;
 use crate::failure::Outcome;
 use crate::output::{print_as, print_text};
+use crate::registry_error::RegistryError;
 
 /// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

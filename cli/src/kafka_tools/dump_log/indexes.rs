@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use protocol::records::Batch;
 
-use super::segment::{BATCH_MAX_BYTES, BatchReader, absolute};
-use super::{Problems, base_offset_from_name, io_error_at};
-use crate::failure::{Failure, Outcome};
+use super::segment::absolute;
+use super::{Problems, base_offset_from_name};
+use crate::failure::{Failure, Outcome, io_error_at};
+use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// An entry is a relative offset and a file position, 4 bytes each.
 const OFFSET_ENTRY_BYTES: usize = 8;

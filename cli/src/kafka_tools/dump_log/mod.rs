@@ -5,13 +5,12 @@ mod indexes;
 mod segment;
 mod state_files;
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::Path;
 
 use self::decoder::Decoder;
 use self::indexes::IndexCheck;
 use self::segment::DumpOptions;
-pub(crate) use self::segment::{BATCH_MAX_BYTES, BatchReader};
 use super::flags::{Flag, ParsedArgs, switch, value};
 use crate::failure::{Failure, Outcome};
 
@@ -99,9 +98,4 @@ fn base_offset_from_name(path: &Path) -> Result<i64, Failure> {
     let digits = name.split('.').next().unwrap_or_default();
     let invalid = || Failure::Input(format!("{}: the file name does not start with an offset", path.display()));
     digits.parse().map_err(|_| invalid())
-}
-
-/// Returns a closure that adds the path to an I/O error.
-fn io_error_at(path: &Path) -> impl Fn(io::Error) -> Failure + '_ {
-    move |error| Failure::Input(format!("{}: {error}", path.display()))
 }

@@ -1,20 +1,15 @@
 //! Dumps the batches and records of a segment.
 
 use std::fmt::Write as _;
-use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{self, Write};
 use std::path::Path;
 
 use protocol::records::{Batch, ControlType, Record, TimestampType};
 
 use super::decoder::Decoder;
-use super::{NO_LIMIT, Problems, base_offset_from_name, io_error_at};
-use crate::failure::{Failure, Outcome};
-
-/// The size of the base offset and length fields, which the batch length excludes.
-const HEADER_BYTES: usize = 12;
-/// The maximum size of a batch, both compressed and decompressed.
-pub(crate) const BATCH_MAX_BYTES: usize = 256 << 20;
+use super::{NO_LIMIT, Problems, base_offset_from_name};
+use crate::failure::{Failure, Outcome, io_error_at};
+use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The options for dumping a segment.
 pub(super) struct DumpOptions {
@@ -23,33 +18,6 @@ pub(super) struct DumpOptions {
     pub(super) metadata: bool,
     pub(super) max_bytes: u64,
     pub(super) decoder: Decoder,
-}
-
-/// A sequential reader of a segment's batches.
-pub(crate) struct BatchReader {
-    file: io::Take<BufReader<File>>,
-}
-
-impl BatchReader {
-    /// Opens a segment to read at most `max_bytes`, starting at `position`.
-    pub(crate) fn open(path: &Path, position: u64, max_bytes: u64) -> Result<BatchReader, Failure> {
-        let mut file = File::open(path).map_err(io_error_at(path))?;
-        file.seek(SeekFrom::Start(position)).map_err(io_error_at(path))?;
-        Ok(BatchReader { file: BufReader::new(file).take(max_bytes) })
-    }
-
-    /// Returns the bytes of the next batch, or `None` if no complete batch follows.
-    pub(crate) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let mut bytes = Vec::with_capacity(HEADER_BYTES);
-        (&mut self.file).take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
-        let Some(length) = bytes.get(8..HEADER_BYTES) else { return Ok(None) };
-        let length = i32::from_be_bytes([length[0], length[1], length[2], length[3]]);
-        let Some(length) = usize::try_from(length).ok().filter(|length| *length <= BATCH_MAX_BYTES) else {
-            return Ok(None);
-        };
-        (&mut self.file).take(length as u64).read_to_end(&mut bytes)?;
-        Ok(Batch::parse(&bytes).is_ok().then_some(bytes))
-    }
 }
 
 /// Dumps a segment, or a KRaft metadata snapshot, which has the same format.

@@ -3,8 +3,8 @@
 use std::io::Write;
 use std::path::Path;
 
-use super::{Problems, base_offset_from_name, io_error_at};
-use crate::failure::{Failure, Outcome};
+use super::{Problems, base_offset_from_name};
+use crate::failure::{Failure, Outcome, io_error_at};
 
 /// An entry is the version, producer ID, first offset, last offset and last stable offset.
 const ABORTED_BYTES: usize = 34;

@@ -7,8 +7,8 @@ use protocol::Uuid;
 use raft::QuorumConfig;
 
 use super::{Config, MetaProperties, required_flag, scram};
+use crate::broker_settings::BrokerSettings;
 use crate::failure::{Failure, Outcome};
-use crate::kafka_tools::BrokerSettings;
 use crate::kafka_tools::flags::ParsedArgs;
 use crate::kafka_tools::release_features::{self, FEATURES, LATEST_LEVEL, METADATA_VERSION};
 use crate::output::print_text;

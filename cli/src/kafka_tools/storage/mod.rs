@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::properties::Properties;
-use super::{BrokerSettings, release_features, subcommand};
+use super::{release_features, subcommand};
+use crate::broker_settings::BrokerSettings;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
+use crate::properties::Properties;
 
 /// The broker's default data directory.
 const DEFAULT_LOG_DIR: &str = "ottla-data";

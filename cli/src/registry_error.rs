@@ -5,8 +5,6 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::failure::Failure;
-
 /// Longer response bodies from a server that is not a registry are truncated.
 const SHOWN_MAX_CHARS: usize = 200;
 
@@ -93,11 +91,5 @@ impl RegistryError {
 impl fmt::Display for RegistryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
-    }
-}
-
-impl From<RegistryError> for Failure {
-    fn from(error: RegistryError) -> Failure {
-        Failure::Registry(error)
     }
 }
