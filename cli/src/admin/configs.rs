@@ -1,12 +1,14 @@
 //! Describes and alters the configuration of topics, brokers, groups and client metrics subscriptions.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use client::{ClientError, Cluster, Connection};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use protocol::messages::list_config_resources::ListConfigResourcesRequest;
-use std::sync::Arc;
 
 /// The config source codes of DescribeConfigs.
 pub(crate) mod source {
@@ -130,4 +132,14 @@ async fn connection(cluster: &Cluster, kind: ResourceType, name: &str) -> Result
         },
         _ => cluster.any().await,
     }
+}
+
+/// Returns the topic's config overrides.
+pub(crate) async fn topic_overrides(
+    cluster: &Cluster,
+    name: &str,
+) -> Result<BTreeMap<String, Option<String>>, ClientError> {
+    let described = describe(cluster, ResourceType::Topic, name).await?;
+    let set = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
+    Ok(set.map(|config| (config.name, config.value)).collect())
 }

@@ -9,11 +9,10 @@ use client::{FetchedRecord, GroupProtocol, Isolation};
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::formatter::Formatter;
 use super::{BOOTSTRAP_SERVER, connect_with, iso8601};
-use crate::consume::{self, ReadArgs};
+use crate::consume::{self, ReadArgs, ReadSettings};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::properties::Properties;
-use crate::subscription::ReadSettings;
 use crate::topic_pattern::Pattern;
 
 pub(crate) const FLAGS: &[Flag] = &[

@@ -1,7 +1,7 @@
 //! The Kafka-compatible tools, which have the same names, flags, output and exit codes as Kafka's.
 //!
 //! The tool is selected by the program name or by the first argument. Each tool parses flags and formats output. The
-//! operations are in `admin/`, `consume.rs` and `produce.rs`, which the native subcommands also use.
+//! operations are in `admin/`, `consume/` and `produce.rs`, which the native subcommands also use.
 
 mod acls;
 mod broker_api_versions;

@@ -5,18 +5,16 @@
 
 mod requests;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use client::Cluster;
-use declared::{Change, DeclaredTopic, ParsedTopic, Plan, Source};
+use declared::{Change, DeclaredTopic, ParsedTopic, Plan};
 use serde::Serialize;
 
+use crate::declaration_files;
 use crate::failure::{Failure, Outcome};
 use crate::output::{Format, OutputArgs, print_as, print_text};
-
-/// The maximum size of a file, or of all the files in a directory. Ten thousand topics need about a quarter of it.
-const BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicApplyArgs {
@@ -79,7 +77,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
     let mut failed = Vec::new();
     let mut sources = Vec::new();
     for path in &args.files {
-        sources.extend(read(path)?);
+        sources.extend(declaration_files::read(path)?);
     }
     for found in declared::read(&sources) {
         match found {
@@ -96,16 +94,6 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
         }
     }
     Ok((topics, failed))
-}
-
-/// Reads a file, the files in a directory, or standard input for `-`.
-pub(crate) fn read(path: &Path) -> Result<Vec<Source>, Failure> {
-    let sources = if path == Path::new("-") {
-        declared::read_stream("stdin", std::io::stdin().lock(), BYTES_MAX).map(|source| vec![source])
-    } else {
-        declared::read_path(path, BYTES_MAX)
-    };
-    sources.map_err(|error| Failure::Input(error.to_string()))
 }
 
 async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {

@@ -1,5 +1,7 @@
 //! `ottla topic`: create, list, describe and delete topics.
 
+mod apply;
+
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::IsTerminal;
@@ -10,15 +12,14 @@ use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use serde::Serialize;
 
-use crate::admin;
-use crate::admin::configs::{ResourceType, source};
+use self::apply::TopicApplyArgs;
+use crate::admin::configs::{self, ResourceType};
 use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::admin::{best_effort, records};
 use crate::failure::{Outcome, add_failure};
 use crate::output::{OutputArgs, commas, or_empty, print_as, print_text};
 use crate::quorum_watch::warn_if_stale;
 use crate::table::Table;
-use crate::topic_apply::{self, TopicApplyArgs};
 use crate::value_parsers::config_entry;
 
 /// The maximum number of topics that `topic list` warns about by name.
@@ -143,7 +144,7 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &TopicCommand) -> Outcome
         TopicCommand::Alter(args) => alter(cluster, args).await,
         TopicCommand::Purge(args) => purge(cluster, args).await,
         TopicCommand::Delete(args) => delete(cluster, args).await,
-        TopicCommand::Apply(args) => topic_apply::run(cluster, args).await,
+        TopicCommand::Apply(args) => apply::run(cluster, args).await,
     }
 }
 
@@ -312,7 +313,7 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
         topic_id: (!topic.id.is_zero()).then(|| topic.id.to_string()),
         internal: topic.is_internal,
         replication_factor: replication_factor(&topic),
-        configs: match configs(cluster, name).await {
+        configs: match configs::topic_overrides(cluster, name).await {
             // Describe on a topic does not imply DescribeConfigs.
             Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => BTreeMap::new(),
             configs => configs?,
@@ -331,13 +332,6 @@ async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
     Ok(partitions
         .filter_map(|partition| Some((partition.partition_index, partition.eligible_leader_replicas?)))
         .collect())
-}
-
-/// Returns the topic's config overrides.
-pub(crate) async fn configs(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Option<String>>, ClientError> {
-    let described = admin::configs::describe(cluster, ResourceType::Topic, name).await?;
-    let set = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
-    Ok(set.map(|config| (config.name, config.value)).collect())
 }
 
 fn show(topic: &DescribedTopic) -> String {
@@ -378,7 +372,7 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
     let changes: Vec<_> = set.chain(args.delete_config.iter().map(|key| (key.clone(), None))).collect();
     // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
     if !changes.is_empty() {
-        admin::configs::alter(cluster, ResourceType::Topic, &args.name, changes, false).await?;
+        configs::alter(cluster, ResourceType::Topic, &args.name, changes, false).await?;
         print_text(&format!("updated the configuration of topic {}\n", args.name))?;
     }
     match args.partitions {

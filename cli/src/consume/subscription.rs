@@ -3,38 +3,23 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::{ClientError, Cluster, GroupProtocol, Isolation, TopicPartition};
+use client::{ClientError, Cluster, TopicPartition};
 use protocol::ErrorCode;
 use tokio::time::Instant;
 
+use super::arguments::ReadArgs;
 use crate::admin::topics;
-use crate::consume::ReadArgs;
-use crate::topic_pattern::Pattern;
 
 /// The default metadata refresh interval, as in Kafka's clients (`metadata.max.age.ms`).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 /// The retry backoff after a failed refresh.
 const REFRESH_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Consumer settings that the Kafka-compatible tools need in addition to the options of `ottla consume`.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ReadSettings {
-    /// Subscribes to all matching topics, including those created later.
-    pub(crate) include: Option<Pattern>,
-    /// Whether `include` also matches internal topics.
-    pub(crate) include_internal: bool,
-    /// The metadata refresh interval.
-    pub(crate) refresh_interval: Option<Duration>,
-    pub(crate) isolation: Isolation,
-    /// The group protocol, if the consumer joins a group.
-    pub(crate) protocol: GroupProtocol,
-}
-
 /// A subscription by topic names or by pattern.
-pub(crate) struct Subscription {
+pub(super) struct Subscription {
     args: ReadArgs,
     /// The subscribed topics, as of the last refresh.
-    pub(crate) topics: Vec<String>,
+    pub(super) topics: Vec<String>,
     known: BTreeSet<TopicPartition>,
     next_refresh: Option<Instant>,
 }
@@ -42,7 +27,7 @@ pub(crate) struct Subscription {
 impl Subscription {
     /// Creates the subscription and returns its initial partitions. Fails if a named topic or partition does not
     /// exist.
-    pub(crate) async fn open(
+    pub(super) async fn open(
         cluster: &Cluster,
         args: &ReadArgs,
     ) -> Result<(Subscription, Vec<TopicPartition>), ClientError> {
@@ -69,23 +54,23 @@ impl Subscription {
     }
 
     /// Returns whether to keep waiting while a broker is unavailable.
-    pub(crate) fn waits_for_cluster(&self) -> bool {
+    pub(super) fn waits_for_cluster(&self) -> bool {
         self.args.waits_for_cluster
     }
 
     /// Returns the time of the next refresh, or `None` if explicit partitions or offsets were requested.
-    pub(crate) fn next_refresh(&self) -> Option<Instant> {
+    pub(super) fn next_refresh(&self) -> Option<Instant> {
         self.next_refresh
     }
 
     /// Schedules a retry after a failed refresh.
-    pub(crate) fn schedule_retry(&mut self) {
+    pub(super) fn schedule_retry(&mut self) {
         self.next_refresh = Some(Instant::now() + REFRESH_BACKOFF);
     }
 
     /// Refreshes the metadata and returns the new partitions. The partitions of a deleted topic stay known, in case it
     /// is recreated.
-    pub(crate) async fn refresh(&mut self, cluster: &Cluster) -> Result<Vec<TopicPartition>, ClientError> {
+    pub(super) async fn refresh(&mut self, cluster: &Cluster) -> Result<Vec<TopicPartition>, ClientError> {
         if let Some(pattern) = &self.args.settings.include {
             let is_wanted = |topic: &topics::TopicListing| {
                 (self.args.settings.include_internal || !topic.is_internal) && pattern.matches(&topic.name)

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster, Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition, list_offsets};
 
+use super::WriteRecord;
+use super::arguments::ConsumeArgs;
+use super::subscription::Subscription;
 use crate::admin::best_effort;
-use crate::consume::{ConsumeArgs, WriteRecord};
 use crate::failure::{Failure, Outcome};
-use crate::subscription::Subscription;
 
 /// The initial number of offsets per partition and round. The window grows while few records match.
 const WINDOW: i64 = 500;
@@ -38,7 +39,7 @@ struct Reader {
 }
 
 /// Prints the records of the available partitions, and then fails if any partition was unavailable.
-pub(crate) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteRecord<'_>) -> Outcome {
+pub(super) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteRecord<'_>) -> Outcome {
     let (_, partitions) = Subscription::open(cluster, &args.read).await?;
     let ends = best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?;
     let isolation = args.isolation();
@@ -61,7 +62,7 @@ pub(crate) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteReco
 }
 
 /// Fails unless every partition was available.
-pub(crate) fn require_all_available(unavailable: &BTreeSet<TopicPartition>) -> Outcome {
+pub(super) fn require_all_available(unavailable: &BTreeSet<TopicPartition>) -> Outcome {
     match unavailable.is_empty() {
         true => Ok(()),
         false => Err(Failure::incomplete(format!("records are missing: {}", best_effort::unavailable(unavailable)))),

@@ -13,15 +13,16 @@ use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
 
+use super::credentials;
 use crate::admin::acls::{
     self, AccessControlEntry, AclBinding, AclFilter, CLUSTER_NAME, Operation, Pattern, Permission, Resource,
     ResourcePattern,
 };
 use crate::admin::quotas;
 use crate::admin::scram::ITERATIONS;
+use crate::declaration_files;
 use crate::failure::{Failure, Outcome};
 use crate::output::{Format, OutputArgs, print_as, print_text};
-use crate::{topic_apply, user};
 
 /// The quota entity type of users.
 const USER: &str = "user";
@@ -54,7 +55,7 @@ struct ApplyResult {
 pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
     let mut sources = Vec::new();
     for path in &args.files {
-        sources.extend(topic_apply::read(path)?);
+        sources.extend(declaration_files::read(path)?);
     }
     let is_text = args.output.output == Format::Table;
     let mut applied = Vec::new();
@@ -144,9 +145,9 @@ async fn apply_credentials(
             if dry_run {
                 return Ok(());
             }
-            user::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await
+            credentials::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await
         }
-        _ if user::exists(cluster, name).await? => Ok(()),
+        _ if credentials::exists(cluster, name).await? => Ok(()),
         DeclaredAuthentication::PasswordFromSecret { secret, password: None } => Err(Failure::Input(format!(
             "the password is in secret {secret}, which is not in the input; add its file, or run `ottla user \
              create --password-file - {}` and apply again",
@@ -155,8 +156,8 @@ async fn apply_credentials(
         DeclaredAuthentication::GeneratedPassword => {
             result.changes.push("generate a SCRAM-SHA-512 password".into());
             if !dry_run {
-                let password = user::generate_password()?;
-                user::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await?;
+                let password = credentials::generate_password()?;
+                credentials::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await?;
                 result.password = Some(password.reveal().to_owned());
             }
             Ok(())

@@ -1,29 +1,30 @@
 //! Consumes topics and writes the records to standard output.
 
+mod arguments;
+mod range;
+mod subscription;
+
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::{Args, ValueEnum};
 use client::{
-    ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, Isolation, StartOffset, TopicPartition,
+    ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset, TopicPartition,
     list_offsets,
 };
-use readable::{Coordinator, Filter, FilterInput, Part, csv};
+use readable::{Coordinator, FilterInput, Part, csv};
 use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub(crate) use self::arguments::{ConsumeArgs, ReadArgs, ReadSettings};
+use self::subscription::Subscription;
 use crate::admin::best_effort;
-use crate::consume_range;
 use crate::failure::{Failure, Outcome};
 use crate::interrupts::Interrupts;
-use crate::value_parsers::{duration_ms, timestamp_ms};
-
 use crate::output::print_data;
-use crate::print::{PrintArgs, RecordFormat, write_record, write_row};
-use crate::schema::{Decoder, RegistryArgs};
-use crate::subscription::{ReadSettings, Subscription};
+use crate::print::{RecordFormat, write_record, write_row};
+use crate::schema::Decoder;
 
 /// The duration of one poll when no timeout is set.
 const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -33,100 +34,6 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 const END_POLL: Duration = Duration::from_millis(50);
 /// The timeout for leaving the group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Debug, Args)]
-pub(crate) struct ConsumeArgs {
-    #[command(flatten)]
-    pub(crate) read: ReadArgs,
-    /// Print only the records that match an expression, such as '$.customer.id == 17 && key contains "eu"'
-    #[arg(long, value_name = "EXPRESSION", value_parser = Filter::parse)]
-    pub(crate) filter: Option<Filter>,
-    /// Print the newest N matching records, newest first, and exit
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000),
-        conflicts_with_all = ["from_beginning", "group", "offset", "since_ms", "max_messages", "timeout_ms"])]
-    pub(crate) newest: Option<u16>,
-    /// Exit at the end of every partition instead of waiting for new records
-    ///
-    /// Starts at the earliest offset unless --offset, --since-ms or a group's committed offset applies. Exits with 1 if a
-    /// partition is unavailable.
-    #[arg(short, long)]
-    pub(crate) exit_at_end: bool,
-    /// Stop before this offset in each partition; implies --exit-at-end
-    #[arg(long, value_name = "N", conflicts_with = "group", value_parser = clap::value_parser!(i64).range(0..))]
-    pub(crate) until_offset: Option<i64>,
-    /// Stop before the first record at or after this time, written as for --since-ms; implies --exit-at-end
-    #[arg(long, visible_alias = "until", value_name = "TIME", conflicts_with = "group", value_parser = timestamp_ms)]
-    pub(crate) until_ms: Option<i64>,
-    /// Whether to hide aborted and open transactions [default: read_uncommitted; read_committed with --newest]
-    #[arg(long, value_enum, value_name = "LEVEL")]
-    isolation_level: Option<IsolationLevel>,
-    #[command(flatten)]
-    pub(crate) print: PrintArgs,
-    #[command(flatten)]
-    pub(crate) registry: RegistryArgs,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-#[value(rename_all = "snake_case")]
-enum IsolationLevel {
-    ReadUncommitted,
-    ReadCommitted,
-}
-
-impl ConsumeArgs {
-    pub(crate) fn isolation(&self) -> Isolation {
-        match (self.isolation_level, self.newest) {
-            (Some(IsolationLevel::ReadCommitted), _) | (None, Some(_)) => Isolation::ReadCommitted,
-            _ => Isolation::ReadUncommitted,
-        }
-    }
-
-    fn is_bounded(&self) -> bool {
-        self.exit_at_end || self.newest.is_some() || self.until_offset.is_some() || self.until_ms.is_some()
-    }
-}
-
-/// The options that select which records to read.
-#[derive(Clone, Debug, Default, Args)]
-pub(crate) struct ReadArgs {
-    /// Topics to consume
-    #[arg(required = true, value_name = "TOPIC")]
-    pub(crate) topics: Vec<String>,
-    /// Start at the earliest offset instead of the latest; a group's committed offsets take precedence
-    #[arg(long, conflicts_with = "offset")]
-    pub(crate) from_beginning: bool,
-    /// Join this consumer group and commit offsets
-    #[arg(short, long, value_name = "GROUP", conflicts_with_all = ["offset", "partition"])]
-    pub(crate) group: Option<String>,
-    /// Start at this offset in each partition; a negative value counts back from the end
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) offset: Option<i64>,
-    /// Start at this time: epoch milliseconds, 2026-01-31T12:00Z, or a duration ago such as 2h; a group's committed
-    /// offsets take precedence
-    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = timestamp_ms,
-        conflicts_with_all = ["offset", "from_beginning"])]
-    pub(crate) since_ms: Option<i64>,
-    /// Consume only this partition (repeatable)
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
-    pub(crate) partition: Vec<i32>,
-    /// Exit after printing N records
-    #[arg(short = 'n', long, visible_alias = "num", value_name = "N")]
-    pub(crate) max_messages: Option<u64>,
-    /// Exit if no record arrives for this long, in milliseconds or with a unit such as 5s
-    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = duration_ms)]
-    pub(crate) timeout_ms: Option<u64>,
-    /// Whether a group member stops when it has caught up.
-    #[arg(skip)]
-    pub(crate) stops_at_end: bool,
-    /// Whether to allow the broker to auto-create a missing topic.
-    #[arg(skip)]
-    pub(crate) create: bool,
-    /// Whether to wait for unavailable brokers and topics, as Kafka's tool does.
-    #[arg(skip)]
-    pub(crate) waits_for_cluster: bool,
-    #[arg(skip)]
-    pub(crate) settings: Box<ReadSettings>,
-}
 
 /// A callback that writes a record and returns whether it counts toward the record limit.
 pub(crate) type WriteRecord<'a> = &'a mut dyn FnMut(&mut dyn Write, &FetchedRecord) -> io::Result<bool>;
@@ -161,14 +68,14 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         Ok(true)
     };
     if args.is_bounded() && args.read.group.is_none() {
-        return consume_range::read(cluster, args, &mut write).await;
+        return range::read(cluster, args, &mut write).await;
     }
     let mut reading = args.read.clone();
     reading.settings.isolation = args.isolation();
     if args.exit_at_end {
         // A group member cannot skip a partition, so it does not join if one is unavailable.
         let (_, partitions) = Subscription::open(cluster, &reading).await?;
-        consume_range::require_all_available(
+        range::require_all_available(
             &best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
         )?;
         (reading.stops_at_end, reading.from_beginning) = (true, true);

@@ -1,5 +1,8 @@
 //! `ottla user`: manages SCRAM users. The cluster stores only SCRAM credentials, never passwords.
 
+mod apply;
+mod credentials;
+
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -8,20 +11,17 @@ use security::escape::ShellOperand;
 use security::{Mechanism, Secret};
 use serde::Serialize;
 
-use crate::admin::scram::{self, ITERATIONS, Password};
+use self::apply::UserApplyArgs;
+use self::credentials::{describe_user, exists, generate_password};
+use crate::admin::scram::{self, ITERATIONS};
 use crate::failure::{Failure, Outcome, add_failure};
 use crate::output::{OutputArgs, or_empty, print_as, print_text};
 use crate::small_file::read_text;
 use crate::static_users;
 use crate::table::Table;
-use crate::user_apply::{self, UserApplyArgs};
 
-/// The length of a generated password, which gives about 139 bits of entropy.
-const PASSWORD_LENGTH: usize = 24;
 /// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;
-/// The alphabet of generated passwords, without look-alike characters.
-const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
@@ -106,7 +106,7 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &UserCommand) -> Outcome 
             false => Err(unknown_user_error(cluster, &args.name, "change the password").await),
         },
         UserCommand::Delete { names } => delete(cluster, names).await,
-        UserCommand::Apply(args) => user_apply::run(cluster, args).await,
+        UserCommand::Apply(args) => apply::run(cluster, args).await,
     }
 }
 
@@ -141,22 +141,6 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
     })
 }
 
-type UserCredentials = (String, Result<scram::Credentials, client::ClientError>);
-
-/// Returns whether the user has a SCRAM credential.
-pub(crate) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
-    Ok(matches!(describe_user(cluster, name).await?, Some((_, Ok(_)))))
-}
-
-/// Describes one user's credentials.
-async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
-    let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
-    match found {
-        Some((_, Err(error))) if !scram::is_not_found(&error) => Err(error.into()),
-        found => Ok(found),
-    }
-}
-
 async fn unknown_user_error(cluster: &Cluster, name: &str, action: &str) -> Failure {
     static_users::static_user_error(cluster, name, action).await.unwrap_or_else(|| {
         Failure::Input(format!("user {name} does not exist; run `ottla user list` to see the SCRAM users"))
@@ -181,7 +165,7 @@ async fn set_password(cluster: &Cluster, args: &PasswordArgs, action: &str) -> O
     let password = given.map_or_else(generate_password, Ok)?;
     let chosen = if args.mechanism.is_empty() { &Scram::ALL[..] } else { &args.mechanism };
     let mechanisms: Vec<Mechanism> = chosen.iter().map(|scram| scram.mechanism()).collect();
-    set(cluster, &args.name, &password, &mechanisms, args.iterations).await?;
+    credentials::set(cluster, &args.name, &password, &mechanisms, args.iterations).await?;
     let result = PasswordResult {
         name: &args.name,
         mechanisms: mechanisms.iter().map(|mechanism| mechanism.name()).collect(),
@@ -196,23 +180,6 @@ async fn set_password(cluster: &Cluster, args: &PasswordArgs, action: &str) -> O
             password_line.unwrap_or_default()
         )
     })
-}
-
-/// Sets the user's password for each mechanism.
-pub(crate) async fn set(
-    cluster: &Cluster,
-    name: &str,
-    password: &Secret,
-    mechanisms: &[Mechanism],
-    iterations: u32,
-) -> Outcome {
-    let connection = cluster.any().await?;
-    for mechanism in mechanisms {
-        // Kafka accepts only one change per user in a request.
-        let password = Password { mechanism: *mechanism, password: password.clone(), iterations };
-        scram::alter(&connection, name, &[password], &[]).await?;
-    }
-    Ok(())
 }
 
 fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
@@ -233,20 +200,6 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     }
     if password.trim() != password {
         eprintln!("ottla: warning: {}: leading and trailing whitespace is part of the password", file.display());
-    }
-    Ok(Secret::new(password))
-}
-
-pub(crate) fn generate_password() -> Result<Secret, Failure> {
-    let mut password = String::new();
-    while password.len() < PASSWORD_LENGTH {
-        let mut random = [0; PASSWORD_LENGTH];
-        getrandom::fill(&mut random)
-            .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
-        // Rejection sampling avoids modulo bias.
-        let unbiased = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
-        let letters = unbiased.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
-        password.extend(letters.take(PASSWORD_LENGTH - password.len()));
     }
     Ok(Secret::new(password))
 }
@@ -275,13 +228,6 @@ mod tests {
     use std::io::Write;
 
     use super::*;
-
-    #[test]
-    fn passwords_are_long_and_differ() {
-        let (one, other) = (generate_password().unwrap(), generate_password().unwrap());
-        assert!(one.reveal().len() == PASSWORD_LENGTH && one != other);
-        assert!(one.reveal().bytes().all(|byte| LETTERS.contains(&byte)));
-    }
 
     #[test]
     fn password_file_may_end_with_line_breaks() {

@@ -7,7 +7,6 @@ use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::topics::{self, BROKER_DEFAULT};
-use crate::topic;
 
 /// Returns the topic's current state, or `None` if it does not exist.
 pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<ExistingTopic>, ClientError> {
@@ -17,7 +16,7 @@ pub(super) async fn existing(cluster: &Cluster, name: &str) -> Result<Option<Exi
         Err(error) => return Err(error),
     };
     let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
-    let config = topic::configs(cluster, name).await?;
+    let config = configs::topic_overrides(cluster, name).await?;
     Ok(Some(ExistingTopic {
         partitions: topic.partition_count(),
         replicas: i16::try_from(replicas).unwrap_or(0),

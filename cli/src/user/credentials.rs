@@ -1,0 +1,71 @@
+//! Looks up and sets a user's SCRAM credentials, and generates passwords.
+
+use client::Cluster;
+use security::{Mechanism, Secret};
+
+use crate::admin::scram::{self, Password};
+use crate::failure::{Failure, Outcome};
+
+/// The length of a generated password, which gives about 139 bits of entropy.
+const PASSWORD_LENGTH: usize = 24;
+/// The alphabet of generated passwords, without look-alike characters.
+const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
+
+type UserCredentials = (String, Result<scram::Credentials, client::ClientError>);
+
+/// Returns whether the user has a SCRAM credential.
+pub(super) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
+    Ok(matches!(describe_user(cluster, name).await?, Some((_, Ok(_)))))
+}
+
+/// Describes one user's credentials.
+pub(super) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
+    let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
+    match found {
+        Some((_, Err(error))) if !scram::is_not_found(&error) => Err(error.into()),
+        found => Ok(found),
+    }
+}
+
+/// Sets the user's password for each mechanism.
+pub(super) async fn set(
+    cluster: &Cluster,
+    name: &str,
+    password: &Secret,
+    mechanisms: &[Mechanism],
+    iterations: u32,
+) -> Outcome {
+    let connection = cluster.any().await?;
+    for mechanism in mechanisms {
+        // Kafka accepts only one change per user in a request.
+        let password = Password { mechanism: *mechanism, password: password.clone(), iterations };
+        scram::alter(&connection, name, &[password], &[]).await?;
+    }
+    Ok(())
+}
+
+pub(super) fn generate_password() -> Result<Secret, Failure> {
+    let mut password = String::new();
+    while password.len() < PASSWORD_LENGTH {
+        let mut random = [0; PASSWORD_LENGTH];
+        getrandom::fill(&mut random)
+            .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
+        // Rejection sampling avoids modulo bias.
+        let unbiased = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
+        let letters = unbiased.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
+        password.extend(letters.take(PASSWORD_LENGTH - password.len()));
+    }
+    Ok(Secret::new(password))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_long_and_differ() {
+        let (one, other) = (generate_password().unwrap(), generate_password().unwrap());
+        assert!(one.reveal().len() == PASSWORD_LENGTH && one != other);
+        assert!(one.reveal().bytes().all(|byte| LETTERS.contains(&byte)));
+    }
+}
