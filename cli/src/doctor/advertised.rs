@@ -14,11 +14,14 @@ use tokio::time::timeout;
 
 use super::connectivity::{self, ConnectivityError, ReachedBroker};
 use super::report::Finding;
-use super::{health, tls_sasl};
+use super::tls_sasl;
 use crate::CLIENT_ID;
+use crate::health::Membership;
+use crate::quorum_watch::RESIGN_TIME;
 
 /// The maximum number of brokers to check. They are checked sequentially.
 const BROKERS_MAX: usize = 64;
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The remedy for an advertised address that this client cannot reach.
 const ADVERTISE_REMEDY: &str = "set advertised.listeners (KAFKA_ADVERTISED_LISTENERS) on that broker to an address that clients can reach; \
      if it is unset, Ottla advertises the address that each client connected to";
@@ -93,7 +96,7 @@ pub(super) async fn connect_all(
     }
     if let Some(first) = connected.first() {
         let ids: Vec<i32> = unreachable.iter().map(|(id, ..)| *id).collect();
-        let down = health::brokers_down(&first.connection, &ids, limit).await;
+        let down = brokers_down(&first.connection, &ids, limit).await;
         for (id, index, error) in unreachable.iter().filter(|(id, ..)| down.contains(id)) {
             let message = format!("broker {id} is unreachable: {}", error.message());
             findings[*index] =
@@ -110,6 +113,29 @@ pub(super) async fn connect_all(
         findings.push(Finding::warn("advertised", message, "run `ottla doctor` against each skipped broker"));
     }
     (connected, findings)
+}
+
+/// Returns the `unreachable` brokers that are down rather than misconfigured: either the controller has fenced them or
+/// the quorum is lost. Polls for a while, because failure detection takes time.
+async fn brokers_down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
+    let mut brokers_down = Vec::new();
+    if unreachable.is_empty() {
+        return brokers_down;
+    }
+    let poll = async {
+        while let Ok(members) = Membership::query(connection).await {
+            let is_fenced =
+                |id: i32| members.cluster.brokers.iter().any(|broker| broker.broker_id == id && broker.is_fenced);
+            brokers_down =
+                unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
+            if brokers_down.len() == unreachable.len() {
+                break;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let _ = timeout(limit.min(RESIGN_TIME), poll).await;
+    brokers_down
 }
 
 enum BrokerError {

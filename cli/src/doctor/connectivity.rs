@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use client::Socket;
 use security::ClientSecurity;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use super::detect_protocol::{self, DetectedProtocol};
+use super::detect_protocol::{self, DetectedProtocol, connect};
 use crate::CLIENT_ID;
 
 /// The maximum number of resolved addresses to try per host name.
@@ -95,13 +95,6 @@ pub(super) async fn reach(
 async fn tls_works(address: &str, security: &ClientSecurity, limit: Duration) -> bool {
     let tls_only = Arc::new(ClientSecurity { tls: security.tls.clone(), sasl: None });
     matches!(timeout(limit, Socket::open(address, CLIENT_ID, &tls_only)).await, Ok(Ok(_)))
-}
-
-pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
-    match timeout(limit, TcpStream::connect(peer)).await {
-        Ok(result) => result,
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} ms", limit.as_millis()))),
-    }
 }
 
 /// Parses `host:port` or `[host]:port`.

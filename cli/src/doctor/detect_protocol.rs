@@ -19,7 +19,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::connectivity::connect;
 use crate::CLIENT_ID;
 
 /// The largest plausible ApiVersions response. Kafka's is about a kilobyte.
@@ -90,6 +89,14 @@ pub(super) async fn detect(
         }
     }
     detected
+}
+
+/// Opens a TCP connection to probe, within `limit`.
+pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
+    match timeout(limit, TcpStream::connect(peer)).await {
+        Ok(result) => result,
+        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} ms", limit.as_millis()))),
+    }
 }
 
 /// Sends `hello` and reads the response: the whole frame if it looks like a Kafka frame, otherwise the first bytes.

@@ -14,12 +14,10 @@ use super::advertised::ConnectedBroker;
 use super::report::Finding;
 use crate::admin::best_effort;
 use crate::health::{Membership, listed_controllers, min_isrs};
-use crate::quorum_watch::RESIGN_TIME;
 
 /// The maximum number of groups to check for lag. Each takes several requests.
 const GROUPS_MAX: usize = 200;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CLUSTER: &str = "cluster";
 
 /// Reports the active controller and any missing nodes, and returns the membership too.
@@ -34,29 +32,6 @@ pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Fi
         Ok(Err(error)) => (warn(error.to_string()), None),
         Err(_) => (warn(format!("timed out after {} ms", limit.as_millis())), None),
     }
-}
-
-/// Returns the `unreachable` brokers that are down rather than misconfigured: either the controller has fenced them or
-/// the quorum is lost. Polls for a while, because failure detection takes time.
-pub(super) async fn brokers_down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
-    let mut brokers_down = Vec::new();
-    if unreachable.is_empty() {
-        return brokers_down;
-    }
-    let poll = async {
-        while let Ok(members) = Membership::query(connection).await {
-            let is_fenced =
-                |id: i32| members.cluster.brokers.iter().any(|broker| broker.broker_id == id && broker.is_fenced);
-            brokers_down =
-                unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
-            if brokers_down.len() == unreachable.len() {
-                break;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    };
-    let _ = timeout(limit.min(RESIGN_TIME), poll).await;
-    brokers_down
 }
 
 /// Reports the state of the quorum and the impact of each node's failure. Returns no findings for a single node.

@@ -10,6 +10,7 @@ use schemas::{Budget, LogicalScope, Schema};
 use serde::Deserialize;
 
 use super::discovery::discover;
+use super::references::load_schema;
 use super::registry::Registry;
 use super::versions::Version;
 use crate::failure::Failure;
@@ -189,7 +190,7 @@ fn fetch(registry: &Registry, id: SchemaId) -> Result<Schema, Failure> {
         }
     };
     let version: Version = registry.get(&format!("/schemas/ids/{number}"))?;
-    version.parse(registry)
+    load_schema(registry, &version)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use schemas::{Difference, Schema};
 
 use super::arguments::SchemaDiffArgs;
 use super::pretty::pretty_print;
+use super::references::load_schema;
 use super::registry::Registry;
 use super::versions::Version;
 use crate::failure::{Failure, Outcome};
@@ -36,7 +37,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
         }
     };
     let parse = |(name, version): &(String, Version)| {
-        version.parse(registry).map_err(|reason| Failure::Input(format!("{name}: {reason}")))
+        load_schema(registry, version).map_err(|reason| Failure::Input(format!("{name}: {reason}")))
     };
     let (old_schema, new_schema) = (parse(&old)?, parse(&new)?);
     let diff = format_diff(&pretty_print(&old_schema.text()), &pretty_print(&new_schema.text()));

@@ -9,6 +9,7 @@ use schemas::{Budget, Schema, SchemaKind};
 use serde_json::json;
 
 use super::arguments::kind_from_extension;
+use super::references::load_schema;
 use super::registry::{Registered, Registry};
 use super::versions::{Reference, Version};
 use crate::failure::Failure;
@@ -36,13 +37,13 @@ impl Encoder {
         let with_version = wanted.rsplit_once(':').filter(|(_, version)| version.parse::<u32>().is_ok());
         let (subject, version) = with_version.unwrap_or((wanted, "latest"));
         let version = registry.version(subject, version)?;
-        Ok(Encoder { id: version.id, schema: version.parse(registry)? })
+        Ok(Encoder { id: version.id, schema: load_schema(registry, &version)? })
     }
 
     /// Creates an encoder for the schema with this ID.
     pub(crate) fn from_id(registry: &Registry, id: u32) -> Result<Encoder, Failure> {
         let version: Version = registry.get(&format!("/schemas/ids/{id}"))?;
-        Ok(Encoder { id, schema: version.parse(registry)? })
+        Ok(Encoder { id, schema: load_schema(registry, &version)? })
     }
 
     /// Creates an encoder for a schema, registering it unless the subject already has it.
@@ -59,7 +60,7 @@ impl Encoder {
         let schema_type = Some(kind.name().to_owned());
         let version =
             Version { subject: subject.into(), schema_type, references, schema: text.into(), ..Version::default() };
-        Ok(Encoder { id: registered.id, schema: version.parse(registry)? })
+        Ok(Encoder { id: registered.id, schema: load_schema(registry, &version)? })
     }
 
     /// Encodes JSON as a payload prefixed with the schema ID. The error describes what does not match the schema, and

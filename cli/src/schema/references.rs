@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use schemas::{Import, TEXT_MAX_BYTES};
+use schemas::{Import, Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
 
 use super::registry::Registry;
 use super::versions::{Reference, Version};
@@ -11,11 +11,20 @@ use crate::failure::Failure;
 /// The maximum number of direct and transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
 
+/// Parses a version's schema, fetching its references from the registry.
+pub(super) fn load_schema(registry: &Registry, version: &Version) -> Result<Schema, Failure> {
+    let kind = SchemaKind::from_name(version.kind_name())
+        .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", version.kind_name())))?;
+    let imports = imports(registry, &version.subject, &version.references)?;
+    Schema::parse(kind, &version.schema, &imports, Strictness::Stored)
+        .map_err(|reason| Failure::Input(reason.to_string()))
+}
+
 /// Fetches all direct and transitive references of a schema in `subject`, dependencies first.
 ///
 /// # Errors
 /// Fails if a registry request fails or the references exceed the limits.
-pub(crate) fn imports(registry: &Registry, subject: &str, references: &[Reference]) -> Result<Vec<Import>, Failure> {
+fn imports(registry: &Registry, subject: &str, references: &[Reference]) -> Result<Vec<Import>, Failure> {
     let (mut imports, mut names, mut bytes) = (Vec::new(), HashSet::new(), 0);
     let rest = |references: &[Reference]| references.iter().rev().cloned().collect::<Vec<_>>();
     let mut open = vec![(subject.to_owned(), rest(references), None::<Import>)];

@@ -1,12 +1,8 @@
 //! The registry's JSON representation of schemas.
 
-use schemas::{Schema, SchemaKind, Strictness};
+use schemas::SchemaKind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use super::references::imports;
-use super::registry::Registry;
-use crate::failure::Failure;
 
 /// A version of a subject, or a schema fetched by ID, which has no subject or version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -51,14 +47,5 @@ impl Version {
     /// Returns the registry's name for the schema type.
     pub(crate) fn kind_name(&self) -> &str {
         self.schema_type.as_deref().unwrap_or(SchemaKind::Avro.name())
-    }
-
-    /// Parses the schema, fetching its references from the registry.
-    pub(crate) fn parse(&self, registry: &Registry) -> Result<Schema, Failure> {
-        let kind = SchemaKind::from_name(self.kind_name())
-            .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", self.kind_name())))?;
-        let imports = imports(registry, &self.subject, &self.references)?;
-        Schema::parse(kind, &self.schema, &imports, Strictness::Stored)
-            .map_err(|reason| Failure::Input(reason.to_string()))
     }
 }

@@ -1,5 +1,8 @@
 //! `kafka-configs`: describes and alters configs, quotas and SCRAM credentials.
 
+mod quotas;
+mod scram_credentials;
+
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -7,7 +10,7 @@ use client::Cluster;
 use security::escape;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action, quotas};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::admin::{groups, nodes, topics};
 use crate::failure::{Failure, Outcome};

@@ -1,12 +1,11 @@
 //! The quota part of `kafka-configs`, for users, client IDs and IP addresses. SCRAM credentials are handled in
-//! `scram_configs.rs`.
+//! `configs/scram_credentials.rs`.
 
 use std::net::IpAddr;
 
 use client::Cluster;
 
-use super::configs::SelectedEntity;
-use super::scram_configs;
+use super::{SelectedEntity, scram_credentials};
 use crate::admin::configs::Change;
 use crate::admin::quotas;
 use crate::failure::{Failure, Outcome};
@@ -62,7 +61,7 @@ pub(super) async fn describe(cluster: &Cluster, entities: &[SelectedEntity<'_>])
             described.values.iter().map(|(key, value)| format!("{key}={}", format_java_double(*value))).collect();
         print_line(&format!("Quota configs for {} are {}", entity.join(", "), values.join(", ")))?;
     }
-    scram_configs::describe(cluster, entities).await
+    scram_credentials::describe(cluster, entities).await
 }
 
 pub(super) async fn alter(cluster: &Cluster, entities: &[SelectedEntity<'_>], changes: Vec<Change>) -> Outcome {
@@ -71,9 +70,9 @@ pub(super) async fn alter(cluster: &Cluster, entities: &[SelectedEntity<'_>], ch
         .filter_map(|(entity_type, _, name)| Some((to_wire(entity_type)?, name.unwrap_or_default())))
         .collect();
     check_keys(entities, &changes)?;
-    if changes.iter().any(|(key, _)| scram_configs::is_credential(key)) {
+    if changes.iter().any(|(key, _)| scram_credentials::is_credential(key)) {
         let user = parts.first().map_or("", |(_, name)| name);
-        scram_configs::alter(cluster, user, changes).await?;
+        scram_credentials::alter(cluster, user, changes).await?;
         return print_completed(entities);
     }
     let wanted: Vec<_> = parts.iter().map(|(kind, name)| (*kind, Some(*name))).collect();
@@ -112,7 +111,8 @@ fn check_keys(entities: &[SelectedEntity<'_>], changes: &[Change]) -> Result<(),
         [("users", ..)] => (&CLIENT_QUOTA_KEYS, "quota and SCRAM credential", "users"),
         _ => (&CLIENT_QUOTA_KEYS, "quota", "clients"),
     };
-    let is_unknown = |key: &&str| !(known.contains(key) || type_name == "users" && scram_configs::is_credential(key));
+    let is_unknown =
+        |key: &&str| !(known.contains(key) || type_name == "users" && scram_credentials::is_credential(key));
     for (done, is_added) in [("added", true), ("deleted", false)] {
         let keys = changes.iter().filter(|(_, value)| value.is_some() == is_added).map(|(key, _)| key.as_str());
         let unknown: Vec<&str> = keys.filter(is_unknown).collect();

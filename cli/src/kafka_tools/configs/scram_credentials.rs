@@ -3,11 +3,11 @@
 use client::Cluster;
 use security::{Mechanism, Secret};
 
-use super::configs::SelectedEntity;
-use super::{errors, joined};
+use super::SelectedEntity;
 use crate::admin::configs::Change;
 use crate::admin::scram::{self, ITERATIONS, Password};
 use crate::failure::{Failure, Outcome};
+use crate::kafka_tools::{errors, joined};
 use crate::output::{print_line, print_text};
 
 /// Returns whether a config key names a SCRAM mechanism.
