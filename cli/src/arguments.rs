@@ -14,7 +14,7 @@ use crate::connector::ConnectorArgs;
 use crate::consume::ConsumeArgs;
 use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
-use crate::kafka_tools::{self, KafkaToolCall};
+use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
 use crate::log::LogCommand;
 use crate::output::OutputArgs;
 use crate::perf::PerfCommand;
@@ -96,10 +96,13 @@ pub(crate) enum NativeCommand {
 pub fn parse() -> Invocation {
     let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     if let Some(call) = kafka_tools::select(&args) {
-        return match kafka_tools::broker(&call) {
-            Ok(Some((config, set))) => Invocation::Broker { config: Some(config), set },
-            Ok(None) => Invocation::KafkaTool(call),
-            Err(code) => std::process::exit(code),
+        return match kafka_tools::launch_broker(&call) {
+            Some(BrokerLaunch::Foreground { config, overrides }) => {
+                Invocation::Broker { config: Some(config), set: overrides }
+            }
+            Some(BrokerLaunch::Background) => std::process::exit(0),
+            Some(BrokerLaunch::Failed) => std::process::exit(1),
+            None => Invocation::KafkaTool(call),
         };
     }
     let parsed = CommandLine::from_arg_matches(&command_definition().get_matches());

@@ -117,7 +117,7 @@ impl Failure {
     /// Returns the remedy, if one is known.
     pub(crate) fn remedy(&self) -> Option<&'static str> {
         match self {
-            Failure::Client(ClientError::NoBroker { reason }) if reason.contains("it closed the connection") => Some(
+            Failure::Client(ClientError::NoBroker { reason }) if is_connection_closed(reason) => Some(
                 "the listener may require TLS or SASL; run `ottla doctor` to check, and pass the client settings \
                  with --command-config",
             ),
@@ -147,6 +147,12 @@ impl Failure {
             }
         }
     }
+}
+
+/// Returns whether the reason of a [`ClientError::NoBroker`] is that the broker accepted the connection and closed it.
+/// That variant keeps only the text of the last broker's error.
+pub(crate) fn is_connection_closed(reason: &str) -> bool {
+    reason.contains("it closed the connection")
 }
 
 /// Returns the remedy for a SASL authentication failure, by matching the error messages of Kafka's brokers.

@@ -196,16 +196,18 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
 
 /// Prints the completion script for a shell.
 pub fn print_completion(shell: Shell) -> ExitCode {
-    match output::print_text(&String::from_utf8_lossy(&arguments::completion(shell))) {
-        Err(failure) if !failure.is_closed_pipe() => ExitCode::FAILURE,
-        _ => ExitCode::SUCCESS,
-    }
+    print_and_finish(&String::from_utf8_lossy(&arguments::completion(shell)))
 }
 
-/// Prints lines to standard output. A closed pipe is not an error.
+/// Prints lines to standard output.
 pub fn print_lines(lines: &[&str]) -> ExitCode {
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-    match output::print_text(&text) {
+    print_and_finish(&text)
+}
+
+/// Prints to standard output and returns the exit code. A closed pipe is not an error.
+fn print_and_finish(text: &str) -> ExitCode {
+    match output::print_text(text) {
         Err(failure) if !failure.is_closed_pipe() => ExitCode::FAILURE,
         _ => ExitCode::SUCCESS,
     }

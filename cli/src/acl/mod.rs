@@ -170,7 +170,8 @@ fn rules(
     user: &str,
     operation_args: &[OperationOrRole],
     patterns: &[ResourcePattern],
-    (host, permission): (&str, Permission),
+    host: &str,
+    permission: Permission,
 ) -> Result<Vec<AclBinding>, Failure> {
     let rejection =
         |operation_arg: &OperationOrRole, pattern: &ResourcePattern| operation_arg.operations(pattern.resource).err();
@@ -205,7 +206,7 @@ fn first_if_all_rejected(rejections: impl Iterator<Item = Option<String>>) -> Op
 }
 
 async fn add(connection: &Connection, args: &AclRuleArgs, permission: Permission) -> Outcome {
-    let rules = rules(&args.user, &args.operations.0, &args.resources, (&args.host, permission))?;
+    let rules = rules(&args.user, &args.operations.0, &args.resources, &args.host, permission)?;
     acls::create(connection, &rules).await?;
     rules.iter().try_for_each(|rule| print_text(&format!("{}\n", format_acl(rule))))
 }
@@ -214,7 +215,7 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     let wanted = principal(&args.user);
     let existing = acls::describe(connection, &AclFilter::default()).await?;
     let operations = args.operations.clone().unwrap_or_default().0;
-    let named = rules(&args.user, &operations, &args.resources, (WILDCARD, Permission::ALLOW))?;
+    let named = rules(&args.user, &operations, &args.resources, WILDCARD, Permission::ALLOW)?;
     let is_named = |(pattern, entry): &AclBinding| {
         args.resources.is_empty()
             || named.iter().any(|(named, named_entry)| named == pattern && named_entry.operation == entry.operation)
@@ -338,7 +339,7 @@ mod tests {
         let (operation_args, patterns) =
             (["consume"].map(|text| parse_operation_or_role(text).unwrap()), ["topic:a-*", "group:g"]);
         let patterns = patterns.map(|text| parse_resource_pattern(text).unwrap());
-        let rules = rules("alice", &operation_args, &patterns, ("10.0.0.1", Permission::DENY)).unwrap();
+        let rules = rules("alice", &operation_args, &patterns, "10.0.0.1", Permission::DENY).unwrap();
         let formatted: Vec<String> = rules.iter().map(format_acl).collect();
         assert_eq!(
             formatted,
@@ -355,7 +356,7 @@ mod tests {
         let count = |operation_args: &str, patterns: &str| {
             let patterns: Vec<ResourcePattern> =
                 patterns.split(' ').map(|text| parse_resource_pattern(text).unwrap()).collect();
-            rules("a", &self::parse_operation_list(operation_args).unwrap().0, &patterns, (WILDCARD, Permission::ALLOW))
+            rules("a", &self::parse_operation_list(operation_args).unwrap().0, &patterns, WILDCARD, Permission::ALLOW)
                 .map(|rules| rules.len())
         };
         assert_eq!(count("produce,consume", "topic:t group:g").unwrap(), 5);

@@ -1,13 +1,25 @@
 //! Creates, describes, renews and expires delegation tokens (KIP-48).
 
+use std::fmt;
+
 use bytes::Bytes;
 use client::{ClientError, Connection};
 use protocol::messages::create_delegation_token::{CreatableRenewers, CreateDelegationTokenRequest};
 use protocol::messages::describe_delegation_token::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
 use protocol::messages::{ExpireDelegationTokenRequest, RenewDelegationTokenRequest};
 
-/// A principal's type and name.
-pub(crate) type Principal<'a> = (&'a str, &'a str);
+/// A principal, displayed as `User:alice`.
+#[derive(Clone, Copy)]
+pub(crate) struct Principal<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) name: &'a str,
+}
+
+impl fmt::Display for Principal<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind, self.name)
+    }
+}
 
 /// A delegation token. Principals have the form `User:alice`, and times are in epoch milliseconds.
 pub(crate) struct Token {
@@ -31,13 +43,13 @@ pub(crate) async fn create(
     renewers: &[Principal<'_>],
     max_lifetime_ms: i64,
 ) -> Result<Token, ClientError> {
-    let renewer = |(kind, name): &Principal<'_>| CreatableRenewers {
-        principal_type: (*kind).into(),
-        principal_name: (*name).into(),
+    let renewer = |principal: &Principal<'_>| CreatableRenewers {
+        principal_type: principal.kind.into(),
+        principal_name: principal.name.into(),
     };
     let request = CreateDelegationTokenRequest {
-        owner_principal_type: owner.map(|(kind, _)| kind.into()),
-        owner_principal_name: owner.map(|(_, name)| name.into()),
+        owner_principal_type: owner.map(|owner| owner.kind.into()),
+        owner_principal_name: owner.map(|owner| owner.name.into()),
         renewers: renewers.iter().map(renewer).collect(),
         max_lifetime_ms,
     };
@@ -48,7 +60,7 @@ pub(crate) async fn create(
         hmac: response.hmac,
         owner: format_principal(&response.principal_type, &response.principal_name),
         requester: format_principal(&response.token_requester_principal_type, &response.token_requester_principal_name),
-        renewers: renewers.iter().map(|(kind, name)| format_principal(kind, name)).collect(),
+        renewers: renewers.iter().map(ToString::to_string).collect(),
         issued_ms: response.issue_timestamp_ms,
         expires_ms: response.expiry_timestamp_ms,
         max_ms: response.max_timestamp_ms,
@@ -76,9 +88,9 @@ pub(crate) async fn describe(
     connection: &Connection,
     owners: Option<&[Principal<'_>]>,
 ) -> Result<Vec<Token>, ClientError> {
-    let owner = |(kind, name): &Principal<'_>| DescribeDelegationTokenOwner {
-        principal_type: (*kind).into(),
-        principal_name: (*name).into(),
+    let owner = |principal: &Principal<'_>| DescribeDelegationTokenOwner {
+        principal_type: principal.kind.into(),
+        principal_name: principal.name.into(),
     };
     let request = DescribeDelegationTokenRequest { owners: owners.map(|owners| owners.iter().map(owner).collect()) };
     let response = connection.send(&request).await?;
@@ -101,5 +113,5 @@ pub(crate) async fn describe(
 }
 
 fn format_principal(kind: &str, name: &str) -> String {
-    format!("{kind}:{name}")
+    Principal { kind, name }.to_string()
 }

@@ -60,13 +60,11 @@ pub(super) struct ConnectedBroker {
     pub(super) connection: Connection,
 }
 
-/// The bootstrap broker's IP address, and the security settings used to connect to it.
-type Bootstrap<'a> = (IpAddr, &'a Arc<ClientSecurity>);
-
 /// Connects to each broker at its advertised address.
 pub(super) async fn connect_all(
     metadata: &MetadataResponse,
-    bootstrap: Bootstrap<'_>,
+    bootstrap_ip: IpAddr,
+    security: &Arc<ClientSecurity>,
     limit: Duration,
 ) -> (Vec<ConnectedBroker>, Vec<Finding>) {
     let (mut connected, mut findings) = (Vec::new(), Vec::new());
@@ -74,7 +72,7 @@ pub(super) async fn connect_all(
     // Brokers that accept no connection, each with the index of its finding.
     let mut unreachable = Vec::new();
     for broker in metadata.brokers.iter().take(BROKERS_MAX) {
-        match connect_one(metadata, broker, bootstrap, limit).await {
+        match connect_one(metadata, broker, bootstrap_ip, security, limit).await {
             Ok(found) => {
                 let address = found.connection.address();
                 let mut message = format!("broker {} is reachable at {address}", broker.node_id);
@@ -158,7 +156,8 @@ fn describe_advertised(broker: &MetadataResponseBroker) -> String {
 async fn connect_one(
     metadata: &MetadataResponse,
     broker: &MetadataResponseBroker,
-    (bootstrap_ip, security): Bootstrap<'_>,
+    bootstrap_ip: IpAddr,
+    security: &Arc<ClientSecurity>,
     limit: Duration,
 ) -> Result<ConnectedBroker, BrokerError> {
     let (address, advertised) = (advertised_address(broker), describe_advertised(broker));
@@ -203,8 +202,8 @@ fn unreachable_finding(advertised: &str, error: &ConnectivityError) -> Finding {
             "this name resolves only inside a Kubernetes cluster or a Compose network; run the client there, or \
              {ADVERTISE_REMEDY}"
         ),
-        ConnectivityError::Protocol { protocol: language, .. } => {
-            format!("{}; or {ADVERTISE_REMEDY}", language.remedy())
+        ConnectivityError::Protocol { protocol, .. } => {
+            format!("{}; or {ADVERTISE_REMEDY}", protocol.remedy())
         }
         _ => format!("clients can bootstrap but cannot reach this broker; if it is running, {ADVERTISE_REMEDY}"),
     };

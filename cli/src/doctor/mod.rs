@@ -80,7 +80,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
         Ok(metadata) => metadata,
         Err(finding) => return report.add(finding),
     };
-    let (connected, findings) = advertised::connect_all(&metadata, (bootstrap.peer.ip(), security), limit).await;
+    let (connected, findings) = advertised::connect_all(&metadata, bootstrap.peer.ip(), security, limit).await;
     report.add_all(findings)?;
     for broker in &connected {
         report.add_all(resources::disk(broker, limit).await)?;

@@ -235,7 +235,7 @@ fn entries(parsed: &ParsedArgs, operations: &[Operation]) -> Result<BTreeSet<Acc
 }
 
 fn principals(parsed: &ParsedArgs, flag: &str) -> Result<BTreeSet<String>, Failure> {
-    parsed.values(flag).map(|text| super::principal(text).map(|(kind, name)| format!("{kind}:{name}"))).collect()
+    parsed.values(flag).map(|text| super::principal(text).map(|principal| principal.to_string())).collect()
 }
 
 async fn add(connection: &Connection, requested_acls: RequestedAcls) -> Outcome {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use client::ClientError;
 use tokio::time::{Instant, sleep};
 
+use crate::failure::is_connection_closed;
 use crate::properties::Properties;
 
 /// The default of Kafka's `default.api.timeout.ms`.
@@ -39,8 +40,7 @@ impl ConnectRetry {
                     if Instant::now() < end && (is_waiting || any_address_resolves(bootstrap).await) =>
                 {
                     if !is_waiting {
-                        let hint =
-                            if reason.contains("it closed the connection") { CONNECTION_CLOSED_HINT } else { "" };
+                        let hint = if is_connection_closed(&reason) { CONNECTION_CLOSED_HINT } else { "" };
                         eprintln!("waiting for a broker: {reason}{hint}");
                     }
                     is_waiting = true;

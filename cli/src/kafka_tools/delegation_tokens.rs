@@ -80,7 +80,7 @@ async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
     match action {
         "create" => {
             let (renewers, lifetime_ms) = (principals(parsed, "renewer-principal")?, period("max-life-time-period")?);
-            let named = list(renewers.iter().map(text));
+            let named = list(renewers.iter().map(ToString::to_string));
             print_text(&format!(
                 "Calling create token operation with renewers :{named} , max-life-time-period :{lifetime_ms}\n"
             ))?;
@@ -107,7 +107,10 @@ async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
 async fn describe(connection: &Connection, owners: &[Principal<'_>], date: &DateFormat) -> Outcome {
     match owners {
         [] => print_text("Calling describe token operation for current user.\n")?,
-        _ => print_text(&format!("Calling describe token operation for owners: {}\n", list(owners.iter().map(text))))?,
+        _ => print_text(&format!(
+            "Calling describe token operation for owners: {}\n",
+            list(owners.iter().map(ToString::to_string))
+        ))?,
     }
     // Without an owner, Kafka's tool sends an empty owner list and finds nothing, contrary to its own help. This tool
     // lists all visible tokens instead.
@@ -117,10 +120,6 @@ async fn describe(connection: &Connection, owners: &[Principal<'_>], date: &Date
 
 fn principals<'a>(parsed: &'a ParsedArgs, flag: &'a str) -> Result<Vec<Principal<'a>>, Failure> {
     parsed.values(flag).map(principal).collect()
-}
-
-fn text((kind, name): &Principal<'_>) -> String {
-    format!("{kind}:{name}")
 }
 
 /// Formats a list like Java's `List.toString`.

@@ -62,6 +62,7 @@ use self::connect_retry::ConnectRetry;
 pub(crate) use self::flags::{Arity, Flag};
 use self::flags::{ParsedArgs, switch, value};
 use crate::admin::endpoint::Endpoint;
+use crate::admin::tokens::Principal;
 use crate::broker_settings::BrokerSettings;
 use crate::failure::{Failure, Outcome};
 use crate::properties::Properties;
@@ -152,33 +153,34 @@ pub fn run(call: &KafkaToolCall, settings: BrokerSettings) -> ExitCode {
     }
 }
 
-/// Returns the properties file and `key=value` overrides if the tool starts a broker. Returns `None` for other tools,
-/// and for `--help` and `--version`.
-///
-/// # Errors
-/// Returns the code to exit with: 1 after an error has been printed, or 0 after the broker has been started in the
-/// background.
-pub(crate) fn broker(call: &KafkaToolCall) -> Result<Option<(PathBuf, Vec<String>)>, i32> {
+/// The result of `kafka-server-start`.
+pub(crate) enum BrokerLaunch {
+    /// This process must run the broker, with this properties file and these `key=value` overrides.
+    Foreground { config: PathBuf, overrides: Vec<String> },
+    /// The broker was started in another process.
+    Background,
+    /// The error has already been printed.
+    Failed,
+}
+
+/// Handles a tool that starts a broker. Returns `None` for other tools, and for `--help` and `--version`.
+pub(crate) fn launch_broker(call: &KafkaToolCall) -> Option<BrokerLaunch> {
     let is_help_or_version = call.arguments.iter().any(|argument| argument == "--help" || argument == "--version");
     if is_help_or_version || !matches!(call.tool.runner, Runner::Broker) {
-        return Ok(None);
+        return None;
     }
     let flags: Vec<&Flag> = call.tool.flags.iter().collect();
-    let start = |parsed: &ParsedArgs| {
-        let broker = server_start::broker(parsed)?;
+    let launched = ParsedArgs::parse(&flags, &call.arguments).and_then(|parsed| {
+        let (config, overrides) = server_start::broker(&parsed)?;
         match parsed.has("daemon") {
-            true => server_start::start_in_background(parsed).map(|()| None),
-            false => Ok(Some(broker)),
+            true => server_start::start_in_background(&parsed).map(|()| BrokerLaunch::Background),
+            false => Ok(BrokerLaunch::Foreground { config, overrides }),
         }
-    };
-    match ParsedArgs::parse(&flags, &call.arguments).and_then(|parsed| start(&parsed)) {
-        Ok(Some(broker)) => Ok(Some(broker)),
-        Ok(None) => Err(0),
-        Err(failure) => {
-            eprint!("{}", errors::explain(&failure, call.tool.name));
-            Err(1)
-        }
-    }
+    });
+    Some(launched.unwrap_or_else(|failure| {
+        eprint!("{}", errors::explain(&failure, call.tool.name));
+        BrokerLaunch::Failed
+    }))
 }
 
 fn run_tool(call: &KafkaToolCall, settings: BrokerSettings) -> Outcome {
@@ -285,10 +287,11 @@ fn security_settings(properties: &mut Properties) -> Result<Arc<ClientSecurity>,
 }
 
 /// Splits `Type:name` at the first colon. Fails with Kafka's error message if there is no colon.
-fn principal(text: &str) -> Result<(&str, &str), Failure> {
+fn principal(text: &str) -> Result<Principal<'_>, Failure> {
     let text = text.trim();
     let invalid = || format!("expected a string in format principalType:principalName but got {text}");
-    text.split_once(':').ok_or_else(|| Failure::Input(invalid()))
+    let (kind, name) = text.split_once(':').ok_or_else(|| Failure::Input(invalid()))?;
+    Ok(Principal { kind, name })
 }
 
 /// Formats the items and joins them with a separator.

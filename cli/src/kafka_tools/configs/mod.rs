@@ -58,9 +58,15 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("group", "name", "Group ID"),
 ];
 
-/// A selected entity: its `--entity-type` name, its config resource type (`None` for quota entities), and its name
-/// (empty for the default entity).
-pub(super) type SelectedEntity<'a> = (&'static str, Option<ResourceType>, Option<&'a str>);
+/// An entity named on the command line.
+struct SelectedEntity<'a> {
+    /// The `--entity-type` name.
+    entity_type: &'static str,
+    /// `None` for quota entities.
+    kind: Option<ResourceType>,
+    /// Empty for the default entity; `None` for all entities of the type.
+    name: Option<&'a str>,
+}
 
 /// The config resource to describe or alter.
 struct Entity<'a> {
@@ -152,14 +158,14 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
         (Vec::new(), Vec::new());
     for (entity_type, flag, defaults, kind) in ENTITIES {
         if parsed.has(flag) {
-            selected_entities.push((entity_type, kind, parsed.value(flag)?));
+            selected_entities.push(SelectedEntity { entity_type, kind, name: parsed.value(flag)? });
         } else if !defaults.is_empty() && parsed.has(defaults) {
-            default_entities.push((entity_type, kind, Some("")));
+            default_entities.push(SelectedEntity { entity_type, kind, name: Some("") });
         }
     }
     selected_entities.append(&mut default_entities);
-    if let Some((entity_type, ..)) =
-        selected_entities.iter().find(|(entity_type, ..)| entity_types.contains(entity_type))
+    if let Some(SelectedEntity { entity_type, .. }) =
+        selected_entities.iter().find(|entity| entity_types.contains(&entity.entity_type))
     {
         return Err(Failure::Input(format!("Duplicate entity type(s) specified: {entity_type}")));
     }
@@ -182,7 +188,7 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
             // Names are paired with types by position.
             _ => names.get(index).map(|name| name.unwrap_or_default()),
         };
-        selected_entities.push((entity_type, kind, name));
+        selected_entities.push(SelectedEntity { entity_type, kind, name });
     }
     if selected_entities.is_empty() {
         return Err(input("At least one entity type must be specified"));
@@ -197,7 +203,7 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
 }
 
 fn entity<'a>(selected_entities: &[SelectedEntity<'a>]) -> Result<Entity<'a>, Failure> {
-    let [(entity_type, Some(kind), name)] = selected_entities[..] else {
+    let [SelectedEntity { entity_type, kind: Some(kind), name }] = selected_entities[..] else {
         return Err(Failure::Input("Only 'users' and 'clients' entity types may be specified together".into()));
     };
     let is_broker = matches!(kind, ResourceType::Broker | ResourceType::BrokerLogger);

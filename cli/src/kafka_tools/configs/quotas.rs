@@ -21,7 +21,7 @@ const ENTITY_TYPES: [(&str, &str, &str); 3] =
 
 /// Returns whether any selected entity is a quota entity.
 pub(super) fn has_quota_entity(entities: &[SelectedEntity<'_>]) -> bool {
-    entities.iter().any(|(entity_type, ..)| to_wire(entity_type).is_some())
+    entities.iter().any(|entity| to_wire(entity.entity_type).is_some())
 }
 
 fn to_wire(entity_type: &str) -> Option<&'static str> {
@@ -31,17 +31,21 @@ fn to_wire(entity_type: &str) -> Option<&'static str> {
 /// Rejects invalid entity combinations, with Kafka's error messages.
 pub(super) fn check(entities: &[SelectedEntity<'_>], is_alter: bool) -> Result<(), Failure> {
     let input = |text: String| Err(Failure::Input(text));
-    let is_pair = |one: &str, other: &str| entities.len() == 2 && entities[0].0 == one && entities[1].0 == other;
+    let is_pair = |one: &str, other: &str| {
+        entities.len() == 2 && entities[0].entity_type == one && entities[1].entity_type == other
+    };
     if entities.len() > 1 && !is_pair("users", "clients") && !is_pair("clients", "users") {
         return input("Only 'users' and 'clients' entity types may be specified together".into());
     }
-    if is_alter && entities.iter().any(|(_, _, name)| name.is_none()) {
+    if is_alter && entities.iter().any(|entity| entity.name.is_none()) {
         return input(
             "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips".into(),
         );
     }
     match entities {
-        [("ips", _, Some(name))] if !name.is_empty() && name.parse::<IpAddr>().is_err() => {
+        [SelectedEntity { entity_type: "ips", name: Some(name), .. }]
+            if !name.is_empty() && name.parse::<IpAddr>().is_err() =>
+        {
             input(format!("The entity name for ips must be a valid IP or resolvable host, but it is: {name}"))
         }
         _ => Ok(()),
@@ -50,7 +54,7 @@ pub(super) fn check(entities: &[SelectedEntity<'_>], is_alter: bool) -> Result<(
 
 pub(super) async fn describe(cluster: &Cluster, entities: &[SelectedEntity<'_>]) -> Outcome {
     let wanted: Vec<_> =
-        entities.iter().filter_map(|(entity_type, _, name)| Some((to_wire(entity_type)?, *name))).collect();
+        entities.iter().filter_map(|entity| Some((to_wire(entity.entity_type)?, entity.name))).collect();
     for described in quotas::describe(cluster, &wanted).await? {
         let part = |(_, kind, label): (&str, &str, &str)| {
             let name = described.entity.get(kind)?;
@@ -67,7 +71,7 @@ pub(super) async fn describe(cluster: &Cluster, entities: &[SelectedEntity<'_>])
 pub(super) async fn alter(cluster: &Cluster, entities: &[SelectedEntity<'_>], changes: Vec<Change>) -> Outcome {
     let parts: Vec<_> = entities
         .iter()
-        .filter_map(|(entity_type, _, name)| Some((to_wire(entity_type)?, name.unwrap_or_default())))
+        .filter_map(|entity| Some((to_wire(entity.entity_type)?, entity.name.unwrap_or_default())))
         .collect();
     check_keys(entities, &changes)?;
     if changes.iter().any(|(key, _)| scram_credentials::is_credential(key)) {
@@ -95,10 +99,10 @@ pub(super) async fn alter(cluster: &Cluster, entities: &[SelectedEntity<'_>], ch
 
 fn print_completed(entities: &[SelectedEntity<'_>]) -> Outcome {
     match entities.first() {
-        Some((entity_type, _, Some(name))) if !name.is_empty() => {
+        Some(SelectedEntity { entity_type, name: Some(name), .. }) if !name.is_empty() => {
             print_text(&format!("Completed updating config for {} {name}.\n", entity_type.trim_end_matches('s')))
         }
-        Some((entity_type, ..)) => {
+        Some(SelectedEntity { entity_type, .. }) => {
             print_text(&format!("Completed updating default config for {entity_type} in the cluster.\n"))
         }
         None => Ok(()),
@@ -107,8 +111,8 @@ fn print_completed(entities: &[SelectedEntity<'_>]) -> Outcome {
 
 fn check_keys(entities: &[SelectedEntity<'_>], changes: &[Change]) -> Result<(), Failure> {
     let (known, label, type_name): (&[&str], _, _) = match entities {
-        [("ips", ..)] => (&IP_QUOTA_KEYS, "connection quota", "ips"),
-        [("users", ..)] => (&CLIENT_QUOTA_KEYS, "quota and SCRAM credential", "users"),
+        [SelectedEntity { entity_type: "ips", .. }] => (&IP_QUOTA_KEYS, "connection quota", "ips"),
+        [SelectedEntity { entity_type: "users", .. }] => (&CLIENT_QUOTA_KEYS, "quota and SCRAM credential", "users"),
         _ => (&CLIENT_QUOTA_KEYS, "quota", "clients"),
     };
     let is_unknown =

@@ -72,7 +72,7 @@ fn password(mechanism: Mechanism, text: &str) -> Result<Password, Failure> {
 
 /// Prints the credentials of the selected users. Does nothing unless `users` is the only entity type.
 pub(super) async fn describe(cluster: &Cluster, entities: &[SelectedEntity<'_>]) -> Outcome {
-    let [("users", _, user)] = entities else { return Ok(()) };
+    let [SelectedEntity { entity_type: "users", name: user, .. }] = entities else { return Ok(()) };
     if *user == Some("") {
         return Ok(());
     }

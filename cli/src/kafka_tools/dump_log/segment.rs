@@ -165,8 +165,8 @@ fn control(batch: &Batch<'_>) -> String {
         let label = if marker.committed { "COMMIT" } else { "ABORT" };
         return format!(" endTxnMarker: {label} coordinatorEpoch: {}", marker.coordinator_epoch);
     }
-    let timestamp_type_name = batch.control_type().unwrap_or(ControlType::Unknown(-1));
-    let name = match timestamp_type_name {
+    let control_type = batch.control_type().unwrap_or(ControlType::Unknown(-1));
+    let name = match control_type {
         ControlType::Abort => "ABORT",
         ControlType::Commit => "COMMIT",
         ControlType::LeaderChange => "LEADER_CHANGE",
@@ -176,5 +176,5 @@ fn control(batch: &Batch<'_>) -> String {
         ControlType::KRaftVoters => "KRAFT_VOTERS",
         ControlType::Unknown(_) => "UNKNOWN",
     };
-    format!(" controlType: {name}({})", timestamp_type_name.id())
+    format!(" controlType: {name}({})", control_type.id())
 }
