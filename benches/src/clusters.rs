@@ -9,8 +9,7 @@ use load::{RunLength, Workload};
 
 use crate::BenchResult;
 use crate::contender::BrokerCluster;
-use crate::instance::memory_metrics;
-use crate::metrics::{Measurements, Metric};
+use crate::metrics::{Measurements, Metric, memory_metrics};
 use crate::stream;
 use crate::usage::{PeakSampler, ResidentMemory, Usage};
 use crate::warm_up::{warm_up_workload, with_warm_up_time};

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use crate::contender::{self, Contender};
 use crate::drivers::{self, Tool};
 use crate::flame::FlameGraph;
+use crate::machine::Machine;
 use crate::metrics::ResultTable;
 use crate::report::{self, Report, RunInfo};
 use crate::round::{ContenderRunner, RunOutput, StartMode};
 use crate::usage::now_seconds;
 use crate::workloads::{self, Benchmark, Kind};
-use crate::workspace::{self, Machine};
-use crate::{BenchResult, fd_limit, flame, targets};
+use crate::{BenchResult, fd_limit, flame, targets, workspace};
 
 /// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
 /// slower than later ones, which would penalize the first contender.

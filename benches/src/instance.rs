@@ -12,9 +12,9 @@ use security::ClientSecurity;
 use tempfile::TempDir;
 
 use crate::contender::{Certificates, Contender, RunningServer};
-use crate::metrics::{Measurements, Metric};
+use crate::metrics::{Measurements, Metric, memory_metrics};
 use crate::stream::{self, ensure_no_losses};
-use crate::usage::{PeakSampler, ResidentMemory, age, is_running};
+use crate::usage::{PeakSampler, age, is_running};
 use crate::warm_up::{until_steady, warm_up_workload, with_warm_up_time};
 use crate::workloads::{Benchmark, Kind};
 use crate::{BenchResult, disk, drivers, scenarios, tls, transactions};
@@ -160,13 +160,6 @@ fn speed(measurements: &Measurements) -> f64 {
     let per_second = [Metric::TransactionsPerSecond, Metric::MbPerSecond, Metric::RequestsPerSecond];
     let speed = per_second.iter().find_map(|measure| measurements.get(measure).copied());
     speed.or_else(|| measurements.get(&Metric::Seconds).map(|seconds| 1.0 / seconds)).unwrap_or_default()
-}
-
-/// Converts resident memory to metrics in MB.
-pub(crate) fn memory_metrics(resident: ResidentMemory) -> [(Metric, f64); 3] {
-    let ResidentMemory { anonymous, file, total } = resident;
-    [(Metric::AnonymousMb, anonymous), (Metric::FileMb, file), (Metric::ResidentMb, total)]
-        .map(|(measure, bytes)| (measure, bytes as f64 / 1e6))
 }
 
 /// Evicts the clean pages of all files under `directory` from the page cache.

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::contender::Contender;
 use crate::statistics::Spread;
+use crate::usage::ResidentMemory;
 
 /// A metric of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -83,6 +84,13 @@ impl Metric {
 
 /// The metrics of one run.
 pub(crate) type Measurements = BTreeMap<Metric, f64>;
+
+/// Converts resident memory to metrics in MB.
+pub(crate) fn memory_metrics(resident: ResidentMemory) -> [(Metric, f64); 3] {
+    let ResidentMemory { anonymous, file, total } = resident;
+    [(Metric::AnonymousMb, anonymous), (Metric::FileMb, file), (Metric::ResidentMb, total)]
+        .map(|(measure, bytes)| (measure, bytes as f64 / 1e6))
+}
 
 /// The results of all rounds, with workloads in execution order.
 #[derive(Default)]

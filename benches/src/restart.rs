@@ -14,8 +14,8 @@ use protocol::records::{BatchBuilder, Codec, patch};
 
 use crate::contender::{Contender, RunningServer};
 use crate::metrics::{Measurements, Metric};
+use crate::traffic::TOPIC_NAME;
 use crate::usage::now_seconds;
-use crate::workloads::TOPIC_NAME;
 use crate::{BenchResult, scenarios};
 
 const PARTITIONS: i32 = 10;

@@ -3,7 +3,7 @@
 use crate::contender::Contender::{self, Baseline, Kafka, Ottla, OttlaKafkaMode};
 use crate::metrics::Metric::{self, *};
 use crate::metrics::ResultTable;
-use crate::report::format_number;
+use crate::number_format::format_number;
 use crate::workloads as w;
 
 /// A bound on one metric of a workload, either absolute or as a ratio to another contender.

@@ -15,8 +15,8 @@ use tokio::task::JoinSet;
 use crate::contender::RunningServer;
 use crate::metrics::{Measurements, Metric};
 use crate::stream::ensure_no_losses;
+use crate::traffic::backlog;
 use crate::usage::ResidentMemory;
-use crate::workloads::backlog;
 use crate::{BenchResult, scenarios};
 
 const TOPIC: &str = "transactions";

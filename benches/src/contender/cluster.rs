@@ -5,16 +5,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
-use super::{Contender, RunningServer, kafka, ottla};
+use super::signals::{POLL_INTERVAL, signal};
+use super::{BROKER_IDS, Contender, RunningServer, kafka, ottla};
 use crate::usage::is_running;
 
-/// The broker IDs.
-pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];
 /// Timeout for a graceful stop. Kafka's controlled shutdown waits for the other brokers.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Number of clusters that this process has started.
 static STARTED: AtomicU32 = AtomicU32::new(0);
@@ -110,17 +108,5 @@ impl BrokerCluster {
     pub(crate) fn restart(&mut self, id: i32) -> Result<(), String> {
         self.running.insert(id, (self.start)(id)?);
         Ok(())
-    }
-}
-
-fn signal(pid: u32, signal: Signal) -> Result<(), String> {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or("no process id")?;
-    kill_process(pid, signal).map_err(|error| format!("process {}: {error}", pid.as_raw_nonzero()))
-}
-
-/// Sends SIGKILL to a process that is not a child, and waits until it is gone.
-pub(super) fn kill_and_wait(pid: u32) {
-    while is_running(pid) && signal(pid, Signal::KILL).is_ok() {
-        std::thread::sleep(POLL_INTERVAL);
     }
 }

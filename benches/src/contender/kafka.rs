@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 
-use super::{RunningServer, cluster};
+use super::{RunningServer, signals};
 use crate::workspace;
 
 /// Ports for the plaintext, controller and TLS listeners.
@@ -84,7 +84,7 @@ pub(super) fn live_heap_bytes(pid: u32) -> Result<u64, String> {
 /// Returns a handle to the running broker `id`.
 pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<RunningServer, String> {
     let pid = pid(directory, id)?;
-    Ok(RunningServer { bootstrap: bootstrap.to_owned(), pid, stop: Box::new(move || cluster::kill_and_wait(pid)) })
+    Ok(RunningServer { bootstrap: bootstrap.to_owned(), pid, stop: Box::new(move || signals::kill_and_wait(pid)) })
 }
 
 fn pid(directory: &Path, id: i32) -> Result<u32, String> {

@@ -6,6 +6,7 @@ mod cluster;
 mod kafka;
 mod nisshi;
 mod ottla;
+mod signals;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -18,8 +19,11 @@ use serde::Serialize;
 use crate::usage::ResidentMemory;
 
 pub(crate) use certificates::Certificates;
-pub(crate) use cluster::{BROKER_IDS, BrokerCluster};
+pub(crate) use cluster::BrokerCluster;
 pub(crate) use nisshi::prepare as prepare_nisshi;
+
+/// The broker IDs of a three-broker cluster.
+pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];
 
 /// Timeout for a process to report its listen address.
 const START_TIMEOUT: Duration = Duration::from_secs(60);

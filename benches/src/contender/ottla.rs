@@ -28,7 +28,7 @@ pub(super) fn start_node(
     (subnet, id): (&str, i32),
 ) -> Result<RunningServer, String> {
     let [clients, controllers] = PORTS;
-    let voters = super::cluster::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");
+    let voters = super::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");
     let settings = [
         format!("node.id={id}"),
         "process.roles=broker,controller".to_owned(),

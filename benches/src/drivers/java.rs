@@ -55,7 +55,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
 fn tool(name: &str, bootstrap: &str) -> Command {
     let mut command = workspace::xtask();
     command.env("ORACLE_HEAP", HEAP).args(["oracle", "tool", name]);
-    command.args(["--bootstrap-server", bootstrap, "--topic", crate::workloads::TOPIC_NAME]);
+    command.args(["--bootstrap-server", bootstrap, "--topic", crate::traffic::TOPIC_NAME]);
     command
 }
 

@@ -12,8 +12,8 @@ use client::Cluster;
 use crate::contender::RunningServer;
 use crate::metrics::{Measurements, Metric};
 use crate::stream::ensure_no_losses;
+use crate::traffic::{TOPIC_NAME, backlog};
 use crate::usage::Usage;
-use crate::workloads::{TOPIC_NAME, backlog};
 use crate::{BenchResult, scenarios, workspace};
 
 const PARTITIONS: i32 = 12;

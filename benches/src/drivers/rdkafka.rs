@@ -69,7 +69,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
 }
 
 fn script_args(task: &Task, bootstrap: &str) -> Vec<String> {
-    let topic = crate::workloads::TOPIC_NAME;
+    let topic = crate::traffic::TOPIC_NAME;
     match task {
         Task::Produce { value_bytes, acks, seconds, rate } => [
             "produce",

@@ -9,11 +9,11 @@ use std::path::Path;
 use serde::Serialize;
 
 use crate::contender::Contender;
+use crate::machine::Machine;
 use crate::metrics::{Measurements, ResultTable};
+use crate::number_format::format_number;
 use crate::targets;
-use crate::workspace::Machine;
 
-pub(crate) use markdown::{format_count, format_number};
 pub(crate) use plot::escape_xml;
 
 /// The conditions of the run.

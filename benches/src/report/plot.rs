@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use super::Image;
-use super::markdown::{format_count, format_number};
 use crate::contender::Contender;
 use crate::metrics::{Metric, ResultTable};
+use crate::number_format::{format_count, format_number};
 
 const WIDTH: f64 = 860.0;
 const LABEL_WIDTH: f64 = 390.0;

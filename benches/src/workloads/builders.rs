@@ -1,69 +1,15 @@
-//! Building blocks for workloads: producers, consumers, topics and durations.
+//! Constructors for the catalog's entries.
 
 use std::time::Duration;
 
-use client::Acks;
-use load::{
-    ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
-};
-use protocol::records::Codec;
+use load::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Topics, Workload};
 
-use super::{Benchmark, Group, KIB, Kind};
-
-/// The topic name that workloads use.
-pub(crate) const TOPIC_NAME: &str = "bench";
+use super::{Benchmark, Group, Kind};
+use crate::traffic::{backlog_across, consumers_from, produce_only, timed};
 
 /// Backlog sizes for reads from the page cache and from disk.
 const WARM_BYTES: u64 = 1 << 29;
 const COLD_BYTES: u64 = 1 << 30;
-
-/// Unthrottled producers of pre-encoded batches.
-pub(super) fn producers(connections: usize, value_bytes: usize, batch_bytes: usize, acks: Acks) -> ProducerSettings {
-    ProducerSettings {
-        connections,
-        values: Values::random(value_bytes, 0.5),
-        keys: 0,
-        batch_bytes,
-        linger: Duration::ZERO,
-        acks,
-        codec: Codec::None,
-        idempotent: false,
-        rate: None,
-        searches_rate: false,
-        in_flight: 5,
-        pre_encoded: true,
-    }
-}
-
-/// Consumers that read whole batches from manually assigned partitions.
-pub(super) fn consumers_from(groups: usize, start: StartPosition) -> ConsumerSettings {
-    ConsumerSettings {
-        groups,
-        consumers: 1,
-        start,
-        joins_group: false,
-        fetching: FetchSettings::default(),
-        backlog_bytes: 0,
-        repeats: false,
-    }
-}
-
-fn topic(partitions: i32) -> Topics {
-    let create = NewTopic { partitions, replication_factor: 1, settings: Vec::new() };
-    Topics { names: vec![TOPIC_NAME.to_owned()], create: Some(create), keep: false }
-}
-
-/// Runs for `seconds` after a warm-up of half that time, the minimum for a JVM.
-fn timed(partitions: i32, seconds: f64) -> Workload {
-    let length = Duration::from_secs_f64(seconds);
-    Workload {
-        topics: topic(partitions),
-        produce: None,
-        consume: None,
-        warmup: length / 2,
-        length: RunLength::Time(length),
-    }
-}
 
 /// A workload in the `Records` group that does not run by default.
 pub(super) fn benchmark(name: &str, kind: Kind) -> Benchmark {
@@ -79,11 +25,6 @@ pub(super) fn produce(name: &str, partitions: i32, produce: ProducerSettings, se
     benchmark(name, Kind::Load(Box::new(produce_only(partitions, produce, seconds))))
 }
 
-/// A produce-only workload.
-pub(super) fn produce_only(partitions: i32, produce: ProducerSettings, seconds: f64) -> Workload {
-    Workload { produce: Some(produce), ..timed(partitions, seconds) }
-}
-
 pub(super) fn end_to_end(
     name: &str,
     partitions: i32,
@@ -93,21 +34,6 @@ pub(super) fn end_to_end(
 ) -> Benchmark {
     let workload = Workload { produce: Some(from), consume: Some(to), ..timed(partitions, seconds) };
     benchmark(name, Kind::Load(Box::new(workload)))
-}
-
-/// Produces `bytes` bytes in 64 KB batches to 12 partitions and keeps the topic.
-pub(crate) fn backlog(bytes: u64) -> Workload {
-    backlog_across(bytes, 12)
-}
-
-fn backlog_across(bytes: u64, partitions: i32) -> Workload {
-    Workload {
-        topics: Topics { keep: true, ..topic(partitions) },
-        produce: Some(producers(4, KIB, 64 * KIB, Acks::Leader)),
-        warmup: Duration::ZERO,
-        length: RunLength::Records(bytes / KIB as u64),
-        ..timed(partitions, 1.0)
-    }
 }
 
 /// Consumers repeatedly read a cached backlog from start to end for `seconds`.

@@ -3,10 +3,11 @@
 use client::Acks;
 use load::ProducerSettings;
 
-use super::builders::{benchmark, produce_only, producers};
-use super::{Benchmark, CLUSTER_LARGE, Group, KIB, Kind};
+use super::builders::benchmark;
+use super::{Benchmark, CLUSTER_LARGE, Group, Kind};
 use crate::clusters::{ClusterBench, Fault};
 use crate::contender::BROKER_IDS;
+use crate::traffic::{KIB, produce_only, producers};
 
 const PARTITIONS: i32 = 12;
 

@@ -16,9 +16,9 @@ use crate::clusters::ClusterBench;
 use crate::contender::Contender;
 use crate::drivers::{DriverJob, Task, Tool};
 use crate::tls::TlsBench;
-use builders::{benchmark, catch_up, cold_catch_up, consumers_from, core, end_to_end, produce, producers, scenario};
+use crate::traffic::{KIB, consumers_from, producers};
+use builders::{benchmark, catch_up, cold_catch_up, core, end_to_end, produce, scenario};
 
-pub(crate) use builders::{TOPIC_NAME, backlog};
 pub(crate) use files::from_file;
 
 pub(crate) const START: &str = "start to first acknowledged produce";
@@ -52,7 +52,6 @@ pub(crate) const CLUSTER_LARGE: &str = "three brokers, 64 KB batches";
 /// The workload that uses the most memory.
 pub(crate) const HEAVIEST: &str = MILLION;
 
-const KIB: usize = 1024;
 const MB: usize = 1_000_000;
 /// Bytes that third-party consumers read.
 const BACKLOG: u64 = 1 << 30;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use client::Acks;
 use load::{ProducerSettings, Workload};
 
-use super::builders::{benchmark, catch_up, produce_only, producers};
-use super::{Benchmark, Group, KIB, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
+use super::builders::{benchmark, catch_up};
+use super::{Benchmark, Group, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
 use crate::tls::TlsBench;
+use crate::traffic::{KIB, produce_only, producers};
 
 /// Warm-up for the new topics and connections on an already warm broker.
 const WARM_UP: Duration = Duration::from_millis(500);
