@@ -102,11 +102,10 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
         flames: Vec::new(),
     };
     let started = Instant::now();
-    let paths = (scratch.path(), ottla.as_path());
     let runners = options
         .contenders
         .iter()
-        .map(|contender| ContenderRunner::new(*contender, options.start_mode(), paths, &benchmarks));
+        .map(|contender| ContenderRunner::new(*contender, options.start_mode(), scratch.path(), &ottla, &benchmarks));
     let mut runners: Vec<ContenderRunner<'_>> = runners.collect();
     for round in 0..rounds {
         for runner in &mut runners {

@@ -28,9 +28,8 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
     let scratch = tempfile::tempdir_in(out)?;
     let benchmarks = benchmarks();
     let mut table = ResultTable::default();
-    let paths = (scratch.path(), ottla.as_path());
     let mut runners = [Contender::Ottla, Contender::Baseline]
-        .map(|contender| ContenderRunner::new(contender, StartMode::KeptRunning, paths, &benchmarks));
+        .map(|contender| ContenderRunner::new(contender, StartMode::KeptRunning, scratch.path(), &ottla, &benchmarks));
     for round in 0..ROUNDS {
         for runner in &mut runners {
             let contender = runner.contender;

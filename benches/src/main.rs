@@ -108,7 +108,7 @@ enum Command {
 }
 
 fn parse_contender(name: &str) -> Result<Contender, String> {
-    let found = Contender::ALL.into_iter().find(|parse_contender| parse_contender.name() == name);
+    let found = Contender::ALL.into_iter().find(|contender| contender.name() == name);
     found.ok_or_else(|| format!("it is one of {}", Contender::ALL.map(Contender::name).join(", ")))
 }
 
@@ -136,20 +136,20 @@ fn run(command: Command) -> BenchResult<()> {
             }
             Ok(())
         }
-        Command::Compare { rounds, seconds, contenders, all, cold, files, flame, broker, out, words: only } => {
-            let is_cold = cold;
-            let options = compare::Options {
-                rounds,
-                seconds,
-                contenders,
-                filters: only,
-                all,
-                is_cold,
-                files,
-                flame,
-                broker,
-                out,
-            };
+        Command::Compare {
+            rounds,
+            seconds,
+            contenders,
+            all,
+            cold: is_cold,
+            files,
+            flame,
+            broker,
+            out,
+            words: filters,
+        } => {
+            let options =
+                compare::Options { rounds, seconds, contenders, filters, all, is_cold, files, flame, broker, out };
             runtime()?.block_on(async {
                 tokio::select! {
                     compared = compare::compare(&options) => compared,

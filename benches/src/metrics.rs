@@ -152,13 +152,14 @@ impl ResultTable {
         (!values.is_empty()).then(|| Spread::of(&values))
     }
 
-    /// Returns the ratio `of / to`, computed per round so that changes in machine speed between rounds cancel out.
+    /// Returns the ratio `numerator / denominator`, computed per round so that changes in machine speed between rounds cancel out.
     /// `None` if no round has both values.
     pub(crate) fn ratio(
         &self,
         workload: &str,
         metric: Metric,
-        (numerator, denominator): (Contender, Contender),
+        numerator: Contender,
+        denominator: Contender,
     ) -> Option<Spread> {
         let rounds = |contender| self.values.get(&(workload.to_owned(), metric, contender));
         let (numerator, denominator) = (rounds(numerator)?, rounds(denominator)?);
@@ -183,10 +184,13 @@ mod tests {
         }
         // A round in which one contender failed.
         table.add(3, "w", Contender::Ottla, &Measurements::from([(Metric::MbPerSecond, 1000.0)]));
-        let pair = (Contender::Ottla, Contender::Kafka);
-        assert_eq!(table.ratio("w", Metric::MbPerSecond, pair), Some(Spread { median: 3.0, min: 2.0, max: 4.0 }));
-        assert_eq!(table.ratio("w", Metric::P99Ms, pair), None);
+        let (ottla, kafka) = (Contender::Ottla, Contender::Kafka);
+        assert_eq!(
+            table.ratio("w", Metric::MbPerSecond, ottla, kafka),
+            Some(Spread { median: 3.0, min: 2.0, max: 4.0 })
+        );
+        assert_eq!(table.ratio("w", Metric::P99Ms, ottla, kafka), None);
         assert_eq!(table.spread("w", Metric::MbPerSecond, Contender::Kafka).map(|spread| spread.median), Some(5.0));
-        assert_eq!((table.metrics("w"), table.contenders()), (vec![Metric::MbPerSecond], vec![pair.0, pair.1]));
+        assert_eq!((table.metrics("w"), table.contenders()), (vec![Metric::MbPerSecond], vec![ottla, kafka]));
     }
 }

@@ -53,7 +53,8 @@ impl<'a> ContenderRunner<'a> {
     pub(crate) fn new(
         contender: Contender,
         start_mode: StartMode,
-        (scratch, ottla): (&'a Path, &'a Path),
+        scratch: &'a Path,
+        ottla: &'a Path,
         benchmarks: &'a [Benchmark],
     ) -> ContenderRunner<'a> {
         ContenderRunner {
@@ -107,7 +108,7 @@ impl<'a> ContenderRunner<'a> {
             None if has_tls => Instance::start_with_tls(self.contender, self.scratch, self.ottla).await?,
             None => Instance::start(self.contender, self.scratch, self.ottla).await?,
         };
-        let measured = run_benchmark(benchmark, &instance, (self.warm_up_max(benchmark), flame), on_output).await;
+        let measured = run_benchmark(benchmark, &instance, self.warm_up_max(benchmark), flame, on_output).await;
         if !benchmark.needs_restart {
             *self.instance_slot(has_tls) = Some(instance);
         }
@@ -150,7 +151,8 @@ impl<'a> ContenderRunner<'a> {
 async fn run_benchmark(
     benchmark: &Benchmark,
     instance: &Instance,
-    (warm_up_max, flame): (Duration, bool),
+    warm_up_max: Duration,
+    flame: bool,
     on_output: &mut impl FnMut(&str, RunOutput),
 ) -> BenchResult<Measurements> {
     let flame = if flame && instance.contender.is_ottla() {

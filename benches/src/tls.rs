@@ -69,7 +69,7 @@ pub(crate) async fn measure(
             measurements
         }
         TlsBench::Reconnects { duration, resumes } => {
-            connections::measure_reconnects(pid, target, (warm_up_max, *duration), *resumes).await
+            connections::measure_reconnects(pid, target, warm_up_max, *duration, *resumes).await
         }
         TlsBench::Idle => connections::measure_idle(contender, pid, target).await,
     }

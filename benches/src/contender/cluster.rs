@@ -48,7 +48,7 @@ impl BrokerCluster {
         let bootstrap = BROKER_IDS.map(|id| format!("{subnet}.{id}:9092")).join(",");
         let (directory, binary) = (directory.to_owned(), binary.to_owned());
         let start: StartFn =
-            Box::new(move |id| ottla::start_node(&directory.join(id.to_string()), &binary, durability, (&subnet, id)));
+            Box::new(move |id| ottla::start_node(&directory.join(id.to_string()), &binary, durability, &subnet, id));
         let started = std::thread::scope(|scope| {
             let start = &start;
             let threads = BROKER_IDS.map(|id| (id, scope.spawn(move || start(id))));

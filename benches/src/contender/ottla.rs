@@ -25,7 +25,8 @@ pub(super) fn start_node(
     data: &Path,
     binary: &Path,
     durability: &str,
-    (subnet, id): (&str, i32),
+    subnet: &str,
+    id: i32,
 ) -> Result<RunningServer, String> {
     let [clients, controllers] = PORTS;
     let voters = super::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");

@@ -92,10 +92,10 @@ async fn run_timed(job: &DriverJob, server: &RunningServer) -> BenchResult<Measu
     let before = Usage::of(server.pid)?;
     let report = tokio::task::spawn_blocking(move || work(&task, &bootstrap)).await??;
     let after = Usage::of(server.pid)?;
-    Ok(measurements(report, job.task.record_bytes(), (before, after)))
+    Ok(measurements(report, job.task.record_bytes(), before, after))
 }
 
-fn measurements(report: ToolReport, record_bytes: u64, (before, after): (Usage, Usage)) -> Measurements {
+fn measurements(report: ToolReport, record_bytes: u64, before: Usage, after: Usage) -> Measurements {
     let per_second = report.records / report.seconds;
     let gigabytes = report.records_with_warmup * record_bytes as f64 / 1e9;
     let cpu_seconds = after.cpu.saturating_sub(before.cpu).as_secs_f64();
@@ -131,7 +131,7 @@ mod tests {
         let report =
             ToolReport { records: 1e6, seconds: 2.0, records_with_warmup: 2e6, latencies: Measurements::new() };
         let usage = |seconds, written_bytes| Usage { cpu: Duration::from_secs(seconds), written_bytes };
-        let measurements = measurements(report, 1000, (usage(1, 0), usage(5, 3_000_000)));
+        let measurements = measurements(report, 1000, usage(1, 0), usage(5, 3_000_000));
         let wanted = [
             (Metric::MbPerSecond, 500.0),
             (Metric::RecordsPerSecond, 500_000.0),

@@ -27,7 +27,7 @@ pub(super) fn svg(node: &CallTree) -> String {
         height,
         total_samples: node.samples as f64,
     };
-    drawing.draw("all", node, (0.0, 0));
+    drawing.draw("all", node, 0.0, 0);
     drawing.svg + "</svg>\n"
 }
 
@@ -38,7 +38,7 @@ struct Drawing {
 }
 
 impl Drawing {
-    fn draw(&mut self, name: &str, node: &CallTree, (left, level): (f64, usize)) {
+    fn draw(&mut self, name: &str, node: &CallTree, left: f64, level: usize) {
         let width = WIDTH * node.samples as f64 / self.total_samples;
         if width < MIN_BOX_WIDTH {
             return;
@@ -64,7 +64,7 @@ impl Drawing {
         self.svg.push_str("</g>\n");
         let mut at = left;
         for (name, callee) in &node.callees {
-            self.draw(name, callee, (at, level + 1));
+            self.draw(name, callee, at, level + 1);
             at += WIDTH * callee.samples as f64 / self.total_samples;
         }
     }

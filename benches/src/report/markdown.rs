@@ -103,7 +103,7 @@ fn write_section(text: &mut String, table: &ResultTable, workload: &str) {
     let contenders = table.contenders();
     let metrics = table.metrics(workload);
     let is_known = |numerator, denominator| {
-        metrics.iter().any(|metric| table.ratio(workload, *metric, (numerator, denominator)).is_some())
+        metrics.iter().any(|metric| table.ratio(workload, *metric, numerator, denominator).is_some())
     };
     let ratios: Vec<_> =
         RATIOS.into_iter().filter(|(_, numerator, denominator)| is_known(*numerator, *denominator)).collect();
@@ -116,7 +116,7 @@ fn write_section(text: &mut String, table: &ResultTable, workload: &str) {
             cells.push(table.spread(workload, metric, *contender).map_or_else(|| "-".to_owned(), cell));
         }
         for (_, numerator, denominator) in &ratios {
-            cells.push(table.ratio(workload, metric, (*numerator, *denominator)).map_or_else(|| "-".to_owned(), cell));
+            cells.push(table.ratio(workload, metric, *numerator, *denominator).map_or_else(|| "-".to_owned(), cell));
         }
         let _ = writeln!(text, "| {} | {} |", metric.title(), cells.join(" | "));
     }

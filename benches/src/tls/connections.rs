@@ -42,7 +42,8 @@ const VERSION: i16 = 3;
 pub(super) async fn measure_reconnects(
     pid: u32,
     target: &Target,
-    (warm_up_max, duration): (Duration, Duration),
+    warm_up_max: Duration,
+    duration: Duration,
     resumes: bool,
 ) -> BenchResult<Measurements> {
     let warm_up =

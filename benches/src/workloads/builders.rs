@@ -37,15 +37,16 @@ pub(super) fn end_to_end(
 }
 
 /// Consumers repeatedly read a cached backlog from start to end for `seconds`.
-pub(super) fn catch_up(name: &str, consumers_and_partitions: (usize, i32), seconds: f64) -> Benchmark {
-    catch_up_with_backlog(name, WARM_BYTES, consumers_and_partitions, seconds)
+pub(super) fn catch_up(name: &str, consumers: usize, partitions: i32, seconds: f64) -> Benchmark {
+    catch_up_with_backlog(name, WARM_BYTES, consumers, partitions, seconds)
 }
 
 /// Like `catch_up`, with a backlog of `bytes` bytes.
 pub(super) fn catch_up_with_backlog(
     name: &str,
     bytes: u64,
-    (consumers, partitions): (usize, i32),
+    consumers: usize,
+    partitions: i32,
     seconds: f64,
 ) -> Benchmark {
     let (backlog, read) = backlog_and_read(backlog_across(bytes, partitions), consumers);
@@ -58,7 +59,7 @@ pub(super) fn catch_up_with_backlog(
 }
 
 /// Consumers read a backlog once from disk.
-pub(super) fn cold_catch_up(name: &str, (consumers, partitions): (usize, i32)) -> Benchmark {
+pub(super) fn cold_catch_up(name: &str, consumers: usize, partitions: i32) -> Benchmark {
     let (backlog, read) = backlog_and_read(backlog_across(COLD_BYTES, partitions), consumers);
     benchmark(name, Kind::CatchUp { backlog, read, cold: true })
 }

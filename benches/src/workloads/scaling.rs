@@ -33,7 +33,7 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     });
     let over_backlogs = BACKLOG_GIGABYTES.into_iter().map(|gigabytes| {
         let name = format!("read on and on, {gigabytes} GB of backlog");
-        scaling_step(catch_up_with_backlog(&name, u64::from(gigabytes) * 1_000_000_000, (1, 1), seconds))
+        scaling_step(catch_up_with_backlog(&name, u64::from(gigabytes) * 1_000_000_000, 1, 1, seconds))
     });
     let over_logs = LOGS_GIGABYTES.into_iter().map(|gigabytes| {
         scaling_step(benchmark(&format!("start after a kill, {gigabytes} GB of logs"), Kind::Restart { gigabytes }))

@@ -20,7 +20,7 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
         TlsBench::Load(Box::new(workload))
     };
     let reconnects = |resumes| TlsBench::Reconnects { duration: Duration::from_secs_f64(seconds / 2.0), resumes };
-    let Kind::CatchUp { backlog, read, .. } = catch_up(TLS_CONSUME, (1, 12), seconds).kind else {
+    let Kind::CatchUp { backlog, read, .. } = catch_up(TLS_CONSUME, 1, 12, seconds).kind else {
         unreachable!("catch_up returns Kind::CatchUp")
     };
     vec![
