@@ -69,7 +69,10 @@ impl Options {
             benchmarks.push(workloads::from_file(file, self.seconds)?);
         }
         match benchmarks[..] {
-            [] => Err(format!("no workload is called {}; `list` names them", self.filters.join(" or ")).into()),
+            [] => {
+                Err(format!("no workload matches {}; run `list` to see the workloads", self.filters.join(" or "))
+                    .into())
+            }
             _ => Ok(benchmarks),
         }
     }
@@ -88,7 +91,7 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
     let ottla = prepare(options, &benchmarks)?;
     fs::create_dir_all(&options.out)?;
     let scratch = tempfile::tempdir_in(&options.out)?;
-    eprintln!("about {:.0} minutes", (estimate(options, &benchmarks).as_secs_f64() / 60.0).ceil());
+    eprintln!("estimated duration: {:.0} minutes", (estimate(options, &benchmarks).as_secs_f64() / 60.0).ceil());
     let mut report = Report {
         run_info: RunInfo {
             machine: describe_machine(scratch.path())?,
@@ -116,12 +119,16 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
         }
         runners.rotate_left(1);
         report::write(&options.out, &report)?;
-        eprintln!("{:.0} s so far; {}", started.elapsed().as_secs_f64(), options.out.join("report.md").display());
+        eprintln!(
+            "{:.0} s elapsed; report: {}",
+            started.elapsed().as_secs_f64(),
+            options.out.join("report.md").display()
+        );
     }
     print!("{}", report::verdicts(&targets::evaluate(&report.table)));
     match report.table.failures() {
         [] => Ok(()),
-        failures => Err(format!("not everything was measured:\n{}", failures.join("\n")).into()),
+        failures => Err(format!("some measurements failed:\n{}", failures.join("\n")).into()),
     }
 }
 

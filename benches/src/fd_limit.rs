@@ -16,8 +16,8 @@ pub(crate) fn raise(wanted: u64) -> Option<String> {
     let current = getrlimit(Resource::Nofile).current.or(current);
     let current = current.filter(|current| *current < wanted)?;
     Some(format!(
-        "a process may have {current} files open here and what is asked for wants {wanted}: what fails for it is in the \
-         report; `ulimit -Hn {wanted}` as the superuser, before it starts, helps"
+        "the open file limit is {current}, but the selected workloads need {wanted}, so some may fail; run \
+         `ulimit -Hn {wanted}` as root before starting"
     ))
 }
 

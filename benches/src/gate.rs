@@ -45,11 +45,15 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
     let verdicts = targets::evaluate_gate(&table);
     print!("{}", report::verdicts(&verdicts));
     if !table.failures().is_empty() {
-        return Err(format!("not everything was measured:\n{}", table.failures().join("\n")).into());
+        return Err(format!("some measurements failed:\n{}", table.failures().join("\n")).into());
     }
     match verdicts.iter().filter(|verdict| !verdict.is_met).count() {
         0 => Ok(()),
-        missed => Err(format!("{missed} bars missed: what a request costs has grown, or the machine was not measurable; `compare` tells more").into()),
+        missed => Err(format!(
+            "{missed} thresholds missed: performance has regressed, or the machine is too busy to measure it; run \
+             `compare` for details"
+        )
+        .into()),
     }
 }
 

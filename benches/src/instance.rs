@@ -135,7 +135,7 @@ impl Instance {
         let cluster = &self.cluster;
         match kind {
             Kind::Start => {
-                let seconds = self.first_record_after.ok_or("it is no broker")?.as_secs_f64();
+                let seconds = self.first_record_after.ok_or("startup time is measured only for brokers")?.as_secs_f64();
                 Ok(Measurements::from([(Metric::Seconds, seconds)]))
             }
             Kind::Driver(job) => drivers::run(job, &self.server, cluster).await,
@@ -149,7 +149,7 @@ impl Instance {
             Kind::TransactionalIds => transactions::measure_idle_ids(cluster, &self.server).await,
             Kind::IdleConnections => scenarios::idle_connections(&self.server.bootstrap).await,
             Kind::Load(_) | Kind::CatchUp { .. } | Kind::Restart { .. } | Kind::Tls(_) | Kind::Cluster(_) => {
-                Err("that is no scene of one broker".into())
+                Err("the workload is not a single-broker scenario".into())
             }
         }
     }

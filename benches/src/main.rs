@@ -109,12 +109,12 @@ enum Command {
 
 fn parse_contender(name: &str) -> Result<Contender, String> {
     let found = Contender::ALL.into_iter().find(|contender| contender.name() == name);
-    found.ok_or_else(|| format!("it is one of {}", Contender::ALL.map(Contender::name).join(", ")))
+    found.ok_or_else(|| format!("expected one of {}", Contender::ALL.map(Contender::name).join(", ")))
 }
 
 fn seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
-    seconds.ok_or_else(|| "it is a number of seconds from 0.1 to 3600".to_owned())
+    seconds.ok_or_else(|| "expected a number of seconds from 0.1 to 3600".to_owned())
 }
 
 fn main() -> ExitCode {
@@ -154,7 +154,7 @@ fn run(command: Command) -> BenchResult<()> {
                 tokio::select! {
                     compared = compare::compare(&options) => compared,
                     // Dropping the comparison stops the processes that it started.
-                    _ = tokio::signal::ctrl_c() => Err("interrupted; the report has the rounds that were complete".into()),
+                    _ = tokio::signal::ctrl_c() => Err("interrupted; the report contains the completed rounds".into()),
                 }
             })
         }

@@ -56,7 +56,7 @@ async fn produce_to_all_and_kill(server: RunningServer, offset: i64) -> BenchRes
     for partition in 0..PARTITIONS {
         let found = producer.send(TOPIC_NAME, partition, &records).await?.base_offset;
         if found != offset {
-            return Err(format!("partition {partition} goes on at {found}, not at {offset}").into());
+            return Err(format!("partition {partition} resumed at offset {found}, expected {offset}").into());
         }
     }
     Ok(Instant::now())

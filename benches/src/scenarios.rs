@@ -54,7 +54,7 @@ pub(crate) async fn delete_topics(cluster: &Cluster, names: &[String]) -> BenchR
         timeout_ms: TIMEOUT_MS,
     };
     let response = cluster.any().await?.send(&request).await?;
-    response.responses.into_iter().try_for_each(|topic| check("a deleted topic", topic.error_code))
+    response.responses.into_iter().try_for_each(|topic| check("deleting a topic", topic.error_code))
 }
 
 fn check(context: &str, code: ErrorCode) -> BenchResult<()> {

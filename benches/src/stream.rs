@@ -51,7 +51,11 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     let after = Usage::of_all(pids)?;
     ensure_no_losses(&summary)?;
     // Prefer the consumer's figures, because consumed records have made the full round trip.
-    let side = summary.consumed.as_ref().or(summary.produced.as_ref()).ok_or("nobody read or wrote")?;
+    let side = summary
+        .consumed
+        .as_ref()
+        .or(summary.produced.as_ref())
+        .ok_or("the workload has no producer or consumer results")?;
     let mut measurements = throughput_metrics(side);
     latency(&mut measurements, summary.end_to_end.unwrap_or(side.latency));
     if summary.unsent > 0 {
@@ -101,5 +105,5 @@ pub(crate) fn ensure_no_losses(summary: &Summary) -> BenchResult<()> {
     if errors.is_empty() && summary.missing == 0 {
         return Ok(());
     }
-    Err(format!("{} records did not arrive; {}", summary.missing, errors.join(", ")).into())
+    Err(format!("{} records are missing; {}", summary.missing, errors.join(", ")).into())
 }

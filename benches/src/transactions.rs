@@ -159,7 +159,7 @@ async fn backoff_or_fail(started: Instant, code: ErrorCode) -> BenchResult<()> {
             | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     if !is_retriable || started.elapsed() > TIMEOUT {
-        return Err(format!("a transaction: {code}").into());
+        return Err(format!("a transaction failed: {code}").into());
     }
     tokio::time::sleep(RETRY_BACKOFF).await;
     Ok(())

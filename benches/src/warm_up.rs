@@ -31,7 +31,7 @@ pub(crate) async fn warm_up_workload(
     until_steady(limit, async || {
         let summary = load::run(target, &interval, &mut |_| (), pending()).await?;
         ensure_no_losses(&summary)?;
-        let side = summary.produced.or(summary.consumed).ok_or("nobody read or wrote")?;
+        let side = summary.produced.or(summary.consumed).ok_or("the workload has no producer or consumer results")?;
         // A rate-limited workload has constant throughput, so use latency instead.
         Ok(if is_paced { 1.0 / side.latency.p50 } else { side.megabytes_per_second })
     })

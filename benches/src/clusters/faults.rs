@@ -83,7 +83,8 @@ async fn inject(
     producers: &Producers,
 ) -> BenchResult<()> {
     let controller = controller(cluster).await?;
-    let leader = busiest_non_controller_leader(topic, controller).ok_or("only the controller leads partitions")?;
+    let leader = busiest_non_controller_leader(topic, controller)
+        .ok_or("no broker other than the controller leads a partition")?;
     match fault {
         Fault::LeaderKilled | Fault::ControllerKilled => {
             let id = if fault == Fault::LeaderKilled { leader } else { controller };
@@ -118,7 +119,7 @@ async fn controller(cluster: &Cluster) -> BenchResult<i32> {
     let response = cluster.any().await?.send(&DescribeQuorumRequest { topics }).await?;
     let partition = response.topics.first().and_then(|topic| topic.partitions.first());
     let leader = partition.filter(|partition| !partition.error_code.is_error()).map(|partition| partition.leader_id);
-    leader.ok_or_else(|| "nobody says who the controller is".into())
+    leader.ok_or_else(|| "DescribeQuorum returned no active controller".into())
 }
 
 /// Returns the broker, other than the controller, that leads the most partitions.
@@ -142,10 +143,10 @@ async fn wait_for_full_isr(cluster: &Cluster) -> BenchResult<Arc<TopicMetadata>>
                 format!("{:?}", topic.partitions)
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "no answer".to_owned(),
+            Err(_) => "no response".to_owned(),
         };
         if started.elapsed() > RECOVERY_TIMEOUT {
-            return Err(format!("the brokers are not in sync again after {RECOVERY_TIMEOUT:?}: {seen}").into());
+            return Err(format!("the replicas are still out of sync after {RECOVERY_TIMEOUT:?}: {seen}").into());
         }
         sleep(SEND_INTERVAL).await;
     }
@@ -181,7 +182,7 @@ impl Producers {
         // The first acknowledgement may be for a request that was already in flight.
         while now().iter().zip(before).any(|(now, before)| *now < before + 2) {
             if started.elapsed() > RECOVERY_TIMEOUT {
-                return Err(format!("nothing is acknowledged in some partition for {RECOVERY_TIMEOUT:?}").into());
+                return Err(format!("a partition has acknowledged no records for {RECOVERY_TIMEOUT:?}").into());
             }
             sleep(SEND_INTERVAL).await;
         }

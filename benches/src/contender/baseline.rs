@@ -13,6 +13,6 @@ pub(super) fn start(directory: &Path, key_store: Option<&Path>) -> Result<Runnin
         command.arg("--keys").arg(key_store);
     }
     let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(|error| error.to_string())?;
-    let stdout = process.stdout.take().ok_or("its output is not piped")?;
+    let stdout = process.stdout.take().ok_or("the baseline server's output is not piped")?;
     RunningServer::await_listening(process, stdout, |line| line.strip_prefix("listening on ").map(str::to_owned))
 }

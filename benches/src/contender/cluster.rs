@@ -36,7 +36,7 @@ impl BrokerCluster {
             Contender::OttlaKafkaMode => BrokerCluster::start_ottla(directory, ottla, "kafka"),
             Contender::Kafka => BrokerCluster::start_kafka(directory, "1g"),
             Contender::Kafka512m => BrokerCluster::start_kafka(directory, "512m"),
-            Contender::Nisshi | Contender::Baseline => Err("it replicates nothing".to_owned()),
+            Contender::Nisshi | Contender::Baseline => Err("this contender does not support replication".to_owned()),
         }
     }
 
@@ -53,7 +53,8 @@ impl BrokerCluster {
             let start = &start;
             let threads = BROKER_IDS.map(|id| (id, scope.spawn(move || start(id))));
             let joined = threads.map(|(id, thread)| {
-                let running = thread.join().unwrap_or_else(|_| Err("starting it panicked".to_owned()));
+                let running =
+                    thread.join().unwrap_or_else(|_| Err("the thread that starts the broker panicked".to_owned()));
                 running.map(|running| (id, running))
             });
             joined.into_iter().collect::<Result<BTreeMap<_, _>, String>>()
@@ -82,7 +83,7 @@ impl BrokerCluster {
 
     /// Sends SIGTERM and waits up to `STOP_TIMEOUT` for the broker to exit.
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), String> {
-        let running = self.running.remove(&id).ok_or("it does not run")?;
+        let running = self.running.remove(&id).ok_or("the broker is not running")?;
         signal(running.pid, Signal::TERM)?;
         let started_at = Instant::now();
         while is_running(running.pid) {
@@ -96,12 +97,12 @@ impl BrokerCluster {
 
     /// Sends SIGSTOP. The broker's connections stay open.
     pub(crate) fn pause(&self, id: i32) -> Result<(), String> {
-        signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::STOP)
+        signal(self.running.get(&id).ok_or("the broker is not running")?.pid, Signal::STOP)
     }
 
     /// Sends SIGCONT.
     pub(crate) fn resume(&self, id: i32) -> Result<(), String> {
-        signal(self.running.get(&id).ok_or("it does not run")?.pid, Signal::CONT)
+        signal(self.running.get(&id).ok_or("the broker is not running")?.pid, Signal::CONT)
     }
 
     /// Restarts a broker that was killed or stopped.

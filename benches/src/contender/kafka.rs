@@ -30,7 +30,7 @@ pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> R
 /// Starts a cluster of `nodes` brokers and returns their addresses.
 pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Vec<String>, String> {
     let output = launch(directory, heap, &["--nodes".to_owned(), nodes.to_string()])?;
-    let invalid_address = || format!("{output:?} is no address");
+    let invalid_address = || format!("{output:?} is not a host:port address");
     let (host, port) = output.trim().rsplit_once(':').ok_or_else(invalid_address)?;
     let port: usize = port.parse().map_err(|_| invalid_address())?;
     // Client and controller ports alternate.
@@ -78,7 +78,7 @@ pub(super) fn live_heap_bytes(pid: u32) -> Result<u64, String> {
     // The last line has the total object count and bytes.
     let total = table.lines().rev().find_map(|line| line.strip_prefix("Total"));
     let bytes = total.and_then(|total| total.split_whitespace().next_back()?.parse().ok());
-    bytes.ok_or_else(|| "jcmd does not say what is in the heap".to_owned())
+    bytes.ok_or_else(|| "the output of jcmd has no heap total".to_owned())
 }
 
 /// Returns a handle to the running broker `id`.
@@ -89,8 +89,8 @@ pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<Running
 
 fn pid(directory: &Path, id: i32) -> Result<u32, String> {
     let pid = fs::read_to_string(directory.join(id.to_string()).join("pid"));
-    let pid = pid.map_err(|error| format!("its pid: {error}"))?;
-    pid.trim().parse().map_err(|_| format!("{pid:?} is no pid"))
+    let pid = pid.map_err(|error| format!("cannot read Kafka's PID file: {error}"))?;
+    pid.trim().parse().map_err(|_| format!("{pid:?} is not a process ID"))
 }
 
 /// Restarts a broker that has exited.

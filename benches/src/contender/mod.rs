@@ -163,9 +163,11 @@ impl RunningServer {
             // Keep draining the pipe so that the child does not block on it.
             lines.for_each(drop);
         });
-        let result = listening.recv_timeout(START_TIMEOUT).unwrap_or_else(|_| Err("it says nothing".to_owned()));
+        let result = listening
+            .recv_timeout(START_TIMEOUT)
+            .unwrap_or_else(|_| Err("timed out waiting for its listen address".to_owned()));
         let mut running = RunningServer::from_child(process, String::new());
-        running.bootstrap = result.map_err(|log| format!("it did not start:\n{log}"))?;
+        running.bootstrap = result.map_err(|log| format!("the server did not start:\n{log}"))?;
         Ok(running)
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn prepare() -> Result<(), String> {
     if program().exists() {
         return Ok(());
     }
-    eprintln!("building nisshi {VERSION}, which takes a quarter of an hour");
+    eprintln!("building nisshi {VERSION}, which takes about 15 minutes");
     let mut install = workspace::cargo();
     // Some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
@@ -45,7 +45,7 @@ pub(super) fn start(directory: &Path) -> Result<RunningServer, String> {
     let (running, started) = (RunningServer::from_child(process, address.to_string()), Instant::now());
     while TcpStream::connect(address).is_err() {
         if started.elapsed() > START_TIMEOUT {
-            return Err("it does not listen".to_owned());
+            return Err("timed out waiting for nisshi to listen".to_owned());
         }
         std::thread::sleep(POLL_INTERVAL);
     }

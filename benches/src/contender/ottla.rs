@@ -50,7 +50,7 @@ fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> 
     }
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut process = command.spawn().map_err(|error| format!("{}: {error}", binary.display()))?;
-    let log = process.stderr.take().ok_or("its log is not piped")?;
+    let log = process.stderr.take().ok_or("the broker's log is not piped")?;
     RunningServer::await_listening(process, log, |line| {
         let (_, address) = line.split_once("listeners=[")?;
         Some(address.split_once(']')?.0.to_owned())

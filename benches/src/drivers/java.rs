@@ -35,7 +35,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
             tool.args(["--command-property", &format!("acks={acks}")]);
             let output = workspace::output(tool)?;
             parse_producer_output(&output)
-                .ok_or_else(|| format!("kafka-producer-perf-test says something else:\n{output}"))
+                .ok_or_else(|| format!("unexpected output from kafka-producer-perf-test:\n{output}"))
         }
         Task::Consume { bytes } => {
             let records = bytes / task.record_bytes();
@@ -43,9 +43,9 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
             tool.args(["--num-records", &records.to_string(), "--hide-header"]);
             let output = workspace::output(tool)?;
             let report = parse_consumer_output(&output);
-            let report = report.ok_or_else(|| format!("kafka-consumer-perf-test says something else:\n{output}"))?;
+            let report = report.ok_or_else(|| format!("unexpected output from kafka-consumer-perf-test:\n{output}"))?;
             if report.records < records as f64 {
-                return Err(format!("{} of {records} records have come", report.records));
+                return Err(format!("received only {} of {records} records", report.records));
             }
             Ok(report)
         }

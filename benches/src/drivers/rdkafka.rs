@@ -44,7 +44,7 @@ pub(super) fn prepare() -> Result<(), String> {
     let mut create_venv = Command::new("python3");
     create_venv.args(["-m", "venv", "--clear"]).arg(venv_dir());
     workspace::output(create_venv)
-        .map_err(|error| format!("librdkafka comes through Python with its venv module: {error}"))?;
+        .map_err(|error| format!("the librdkafka driver requires Python with the venv module: {error}"))?;
     let mut install = python();
     install.args(["-m", "pip", "-q", "install", "--disable-pip-version-check", "--only-binary=:all:", PACKAGE]);
     workspace::output(install).map(|_| ())

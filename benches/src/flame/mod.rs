@@ -25,9 +25,7 @@ pub(crate) fn check_perf_installed() -> Result<(), String> {
     let found = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
     match found {
         Ok(status) if status.success() => Ok(()),
-        _ => {
-            Err("--flame samples stacks with perf, which is not here: on Debian it is in the package linux-perf".into())
-        }
+        _ => Err("--flame requires perf; on Debian, install the package linux-perf".into()),
     }
 }
 
@@ -74,7 +72,7 @@ impl Recording {
         let _ = std::fs::remove_file(&self.data);
         let call_tree = CallTree::from_perf_script(&String::from_utf8_lossy(&output.stdout));
         match call_tree.samples() {
-            0 => Err(format!("perf has no samples: {}", stderr_text.trim())),
+            0 => Err(format!("perf recorded no samples: {}", stderr_text.trim())),
             _ => Ok(FlameGraph { svg: draw::svg(&call_tree) }),
         }
     }

@@ -27,21 +27,21 @@ pub(super) struct Images<'a> {
 }
 
 pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_>) -> String {
-    let mut text = String::from("# Ottla, Apache Kafka and the machine's limit, side by side\n\n");
+    let mut text = String::from("# Ottla, Apache Kafka and the baseline server (limit)\n\n");
     write_run_info(&mut text, run_info);
     let verdicts = targets::evaluate(table);
     if !verdicts.is_empty() {
         text.push_str(
-            "\n## Bars\n\n| workload | measure | bar | median of rounds | reached |\n|---|---|---|---|---|\n",
+            "\n## Targets\n\n| workload | metric | target | median of rounds | met |\n|---|---|---|---|---|\n",
         );
     }
     for verdict in verdicts {
-        let reached = if verdict.is_met { "yes" } else { "**no**" };
-        let targets::Verdict { workload, metric, target: bar, measured: found, .. } = verdict;
-        let _ = writeln!(text, "| {workload} | {metric} | {bar} | {found} | {reached} |");
+        let met = if verdict.is_met { "yes" } else { "**no**" };
+        let targets::Verdict { workload, metric, target, measured, .. } = verdict;
+        let _ = writeln!(text, "| {workload} | {metric} | {target} | {measured} | {met} |");
     }
     if !table.failures().is_empty() {
-        let _ = writeln!(text, "\nNot measured:\n\n- {}", table.failures().join("\n- "));
+        let _ = writeln!(text, "\nFailed measurements:\n\n- {}", table.failures().join("\n- "));
     }
     for Image { file, title, .. } in images.plots {
         let _ = writeln!(text, "\n![{title}]({file})");
@@ -50,7 +50,7 @@ pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_
         write_section(&mut text, table, workload);
     }
     if !images.flames.is_empty() {
-        text.push_str("\n## Flame graphs\n\nStacks of the first round, its warm-up included.\n");
+        text.push_str("\n## Flame graphs\n\nSampled during the first round, including its warm-up.\n");
     }
     for Image { file, title, .. } in images.flames {
         let _ = writeln!(text, "\n[{title}]({file})\n\n![{title}]({file})");
@@ -63,15 +63,15 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
     let gigabytes = |bytes: u64| format!("{:.1} GB", bytes as f64 / 1e9);
     let memory = &machine.memory;
     let condition = match run_info.is_cold {
-        true => "Contenders\nwere started anew for each round.",
-        false => "Contenders\nran all the time, and did each workload until it went no better before it counted.",
+        true => "Contenders\nwere restarted for each round.",
+        false => "Contenders\nkept running, and were warmed up on each workload until their performance was steady.",
     };
     let _ = writeln!(
         text,
         "{rounds} rounds, {seconds} s each, in alternating order; clients and brokers share the machine. {condition}\n\
-         Medians, with the least and the most in brackets. Ratios are taken round by round. Memory is the most seen during\n\
-         a workload, on a contender that has done others before; where partitions or connections grow, each has just been\n\
-         started.\n\n\
+         Values are medians, with the range in brackets. Ratios are computed per round. Memory is the peak during a\n\
+         workload, on a contender that has already run other workloads; the partition and connection scaling workloads\n\
+         use a newly started one.\n\n\
          - {} × {}, {}, Linux {}, {}\n- Ottla {}, {}",
         machine.processors,
         machine.processor,
@@ -83,8 +83,8 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
     );
     let _ = writeln!(
         text,
-        "- before the first round: {} free, {} in the page cache, {} of swap, huge pages: {}; throw-away data was written at\n  \
-         {} MB/s, and again at {} MB/s (the first much slower: memory that nobody had touched before)",
+        "- before the first round: {} free, {} in the page cache, {} of swap, huge pages: {}; scratch data was written at\n  \
+         {} MB/s, then at {} MB/s (a much slower first pass means that the memory had not been touched before)",
         gigabytes(memory.free_bytes),
         gigabytes(memory.cached_bytes),
         gigabytes(memory.swap_bytes),
@@ -94,7 +94,7 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
     );
     if run_info.has_symbols {
         text.push_str(
-            "- Ottla with names and frame pointers, sampled in the first round: it is a little slower for that\n",
+            "- Ottla was built with symbols and frame pointers and profiled in the first round, which slows it slightly\n",
         );
     }
 }

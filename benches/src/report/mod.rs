@@ -89,9 +89,9 @@ pub(crate) fn progress_line(measurements: &Measurements) -> String {
 pub(crate) fn verdicts(verdicts: &[targets::Verdict]) -> String {
     let mut text = String::new();
     for verdict in verdicts {
-        let targets::Verdict { workload, metric, target: bar, measured: found, is_met: reached } = verdict;
-        let status = if *reached { "reached" } else { "MISSED " };
-        text.push_str(&format!("{status} {workload}: {metric}: {found}; bar {bar}\n"));
+        let targets::Verdict { workload, metric, target, measured, is_met } = verdict;
+        let status = if *is_met { "met   " } else { "MISSED" };
+        text.push_str(&format!("{status} {workload}: {metric}: {measured}; target {target}\n"));
     }
     text
 }
@@ -111,14 +111,16 @@ fn json(run_info: &RunInfo, table: &ResultTable) -> String {
             }
         }
     }
-    let bars: Vec<_> = targets::evaluate(table)
+    let verdicts: Vec<_> = targets::evaluate(table)
         .into_iter()
-        .map(|targets::Verdict { workload, metric, target: bar, measured: found, is_met: reached }| {
-            serde_json::json!({ "workload": workload, "measure": metric, "bar": bar, "found": found, "reached": reached })
+        .map(|targets::Verdict { workload, metric, target, measured, is_met }| {
+            serde_json::json!({
+                "workload": workload, "measure": metric, "bar": target, "found": measured, "reached": is_met,
+            })
         })
         .collect();
     let failures = table.failures();
-    let report = serde_json::json!({ "setting": run_info, "results": results, "bars": bars, "failures": failures });
+    let report = serde_json::json!({ "setting": run_info, "results": results, "bars": verdicts, "failures": failures });
     format!("{report:#}\n")
 }
 

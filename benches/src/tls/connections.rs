@@ -115,7 +115,7 @@ struct TlsClient {
 
 impl TlsClient {
     fn new(target: &Target, resumes: bool) -> BenchResult<TlsClient> {
-        let tls = target.security.tls.as_ref().ok_or("clients are told nothing of TLS")?;
+        let tls = target.security.tls.as_ref().ok_or("the target has no TLS settings")?;
         let mut config = (*tls.config()).clone();
         config.resumption = if resumes { Resumption::default() } else { Resumption::disabled() };
         let request = ApiVersionsRequest {
@@ -141,7 +141,7 @@ impl TlsClient {
     async fn connect(&self) -> BenchResult<TlsStream<TcpStream>> {
         timeout(REQUEST_TIMEOUT, self.connect_and_request())
             .await
-            .map_err(|_| "a new client waits in vain for its answer")?
+            .map_err(|_| "timed out waiting for ApiVersions on a new connection")?
     }
 
     async fn connect_and_request(&self) -> BenchResult<TlsStream<TcpStream>> {
@@ -152,14 +152,14 @@ impl TlsClient {
         stream.flush().await?;
         let size = usize::try_from(stream.read_i32().await?)?;
         if size > RESPONSE_MAX_BYTES {
-            return Err("what a new client hears is no answer of Kafka's".into());
+            return Err("the ApiVersions response is too large".into());
         }
         let mut response = vec![0; size];
         stream.read_exact(&mut response).await?;
         // The error code follows the correlation ID.
         match response.get(4..6) {
             Some([0, 0]) => Ok(stream),
-            _ => Err("a new client is refused".into()),
+            _ => Err("ApiVersions failed on a new connection".into()),
         }
     }
 }
