@@ -26,11 +26,11 @@ pub(super) enum Decision<'a> {
 
 /// Evaluates `access` against `rules`, which must be all the ACLs that apply to the resource.
 pub(super) fn evaluate<'a>(rules: &'a [AclBinding], access: &AccessRequest<'_>) -> Decision<'a> {
-    let applies_to = |(_, entry): &&AclBinding| applies_to(entry, access);
-    if let Some(rule) = rules.iter().filter(applies_to).find(|(_, entry)| denies(entry, access.operation)) {
+    let applies_to = |rule: &&AclBinding| applies_to(&rule.entry, access);
+    if let Some(rule) = rules.iter().filter(applies_to).find(|rule| denies(&rule.entry, access.operation)) {
         return Decision::Denied(rule);
     }
-    match rules.iter().filter(applies_to).find(|(_, entry)| allows(entry, access.operation)) {
+    match rules.iter().filter(applies_to).find(|rule| allows(&rule.entry, access.operation)) {
         Some(rule) => Decision::Allowed(rule),
         None => Decision::NoMatch { has_no_acls: rules.is_empty() },
     }
@@ -70,7 +70,8 @@ mod tests {
 
     fn rule(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
         let pattern = ResourcePattern { resource: Resource::TOPIC, name: "t".into(), pattern: Pattern::LITERAL };
-        (pattern, AccessControlEntry { principal: principal.into(), host: host.into(), operation, permission })
+        let entry = AccessControlEntry { principal: principal.into(), host: host.into(), operation, permission };
+        AclBinding { pattern, entry }
     }
 
     #[test]

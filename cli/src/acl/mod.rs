@@ -120,7 +120,8 @@ struct AclRow {
 }
 
 impl From<&AclBinding> for AclRow {
-    fn from((pattern, entry): &AclBinding) -> AclRow {
+    fn from(acl: &AclBinding) -> AclRow {
+        let AclBinding { pattern, entry } = acl;
         AclRow {
             permission: entry.permission.to_string().to_ascii_lowercase(),
             principal: entry.principal.clone(),
@@ -131,10 +132,10 @@ impl From<&AclBinding> for AclRow {
     }
 }
 
-pub(crate) fn format_acl((pattern, entry): &AclBinding) -> String {
-    let AclRow { permission, operation, resource, host, .. } = AclRow::from(&(pattern.clone(), entry.clone()));
+pub(crate) fn format_acl(acl: &AclBinding) -> String {
+    let AclRow { permission, operation, resource, host, .. } = AclRow::from(acl);
     let from_host = if host == WILDCARD { String::new() } else { format!(" from {host}") };
-    let text = format!("{permission} {} {operation} {resource}{from_host}", format_principal(&entry.principal));
+    let text = format!("{permission} {} {operation} {resource}{from_host}", format_principal(&acl.entry.principal));
     escape::line(&text).into_owned()
 }
 
@@ -146,7 +147,7 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     });
     let wanted = args.user.as_deref().map(principal);
     let rules = acls::describe(connection, &AclFilter { pattern, entry: None }).await?;
-    let is_wanted = |(_, entry): &&AclBinding| wanted.as_ref().is_none_or(|wanted| entry.principal == *wanted);
+    let is_wanted = |rule: &&AclBinding| wanted.as_ref().is_none_or(|wanted| rule.entry.principal == *wanted);
     let shown: Vec<AclRow> = rules.iter().filter(is_wanted).map(AclRow::from).collect();
     print_as(args.output, &shown, |shown| {
         let mut table = Table::new(&["PERMISSION", "USER", "OPERATION", "RESOURCE", "HOST"]);
@@ -193,7 +194,8 @@ fn rules(
             };
             for operation in operations {
                 let (principal, host) = (principal(user), host.to_owned());
-                rules.insert((pattern.clone(), AccessControlEntry { principal, host, operation, permission }));
+                let entry = AccessControlEntry { principal, host, operation, permission };
+                rules.insert(AclBinding { pattern: pattern.clone(), entry });
             }
         }
     }
@@ -216,14 +218,14 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
     let existing = acls::describe(connection, &AclFilter::default()).await?;
     let operations = args.operations.clone().unwrap_or_default().0;
     let named = rules(&args.user, &operations, &args.resources, WILDCARD, Permission::ALLOW)?;
-    let is_named = |(pattern, entry): &AclBinding| {
+    let is_named = |AclBinding { pattern, entry }: &AclBinding| {
         args.resources.is_empty()
-            || named.iter().any(|(named, named_entry)| named == pattern && named_entry.operation == entry.operation)
+            || named.iter().any(|rule| rule.pattern == *pattern && rule.entry.operation == entry.operation)
     };
     let to_delete: Vec<AclFilter> = existing
         .into_iter()
-        .filter(|rule| rule.1.principal == wanted && is_named(rule))
-        .map(|(pattern, entry)| AclFilter { pattern: Some(pattern), entry: Some(entry) })
+        .filter(|rule| rule.entry.principal == wanted && is_named(rule))
+        .map(AclBinding::into_filter)
         .collect();
     if to_delete.is_empty() {
         let user = &args.user;

@@ -150,8 +150,19 @@ impl fmt::Display for AccessControlEntry {
     }
 }
 
-/// An ACL binding.
-pub(crate) type AclBinding = (ResourcePattern, AccessControlEntry);
+/// An ACL: an entry and the resources that it applies to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AclBinding {
+    pub(crate) pattern: ResourcePattern,
+    pub(crate) entry: AccessControlEntry,
+}
+
+impl AclBinding {
+    /// Returns the filter that selects this ACL.
+    pub(crate) fn into_filter(self) -> AclFilter {
+        AclFilter { pattern: Some(self.pattern), entry: Some(self.entry) }
+    }
+}
 
 /// An ACL filter. A `None` field matches anything.
 #[derive(Clone, Debug, Default)]
@@ -196,10 +207,10 @@ pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Res
         };
         bindings.extend(resource.acls.into_iter().map(|acl| {
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
-            (
-                resource_pattern.clone(),
-                AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
-            )
+            AclBinding {
+                pattern: resource_pattern.clone(),
+                entry: AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
+            }
         }));
     }
     bindings.sort_unstable();
@@ -211,7 +222,7 @@ pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Res
 /// # Errors
 /// Returns the first error in the response. The ACLs that the broker accepted are still created.
 pub(crate) async fn create(connection: &Connection, bindings: &[AclBinding]) -> Result<(), ClientError> {
-    let creation = |(pattern, entry): &AclBinding| AclCreation {
+    let creation = |AclBinding { pattern, entry }: &AclBinding| AclCreation {
         resource_type: pattern.resource.0,
         resource_name: pattern.name.clone(),
         resource_pattern_type: pattern.pattern.0,
@@ -238,10 +249,10 @@ pub(crate) async fn delete(connection: &Connection, filters: &[AclFilter]) -> Re
             ClientError::check("ACL", acl.error_code, acl.error_message)?;
             let (resource, pattern) = (Resource(acl.resource_type), Pattern(acl.pattern_type));
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
-            removed.push((
-                ResourcePattern { resource, name: acl.resource_name, pattern },
-                AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
-            ));
+            removed.push(AclBinding {
+                pattern: ResourcePattern { resource, name: acl.resource_name, pattern },
+                entry: AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
+            });
         }
     }
     removed.sort_unstable();

@@ -242,15 +242,15 @@ async fn add(connection: &Connection, requested_acls: RequestedAcls) -> Outcome 
     for (resource_pattern, entries) in requested_acls {
         let existing =
             acls::describe(connection, &AclFilter { pattern: Some(resource_pattern.clone()), entry: None }).await?;
-        let rules = entries.into_iter().map(|entry| (resource_pattern.clone(), entry));
+        let rules = entries.into_iter().map(|entry| AclBinding { pattern: resource_pattern.clone(), entry });
         let (known, new): (Vec<AclBinding>, Vec<AclBinding>) = rules.partition(|rule| existing.contains(rule));
-        for (resource_pattern, entry) in known {
-            print_text(&format!("Acl (pattern={resource_pattern}, entry={entry}) already exists.\n"))?;
+        for AclBinding { pattern, entry } in known {
+            print_text(&format!("Acl (pattern={pattern}, entry={entry}) already exists.\n"))?;
         }
         if !new.is_empty() {
             print_text(&format!(
                 "Adding ACLs for resource `{resource_pattern}`: \n {}\n\n",
-                lines(new.iter().map(|(_, entry)| entry))
+                lines(new.iter().map(|rule| &rule.entry))
             ))?;
             acls::create(connection, &new).await?;
         }
@@ -307,15 +307,15 @@ async fn list(
     }
     for principal in principals {
         print_text(&format!("ACLs for principal `{principal}`\n"))?;
-        print(rules.iter().filter(|(_, entry)| entry.principal == *principal))?;
+        print(rules.iter().filter(|rule| rule.entry.principal == *principal))?;
     }
     Ok(())
 }
 
 fn print<'a>(rules: impl Iterator<Item = &'a AclBinding>) -> Outcome {
     let mut by_pattern: BTreeMap<&ResourcePattern, Vec<&AccessControlEntry>> = BTreeMap::new();
-    for (resource_pattern, entry) in rules {
-        by_pattern.entry(resource_pattern).or_default().push(entry);
+    for AclBinding { pattern, entry } in rules {
+        by_pattern.entry(pattern).or_default().push(entry);
     }
     by_pattern.into_iter().try_for_each(|(resource_pattern, entries)| {
         print_text(&format!("Current ACLs for resource `{resource_pattern}`:\n{}\n\n", lines(entries.into_iter())))

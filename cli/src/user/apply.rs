@@ -195,7 +195,7 @@ async fn apply_acls(
     let existing: BTreeSet<AclBinding> = acls::describe(connection, &AclFilter::default())
         .await?
         .into_iter()
-        .filter(|(_, entry)| entry.principal == result.user)
+        .filter(|acl| acl.entry.principal == result.user)
         .collect();
     let new: Vec<AclBinding> = wanted.difference(&existing).cloned().collect();
     let old: Vec<AclBinding> = existing.difference(&wanted).cloned().collect();
@@ -208,8 +208,7 @@ async fn apply_acls(
         acls::create(connection, &new).await?;
     }
     if !old.is_empty() {
-        let filter = |(resource_pattern, entry)| AclFilter { pattern: Some(resource_pattern), entry: Some(entry) };
-        acls::delete(connection, &old.into_iter().map(filter).collect::<Vec<_>>()).await?;
+        acls::delete(connection, &old.into_iter().map(AclBinding::into_filter).collect::<Vec<_>>()).await?;
     }
     Ok(())
 }
@@ -231,7 +230,7 @@ fn expand_rule(declared: &DeclaredAcl, principal: &str) -> Result<Vec<AclBinding
         let permission = if declared.denies { Permission::DENY } else { Permission::ALLOW };
         let entry =
             AccessControlEntry { principal: principal.into(), host: declared.host.clone(), operation, permission };
-        Ok((resource_pattern.clone(), entry))
+        Ok(AclBinding { pattern: resource_pattern.clone(), entry })
     };
     declared.operations.iter().map(to_acl).collect()
 }
