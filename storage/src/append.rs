@@ -8,7 +8,8 @@ use protocol::records::{Batch, TimestampType, patch};
 
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
-use crate::log::{LogAppendInfo, PartitionLog, WriterState, lock};
+use crate::log::{LogAppendInfo, PartitionLog, WriterState};
+use crate::mutex::lock;
 use crate::producers::{SequenceCheck, TransactionCheck};
 use crate::segment::{BatchSummary, Segment};
 use crate::validate::{self, AppendOrigin};

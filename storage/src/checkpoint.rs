@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tracing::warn;
 
@@ -14,7 +14,8 @@ use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::{read_file, replace_without_dir_sync, write_file};
 use crate::log::PartitionLog;
-use crate::log_dir::TopicPartition;
+use crate::mutex::lock;
+use crate::topic_partition::TopicPartition;
 
 const VERSION: &str = "0";
 const CHECKSUM_PREFIX: &str = "__checksum -1 ";
@@ -106,18 +107,18 @@ impl Checkpoints {
 
     /// Returns a partition's recovery point and log start offset.
     pub(crate) fn recovery_point_and_log_start(&self, partition: &TopicPartition) -> (i64, i64) {
-        let tables = self.lock();
+        let tables = lock(&self.tables);
         (tables.recovery_points.get(partition), tables.log_starts.get(partition))
     }
 
     /// The offset below which a partition is compacted; 0 when it never was.
     pub(crate) fn cleaned_offset(&self, partition: &TopicPartition) -> i64 {
-        self.lock().cleaner_offsets.get(partition)
+        lock(&self.tables).cleaner_offsets.get(partition)
     }
 
     /// Returns a partition's checkpointed high watermark, or 0 if there is none.
     pub(crate) fn high_watermark(&self, partition: &TopicPartition) -> i64 {
-        self.lock().high_watermarks.get(partition)
+        lock(&self.tables).high_watermarks.get(partition)
     }
 
     /// Persists the offset below which a partition is compacted.
@@ -127,7 +128,7 @@ impl Checkpoints {
         partition: &TopicPartition,
         offset: i64,
     ) -> Result<(), StorageError> {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.cleaner_offsets.set(partition, offset);
         tables.cleaner_offsets.write(disk)
     }
@@ -139,7 +140,7 @@ impl Checkpoints {
         disk: &dyn Disk,
         logs: impl Iterator<Item = &'a PartitionLog>,
     ) -> Result<(), StorageError> {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         for log in logs.filter(|log| !log.is_deleted()) {
             tables.recovery_points.set(log.partition(), log.flushed_offset());
             tables.log_starts.set(log.partition(), log.log_start_offset());
@@ -152,7 +153,7 @@ impl Checkpoints {
 
     /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
     pub(crate) fn truncate(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
         tables.cleaner_offsets.lower(partition, end);
         tables.high_watermarks.lower(partition, end);
@@ -161,7 +162,7 @@ impl Checkpoints {
 
     /// Durably records that a log is empty and starts at `start`.
     pub(crate) fn reset(&self, disk: &dyn Disk, partition: &TopicPartition, start: i64) -> Result<(), StorageError> {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.recovery_points.remove(partition);
         tables.cleaner_offsets.remove(partition);
         tables.log_starts.set(partition, start);
@@ -171,7 +172,7 @@ impl Checkpoints {
 
     /// Removes a deleted partition's entries. The files are updated on the next write.
     pub(crate) fn remove(&self, partition: &TopicPartition) {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         let was_present = tables.tables().map(|table| table.remove(partition));
         if was_present.contains(&true) {
             tables.stale.insert(partition.clone());
@@ -181,24 +182,24 @@ impl Checkpoints {
     /// Removes a partition's entries from memory and from the files.
     pub(crate) fn remove_durably(&self, disk: &dyn Disk, partition: &TopicPartition) -> Result<(), StorageError> {
         self.remove(partition);
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         if tables.stale.contains(partition) { tables.write(disk) } else { Ok(()) }
     }
 
     /// Whether the files have a row for the partition, or may get one.
     pub(crate) fn may_list(&self, partition: &TopicPartition) -> bool {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.stale.contains(partition) || tables.tables().iter().any(|table| table.offsets.contains_key(partition))
     }
 
     /// Every partition that a checkpoint names.
     pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
-        self.lock().tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()
+        lock(&self.tables).tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()
     }
 
     /// Withdraws every claim beyond the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
     pub(crate) fn limit_to_salvaged(&self, partition: &TopicPartition, end: i64) {
-        let mut tables = self.lock();
+        let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
         tables.high_watermarks.lower(partition, end);
         // The segments may be from before the last compaction, so all of them are compacted again. An entry stays, as the
@@ -208,12 +209,7 @@ impl Checkpoints {
 
     /// Writes the files that have changed.
     pub(crate) fn save(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        self.lock().write(disk)
-    }
-
-    /// Ignores lock poisoning: the maps have no invariant that a panic could break.
-    fn lock(&self) -> MutexGuard<'_, CheckpointTables> {
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.tables).write(disk)
     }
 }
 

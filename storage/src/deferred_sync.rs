@@ -16,7 +16,8 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use crate::error::StorageError;
 use crate::inventory::InventoryEntry;
-use crate::log::{PartitionLog, lock};
+use crate::log::PartitionLog;
+use crate::mutex::lock;
 use crate::partition_metadata;
 
 /// The entries in the partition directory need an fsync.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
+use crate::error::StorageError;
 
 /// The suffix of a temporary file. Such a file can be discarded after a crash.
 pub const TEMP_SUFFIX: &str = ".tmp";
@@ -160,6 +161,11 @@ pub fn remove_if_exists(disk: &dyn Disk, path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
     }
+}
+
+/// Like [`remove_if_exists`], but the error names the file.
+pub(crate) fn remove_file(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
+    remove_if_exists(disk, path).map_err(StorageError::io("remove", path))
 }
 
 /// Returns the parent directory, or `.` for a bare file name.

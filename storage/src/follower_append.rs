@@ -10,7 +10,8 @@ use crate::append::segment_bytes;
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
 use crate::index::TIME_ENTRY_BYTES;
-use crate::log::{PartitionLog, WriterState, lock};
+use crate::log::{PartitionLog, WriterState};
+use crate::mutex::lock;
 use crate::segment::{BatchSummary, Segment};
 
 /// A follower that receives more than this at once is lagging and has no readers at its log end, so its batches bypass

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::log::lock;
+use crate::mutex::lock;
 
 /// An operation that moves much data may take as long as a disk of this speed needs for it, on top of any timeout.
 const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;

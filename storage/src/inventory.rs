@@ -18,8 +18,8 @@ use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::{read_file, write_file};
-use crate::log::lock;
-use crate::log_dir::TopicPartition;
+use crate::mutex::lock;
+use crate::topic_partition::TopicPartition;
 
 const FILE: &str = "ottla-partition-inventory";
 

@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use protocol::Uuid;
@@ -18,19 +18,19 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::deferred_sync::{self, UnsyncedDirs, UnsyncedNames};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::remove_if_exists;
 use crate::inventory::Inventory;
 use crate::leader_epochs::LeaderEpochs;
-use crate::log_dir::TopicPartition;
 use crate::log_dir_state::LogDirState;
 use crate::manifest::{self, LastSegment};
 use crate::map_budget::MapBudget;
+use crate::mutex::lock;
 use crate::pending_deletes::PendingDeletes;
 use crate::producers::{ProducerStates, snapshot_path};
 use crate::read_committed::SegmentSeqlock;
 use crate::restart_point::RestartPoints;
 use crate::segment::Segment;
 use crate::tail_cache::{CachedTail, TailCache};
+use crate::topic_partition::TopicPartition;
 use crate::transactions::UnstableTxns;
 use crate::writer_role::WriterRole;
 use crate::{partition_metadata, recovery};
@@ -506,14 +506,4 @@ impl PartitionLog {
     pub(crate) fn path(&self) -> &Path {
         &self.dir
     }
-}
-
-/// Removes a file if it exists.
-pub(crate) fn remove_file(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
-    remove_if_exists(disk, path).map_err(StorageError::io("remove", path))
-}
-
-/// Locks a mutex, ignoring poisoning. A writer publishes as its last step, so a panic leaves nothing half published.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

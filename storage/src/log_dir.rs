@@ -7,25 +7,28 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use protocol::Uuid;
 use tracing::warn;
 
 use crate::checkpoint::Checkpoints;
+use crate::clock::wall_ms;
 use crate::config::{LogConfig, SharedLimits};
 use crate::deferred_sync::UnsyncedDirs;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::{self, read_file, write_file};
+use crate::files::{self, read_file, remove_file, write_file};
 use crate::inventory::{Inventory, InventoryEntry};
-use crate::log::{LogDirShared, PartitionLog, remove_file};
+use crate::log::{LogDirShared, PartitionLog};
 use crate::log_dir_state::{FailStopDisk, LogDirState};
 use crate::map_budget::MapBudget;
+use crate::mutex::lock;
 use crate::pending_deletes::PendingDeletes;
 use crate::recovery::{self, Checkpointed};
 use crate::tail_cache::TailCache;
+use crate::topic_partition::TopicPartition;
 use crate::{boot_id, incarnations, partition_metadata};
 
 pub use set_aside_logs::DamagedCopy;
@@ -39,21 +42,6 @@ const STRAYS_WARNING: &str = "found stray partition directories that belong to n
      need its records";
 /// The maximum file name length on common file systems.
 const NAME_MAX_BYTES: usize = 255;
-
-/// A topic name and partition index.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicPartition {
-    /// The topic's name.
-    pub topic: Arc<str>,
-    /// The partition's index.
-    pub index: i32,
-}
-
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.index)
-    }
-}
 
 /// A partition directory that was found on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -298,7 +286,7 @@ impl LogDir {
     }
 
     fn needs_recovery(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.needs_recovery.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.needs_recovery)
     }
 
     /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
@@ -378,7 +366,7 @@ impl LogDir {
     }
 
     fn remove_pending(&self, ignore_delay: bool) -> Result<(), StorageError> {
-        let _guard = self.removing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = lock(&self.removing);
         let disk = &*self.shared.disk;
         // A file that cannot be removed stays until the next start, and does not prevent the other removals.
         let files = self.shared.pending_deletes.take_due(ignore_delay);
@@ -476,10 +464,6 @@ pub(crate) fn parse_dir_name(name: &str) -> Option<TopicPartition> {
     let partition = TopicPartition { topic: Arc::from(topic), index };
     // Reject non-canonical names such as "orders-01".
     (!topic.is_empty() && partition.to_string() == name).then_some(partition)
-}
-
-pub(crate) fn wall_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
 #[cfg(test)]

@@ -5,8 +5,10 @@
 
 use std::collections::HashSet;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use crate::mutex::lock;
 
 /// The pending deletions.
 #[derive(Debug, Default)]
@@ -23,11 +25,11 @@ struct PendingDelete {
 impl PendingDeletes {
     pub(crate) fn add_files(&self, files: impl IntoIterator<Item = PathBuf>, delay: Duration) {
         let deadline = Instant::now().checked_add(delay);
-        self.lock().extend(files.into_iter().map(|path| PendingDelete { path, is_dir: false, deadline }));
+        lock(&self.0).extend(files.into_iter().map(|path| PendingDelete { path, is_dir: false, deadline }));
     }
 
     pub(crate) fn add_dir(&self, path: PathBuf, delay: Duration) {
-        self.lock().push(PendingDelete { path, is_dir: true, deadline: Instant::now().checked_add(delay) });
+        lock(&self.0).push(PendingDelete { path, is_dir: true, deadline: Instant::now().checked_add(delay) });
     }
 
     /// Removes and returns the files that are due, or all files if `ignore_delay`. Due directories are not returned, but
@@ -36,22 +38,18 @@ impl PendingDeletes {
         let now = Instant::now();
         let is_due =
             |pending: &mut PendingDelete| ignore_delay || pending.deadline.is_some_and(|deadline| deadline <= now);
-        let mut entries = self.lock();
+        let mut entries = lock(&self.0);
         let due = entries.extract_if(.., is_due).filter(|pending| !pending.is_dir);
         due.map(|pending| pending.path).collect()
     }
 
     /// Returns the directories that are still pending.
     pub(crate) fn dirs(&self) -> HashSet<PathBuf> {
-        self.lock().iter().filter(|pending| pending.is_dir).map(|pending| pending.path.clone()).collect()
+        lock(&self.0).iter().filter(|pending| pending.is_dir).map(|pending| pending.path.clone()).collect()
     }
 
     /// Returns the earliest deadline.
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        self.lock().iter().filter_map(|pending| pending.deadline).min()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<PendingDelete>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).iter().filter_map(|pending| pending.deadline).min()
     }
 }

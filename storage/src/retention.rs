@@ -8,8 +8,9 @@ use std::sync::atomic::Ordering;
 
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::log::{PartitionLog, WriterState, lock};
+use crate::log::{PartitionLog, WriterState};
 use crate::manifest;
+use crate::mutex::lock;
 use crate::segment::Segment;
 
 /// A deletable closed segment, for callers that enforce a size budget across several logs.

@@ -18,12 +18,12 @@ use protocol::Uuid;
 use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::{self, FileReader};
+use crate::files::{self, FileReader, remove_file};
 use crate::inventory::Inventory;
-use crate::log::remove_file;
-use crate::log_dir::{CLEAN_SHUTDOWN_FILE, TopicPartition, aside_name, parse_dir_name};
+use crate::log_dir::{CLEAN_SHUTDOWN_FILE, aside_name, parse_dir_name};
 use crate::recovery::{INDEX_SUFFIXES, parse_file_offset};
 use crate::segment::file_name;
+use crate::topic_partition::TopicPartition;
 use crate::{leader_epochs, manifest, partition_metadata};
 use analysis::{PartitionAnalysis, SegmentFile};
 

@@ -11,17 +11,18 @@ mod truncation;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 
 use protocol::records::Batch;
 use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::files::{read_exact, remove_if_exists};
+use crate::files::{read_exact, remove_file};
 use crate::index::{
     IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
 };
+use crate::mutex::lock;
 use crate::scrub::Damage;
 use crate::txn_index::{AbortedTxn, TxnIndex};
 use crate::zero_copy::MappingSlot;
@@ -128,7 +129,7 @@ impl Segment {
         let segment = Segment::new(dir, base_offset, 0, now_ms);
         segment.create_data(disk)?;
         for path in segment.index_files() {
-            remove_if_exists(disk, &path).map_err(StorageError::io("remove", &path))?;
+            remove_file(disk, &path)?;
         }
         Ok(segment)
     }
@@ -508,9 +509,4 @@ impl Segment {
     pub(crate) fn max_timestamp_and_offset(&self) -> (i64, i64) {
         (self.max_timestamp(), self.offset_of_max_timestamp.load(Ordering::Acquire))
     }
-}
-
-/// Ignores poisoning: the guarded data has no invariant that a panic could break.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

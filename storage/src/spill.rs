@@ -18,7 +18,8 @@ pub const SPILL_MAX_BYTES: u64 = 2 << 30;
 /// Space is reserved in steps of this size, which also keeps the number of mappings below the kernel's limit.
 const STEP_BYTES: u64 = 128 << 10;
 const BUFFER_BYTES: usize = 32 << 10;
-/// The most that one batch may decompress to.
+/// The maximum uncompressed size of a batch. Decompression streams, so this bounds the CPU time that a small batch can
+/// cost, not memory.
 pub(crate) const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 static RESERVED_BYTES: AtomicU64 = AtomicU64::new(0);

@@ -8,10 +8,12 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use protocol::wire::Records;
+
+use crate::mutex::lock;
 
 /// After this many bytes are appended without a read, a log is assumed to have no reader at its end. This is more than
 /// a consumer fetches from a partition at a time.
@@ -140,11 +142,6 @@ impl CachedTail {
     pub(crate) fn clear(&self) {
         lock(&self.batches).clear();
     }
-}
-
-/// Ignores poisoning: the queues have no invariant that a panic could break.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

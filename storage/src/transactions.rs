@@ -9,7 +9,8 @@ use std::ops::ControlFlow;
 use protocol::records::{EndTxnMarker, MarkerPosition, control_batch};
 
 use crate::error::{AppendError, ReadError, StorageError};
-use crate::log::{LogAppendInfo, PartitionLog, lock};
+use crate::log::{LogAppendInfo, PartitionLog};
+use crate::mutex::lock;
 use crate::producers::{ProducerState, Verification, VerificationRequest, check_marker};
 use crate::txn_index::AbortedTxn;
 

@@ -12,14 +12,14 @@ use std::sync::atomic::Ordering;
 
 use tracing::{debug, warn};
 
+use crate::clock::wall_ms;
 use crate::error::StorageError;
-use crate::log::{ALL_COMMITTED, PartitionLog, WriterState, lock};
-use crate::log_dir::wall_ms;
-use crate::manifest;
+use crate::log::{ALL_COMMITTED, PartitionLog, WriterState};
+use crate::mutex::lock;
 use crate::producers::ProducerStates;
-use crate::recovery;
 use crate::segment::{Segment, TruncationPlan};
 use crate::transactions::UnstableTxns;
+use crate::{manifest, recovery};
 
 impl PartitionLog {
     /// Removes every batch with an offset at or above `offset`. If any is removed, the log then ends after the last

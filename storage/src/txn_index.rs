@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::files::remove_file;
 use crate::index::IndexFile;
 use crate::restart_point::IndexMark;
 
@@ -249,7 +250,7 @@ impl TxnIndex {
 
     /// Removes the file of a segment that never became part of the log.
     pub(crate) fn discard(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        crate::log::remove_file(disk, self.file.path())
+        remove_file(disk, self.file.path())
     }
 
     /// Returns the path. The file may not exist.

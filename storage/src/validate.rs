@@ -11,6 +11,7 @@ use protocol::records::{
 
 use crate::config::LogConfig;
 use crate::error::{AppendError, RecordError};
+use crate::spill::UNCOMPRESSED_MAX_BYTES;
 
 /// The source of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,10 +31,6 @@ impl AppendOrigin {
         self != AppendOrigin::Coordinator
     }
 }
-
-/// The maximum uncompressed size of a batch. Validation streams, so this bounds the CPU time that a small batch can
-/// cost, not memory.
-const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 /// The maximum uncompressed size that is validated on a non-blocking thread, about a millisecond of work. This is
 /// below the size at which decoders wait for each other, so validation never blocks.

@@ -5,7 +5,8 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{AppendError, StorageError};
-use crate::log::{ALL_COMMITTED, PartitionLog, lock};
+use crate::log::{ALL_COMMITTED, PartitionLog};
+use crate::mutex::lock;
 
 /// This broker's role for the partition, as last set on the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use std::io::{self, IoSliceMut};
 use std::ops::Range;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 use rustix::fs::{Advice, fadvise};
@@ -22,6 +22,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::cachestat::is_cached;
 use crate::disk::DiskFile;
 use crate::mmap::FileMap;
+use crate::mutex::lock;
 use crate::page_in::page_in;
 
 /// Bounds on the number of idle files that stay mapped and open, along with their indexes. Within the bounds, they use
@@ -254,11 +255,6 @@ impl Drop for MappingSlot {
     fn drop(&mut self) {
         self.release();
     }
-}
-
-/// Ignores poisoning, because every change is a single step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -25,7 +25,8 @@ pub use selection::CompactionBacklog;
 pub(crate) use swap::finish_interrupted_swaps;
 
 use crate::error::StorageError;
-use crate::log::{PartitionLog, lock};
+use crate::log::PartitionLog;
+use crate::mutex::lock;
 use crate::segment::Segment;
 use offset_map::OffsetMap;
 use rewrite::{RewriteOutcome, Rewriter};

@@ -11,14 +11,16 @@ use std::path::{Path, PathBuf};
 use protocol::Uuid;
 use tracing::warn;
 
-use super::{LogDir, PartitionDir, TopicPartition};
+use super::{LogDir, PartitionDir};
 use crate::error::StorageError;
-use crate::files::read_file;
+use crate::files::{read_file, remove_file};
 use crate::intact_batches::{segment_bases, visit_intact};
-use crate::log::{PartitionLog, lock, remove_file};
+use crate::log::PartitionLog;
 use crate::manifest::{self, Manifest};
+use crate::mutex::lock;
 use crate::scan::scan;
 use crate::segment::file_name;
+use crate::topic_partition::TopicPartition;
 use crate::{partition_metadata, recovery};
 
 /// A topic id that differs from the recorded one in at most this many bytes is damaged, not another topic's.

@@ -7,10 +7,10 @@ use super::{PartitionPlan, SetAside};
 use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::log_dir::TopicPartition;
 use crate::partition_metadata;
 use crate::recovery::parse_file_offset;
 use crate::scan::scan;
+use crate::topic_partition::TopicPartition;
 
 /// A finished result of compaction that has not replaced its sources yet.
 const SWAP_SUFFIX: &str = ".log.swap";

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use super::{Segment, lock};
+use super::Segment;
 use crate::error::StorageError;
+use crate::mutex::lock;
 use crate::scrub::Damage;
 
 impl Segment {

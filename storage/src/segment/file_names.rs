@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 
 use tracing::warn;
 
-use super::{Segment, lock};
+use super::Segment;
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::remove_if_exists;
+use crate::files::remove_file;
+use crate::mutex::lock;
 
 /// The suffix of files that are pending deletion.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
@@ -61,7 +62,7 @@ impl Segment {
     pub(crate) fn discard(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = lock(&self.indexes);
         for path in [indexes.offset.path(), indexes.time.path(), &self.path] {
-            remove_if_exists(disk, path).map_err(StorageError::io("remove", path))?;
+            remove_file(disk, path)?;
         }
         indexes.aborted.discard(disk)
     }
@@ -92,7 +93,7 @@ impl Segment {
     /// Removes the files that `rename_for_deletion` renamed.
     pub(crate) fn remove_deleted_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         for renamed in self.deleted_files() {
-            remove_if_exists(disk, &renamed).map_err(StorageError::io("remove", &renamed))?;
+            remove_file(disk, &renamed)?;
         }
         Ok(())
     }

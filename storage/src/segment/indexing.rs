@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Segment, lock};
-use crate::StorageError;
+use super::Segment;
 use crate::disk::Disk;
-use crate::files;
 use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
+use crate::mutex::lock;
 use crate::txn_index::TxnIndex;
+use crate::{StorageError, files};
 
 impl Segment {
     /// Loads the indexes from disk. Returns false if one is missing or corrupt. As in Kafka, a missing transaction

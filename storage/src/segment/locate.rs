@@ -11,11 +11,12 @@ use std::sync::Arc;
 
 use protocol::records::{Batch, HEADER_LEN};
 
-use super::{ReadParams, Segment, lock};
+use super::{ReadParams, Segment};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::read_exact;
 use crate::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
+use crate::mutex::lock;
 use crate::zero_copy::SendMapping;
 
 /// Headers within this distance are fetched with one read.

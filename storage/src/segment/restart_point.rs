@@ -2,10 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{NO_BATCH, Segment, lock};
+use super::{NO_BATCH, Segment};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
+use crate::mutex::lock;
 use crate::restart_point::RestartPoint;
 use crate::scan::scan;
 use crate::txn_index::TxnIndex;

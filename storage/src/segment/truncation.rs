@@ -11,11 +11,12 @@
 use std::sync::atomic::Ordering;
 use std::sync::{PoisonError, RwLockReadGuard};
 
-use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, lock, with_suffix};
+use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, with_suffix};
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::files::{TEMP_SUFFIX, read_exact};
 use crate::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
+use crate::mutex::lock;
 use crate::scan::scan;
 use crate::txn_index::TXN_ENTRY_BYTES;
 
