@@ -13,7 +13,6 @@ use tracing::warn;
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::{read_file, replace_without_dir_sync, write_file};
-use crate::log::PartitionLog;
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 
@@ -26,6 +25,15 @@ const HIGH_WATERMARKS_FILE: &str = "replication-offset-checkpoint";
 
 /// The contents of an offset checkpoint file.
 type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// The offsets of one log that a checkpoint records.
+pub(crate) struct LogOffsets<'a> {
+    pub(crate) partition: &'a TopicPartition,
+    pub(crate) flushed_offset: i64,
+    pub(crate) log_start_offset: i64,
+    /// `None` if the log is not replicated.
+    pub(crate) high_watermark: Option<i64>,
+}
 
 /// The offset checkpoints of one log directory.
 #[derive(Debug)]
@@ -135,17 +143,20 @@ impl Checkpoints {
 
     /// Persists the current offsets of `logs`. Entries of logs that failed to open are kept; without them, the next
     /// recovery would mistake corruption for a torn write.
+    ///
+    /// `logs` is consumed under the lock and must read the offsets only then. Offsets read earlier could overwrite the
+    /// lower ones of a concurrent truncation.
     pub(crate) fn update<'a>(
         &self,
         disk: &dyn Disk,
-        logs: impl Iterator<Item = &'a PartitionLog>,
+        logs: impl Iterator<Item = LogOffsets<'a>>,
     ) -> Result<(), StorageError> {
         let mut tables = lock(&self.tables);
-        for log in logs.filter(|log| !log.is_deleted()) {
-            tables.recovery_points.set(log.partition(), log.flushed_offset());
-            tables.log_starts.set(log.partition(), log.log_start_offset());
-            if let Some(high_watermark) = log.high_watermark() {
-                tables.high_watermarks.set(log.partition(), high_watermark);
+        for log in logs {
+            tables.recovery_points.set(log.partition, log.flushed_offset);
+            tables.log_starts.set(log.partition, log.log_start_offset);
+            if let Some(high_watermark) = log.high_watermark {
+                tables.high_watermarks.set(log.partition, high_watermark);
             }
         }
         tables.write(disk)

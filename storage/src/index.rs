@@ -14,7 +14,6 @@ use tracing::warn;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::files::read_exact;
-use crate::restart_point::IndexMark;
 
 /// The size of the buffer for new entries.
 const PENDING_BYTES: usize = 4096;
@@ -31,6 +30,15 @@ const REBUILD_SUFFIX: &str = ".tmp";
 pub(crate) const OFFSET_ENTRY_BYTES: usize = 8;
 /// Bytes of an entry of the time index: a timestamp of 8 bytes and a relative offset of 4.
 pub(crate) const TIME_ENTRY_BYTES: usize = 12;
+
+/// The length and last entry of an index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct IndexMark<const N: usize> {
+    /// The number of entries.
+    pub(crate) count: u32,
+    /// The last entry, or zeros if there is none.
+    pub(crate) last: [u8; N],
+}
 
 /// One index file: fixed-size entries, ascending.
 #[derive(Debug)]

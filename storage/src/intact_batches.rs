@@ -8,9 +8,8 @@ use protocol::records::{Batch, HEADER_LEN};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::files::read_exact;
-use crate::recovery::parse_file_offset;
 use crate::scan::scan;
-use crate::segment::file_name;
+use crate::segment::{file_name, parse_file_offset};
 
 /// How much is searched for a batch header at a time.
 const SEARCH_BYTES: usize = 256 << 10;

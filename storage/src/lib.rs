@@ -18,6 +18,7 @@ mod deferred_sync;
 mod direct_io;
 mod disk;
 mod error;
+mod file_checks;
 pub mod files;
 mod follower_append;
 mod in_flight;
@@ -69,11 +70,11 @@ pub use log::{LogAppendInfo, PartitionLog, ReadBatches};
 pub use log_dir::{DamagedCopy, LogDir, PartitionDir};
 pub use log_dir_state::{LogDirState, OfflineReason};
 pub use producers::{
-    ProducerState, TransactionCheck, Verification, VerificationGuard, VerificationRequest, producer_count,
+    ProducerState, TransactionCheck, TxnMarker, Verification, VerificationGuard, VerificationRequest, producer_count,
 };
 pub use retention::ClosedSegment;
-pub use scrub::Damage;
+pub use segment::Damage;
 pub use topic_partition::TopicPartition;
-pub use transactions::{AbortedTransaction, TxnMarker};
+pub use transactions::AbortedTransaction;
 pub use validate::AppendOrigin;
 pub use zero_copy::{FileLocation, file_location};

@@ -24,16 +24,17 @@ use crate::log_dir_state::LogDirState;
 use crate::manifest::{self, LastSegment};
 use crate::map_budget::MapBudget;
 use crate::mutex::lock;
+use crate::partition_metadata;
 use crate::pending_deletes::PendingDeletes;
-use crate::producers::{ProducerStates, snapshot_path};
+use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
 use crate::read_committed::SegmentSeqlock;
+use crate::recovery::RecoveredLog;
 use crate::restart_point::RestartPoints;
 use crate::segment::Segment;
 use crate::tail_cache::{CachedTail, TailCache};
 use crate::topic_partition::TopicPartition;
 use crate::transactions::UnstableTxns;
 use crate::writer_role::WriterRole;
-use crate::{partition_metadata, recovery};
 
 /// State shared by all logs of a log directory.
 #[derive(Debug)]
@@ -125,18 +126,6 @@ pub(crate) struct WriterState {
     pub(crate) role: WriterRole,
     /// Whether the partition directory exists.
     pub(crate) has_dir: bool,
-}
-
-/// The state recovered when a log is opened.
-pub(crate) struct RecoveredLog {
-    pub(crate) segments: Vec<Arc<Segment>>,
-    pub(crate) log_start_offset: i64,
-    pub(crate) log_end_offset: i64,
-    pub(crate) epochs: LeaderEpochs,
-    pub(crate) producers: ProducerStates,
-    pub(crate) has_dir: bool,
-    /// Bytes that recovery had to read because they follow the last restart point.
-    pub(crate) reread_bytes: u64,
 }
 
 impl PartitionLog {
@@ -321,10 +310,19 @@ impl PartitionLog {
         segments.push(Arc::clone(&next));
         self.publish_segments(segments);
         self.update_manifest();
-        if !is_first && let Err(error) = recovery::remove_old_snapshots(disk, &self.dir, end) {
+        if !is_first && let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
             warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
         }
         Ok(next)
+    }
+
+    /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer
+    /// lock.
+    pub(crate) fn update_manifest(&self) {
+        let segments = self.segments();
+        if segments.len() > 1 {
+            manifest::write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);
+        }
     }
 
     fn create_dir(&self) -> Result<(), StorageError> {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use protocol::Uuid;
 use tracing::warn;
 
-use crate::checkpoint::Checkpoints;
+use crate::checkpoint::{Checkpoints, LogOffsets};
 use crate::clock::wall_ms;
 use crate::config::{LogConfig, SharedLimits};
 use crate::deferred_sync::UnsyncedDirs;
@@ -401,7 +401,17 @@ impl LogDir {
                 );
             }
         });
-        self.shared.checkpoints.update(&*self.shared.disk, logs)?;
+        self.write_checkpoints(logs)
+    }
+
+    fn write_checkpoints<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
+        let offsets = logs.filter(|log| !log.is_deleted()).map(|log| LogOffsets {
+            partition: log.partition(),
+            flushed_offset: log.flushed_offset(),
+            log_start_offset: log.log_start_offset(),
+            high_watermark: log.high_watermark(),
+        });
+        self.shared.checkpoints.update(&*self.shared.disk, offsets)?;
         self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
     }
 
@@ -410,8 +420,7 @@ impl LogDir {
     pub fn close_clean<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
-        self.shared.checkpoints.update(&*self.shared.disk, logs.iter().copied())?;
-        self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)?;
+        self.write_checkpoints(logs.iter().copied())?;
         let open = logs.iter().filter(|log| !log.is_closed_cleanly()).count();
         let needs_recovery = self.needs_recovery().len();
         if open + needs_recovery > 0 {

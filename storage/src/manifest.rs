@@ -14,7 +14,6 @@ use tracing::debug;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::{read_file, write_unflushed};
-use crate::log::PartitionLog;
 use crate::segment::{Segment, file_name};
 
 const FILE: &str = "segment-manifest";
@@ -143,16 +142,5 @@ pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         Ok(()) => disk.sync_dir(dir).map_err(StorageError::io("flush", dir)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(StorageError::io("remove", &path)(error)),
-    }
-}
-
-impl PartitionLog {
-    /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer
-    /// lock.
-    pub(crate) fn update_manifest(&self) {
-        let segments = self.segments();
-        if segments.len() > 1 {
-            write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);
-        }
     }
 }

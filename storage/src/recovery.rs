@@ -1,7 +1,8 @@
 //! Opens a log after a clean shutdown or a crash.
 //!
-//! Each segment is flushed before the next is created. The recovery point and the restart points (`restart_point.rs`) tell
-//! how far the active segment was flushed. Recovery scans it from the newest restart point.
+//! Each segment is flushed before the next is created. The recovery point and the restart points
+//! (`segment/restart_point.rs`) tell how far the active segment was flushed. Recovery scans it from the newest
+//! restart point.
 //!
 //! An invalid batch beyond the flushed data is a torn write, and the log is truncated there. An invalid batch anywhere
 //! else is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before
@@ -18,22 +19,13 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::remove_file;
 use crate::leader_epochs::LeaderEpochs;
-use crate::log::RecoveredLog;
 use crate::manifest::{self, Manifest};
-use crate::producers::{ProducerStates, snapshot_path};
-use crate::restart_point;
-use crate::scan::scan;
-use crate::segment::{DELETED_SUFFIX, Segment};
-use crate::segment_recovery::{RecoveredActiveSegment, SegmentLoader};
+use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
+use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
+use crate::segment_recovery::{RecoveredActiveSegment, SegmentLoader, resume};
 
 /// Suffixes of files that a crash may leave half created or half removed.
 const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
-
-/// The number of producer snapshots to keep, in case the newest is damaged.
-const RETAINED_SNAPSHOTS: usize = 2;
-
-/// Suffixes of files that are useless without their segment's data file.
-pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
 
 /// The checkpointed state of a log, known before it is opened.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +42,18 @@ impl Checkpointed {
     fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
         self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
     }
+}
+
+/// The state recovered when a log is opened.
+pub(crate) struct RecoveredLog {
+    pub(crate) segments: Vec<Arc<Segment>>,
+    pub(crate) log_start_offset: i64,
+    pub(crate) log_end_offset: i64,
+    pub(crate) epochs: LeaderEpochs,
+    pub(crate) producers: ProducerStates,
+    pub(crate) has_dir: bool,
+    /// Bytes that recovery had to read because they follow the last restart point.
+    pub(crate) reread_bytes: u64,
 }
 
 /// Opens the log in `dir`, which may not exist yet.
@@ -180,7 +184,7 @@ fn recover_active(
     let (disk, dir) = (loader.disk, loader.dir);
     let (length, _) = loader.stat(base)?;
     let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
-    let (mut resumed, flushed) = restart_point::resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
+    let (mut resumed, flushed) = resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
     if !loader.epochs_known {
         // The leader epochs must be rebuilt from every batch.
         resumed = None;
@@ -240,98 +244,4 @@ fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Res
         }
     }
     Ok(bases)
-}
-
-/// Parses the 20-digit offset in a file name.
-pub(crate) fn parse_file_offset(name: &str, suffix: &str) -> Option<i64> {
-    let digits = name.strip_suffix(suffix)?;
-    let all_digits = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
-    if all_digits { digits.parse().ok() } else { None }
-}
-
-/// Loads the producer state at `end` from the newest usable snapshot and the batches after it.
-pub(crate) fn load_producers(
-    disk: &dyn Disk,
-    dir: &Path,
-    segments: &[Arc<Segment>],
-    end: i64,
-    now_ms: i64,
-    producers: &mut ProducerStates,
-) -> Result<(), StorageError> {
-    let mut from = segments.first().map_or(end, |segment| segment.base_offset());
-    for offset in snapshot_offsets(disk, dir)?.into_iter().rev() {
-        let path = snapshot_path(dir, offset);
-        if (from..=end).contains(&offset) && producers.load(disk, &path)? {
-            from = offset;
-            break;
-        }
-    }
-    let first = segments.partition_point(|segment| segment.base_offset() <= from).saturating_sub(1);
-    for segment in segments.get(first..).unwrap_or_default() {
-        if segment.size() == 0 || from >= end {
-            continue;
-        }
-        replay(disk, segment, from, now_ms, producers)?;
-    }
-    Ok(())
-}
-
-/// Applies a segment's batches from offset `from` on to the producer state.
-fn replay(
-    disk: &dyn Disk,
-    segment: &Segment,
-    from: i64,
-    now_ms: i64,
-    producers: &mut ProducerStates,
-) -> Result<(), StorageError> {
-    let file = segment.file(disk)?;
-    let mut start = segment.position_before(disk, from)?;
-    loop {
-        let mut is_first = true;
-        let scan_end = scan(&*file, segment.path(), start..segment.size(), false, |batch, _| {
-            if is_first && start > 0 && batch.base_offset() > from {
-                return Err("the index points past the requested batch".to_owned());
-            }
-            is_first = false;
-            // Treat the producer as seen now, regardless of record timestamps, because a retry may be in flight.
-            if batch.base_offset() >= from {
-                producers.apply(batch, now_ms);
-            }
-            Ok(())
-        })?;
-        match scan_end.invalid {
-            None => return Ok(()),
-            Some(_) if start > 0 => start = 0,
-            Some(reason) => {
-                let path = segment.path().to_owned();
-                return Err(StorageError::Corrupt { path, position: scan_end.position, reason });
-            }
-        }
-    }
-}
-
-fn snapshot_offsets(disk: &dyn Disk, dir: &Path) -> Result<Vec<i64>, StorageError> {
-    let names = disk.list(dir).map_err(StorageError::io("list", dir))?;
-    let mut offsets: Vec<i64> = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).collect();
-    offsets.sort_unstable();
-    Ok(offsets)
-}
-
-/// Removes the snapshots beyond offset `end`.
-pub(crate) fn remove_snapshots_beyond(disk: &dyn Disk, dir: &Path, end: i64) -> Result<(), StorageError> {
-    for beyond in snapshot_offsets(disk, dir)?.into_iter().filter(|offset| *offset > end) {
-        remove_file(disk, &snapshot_path(dir, beyond))?;
-    }
-    Ok(())
-}
-
-/// Removes all but the newest snapshots. The snapshot at the active segment's start is kept too, because it is known
-/// to be durable.
-pub(crate) fn remove_old_snapshots(disk: &dyn Disk, dir: &Path, active_base: i64) -> Result<(), StorageError> {
-    let offsets = snapshot_offsets(disk, dir)?;
-    let durable = offsets.iter().rev().find(|offset| **offset <= active_base);
-    for offset in offsets.iter().rev().skip(RETAINED_SNAPSHOTS).filter(|offset| Some(*offset) != durable) {
-        remove_file(disk, &snapshot_path(dir, *offset))?;
-    }
-    Ok(())
 }

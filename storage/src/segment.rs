@@ -23,14 +23,15 @@ use crate::index::{
     IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
 };
 use crate::mutex::lock;
-use crate::scrub::Damage;
 use crate::txn_index::{AbortedTxn, TxnIndex};
 use crate::zero_copy::MappingSlot;
 
+pub use damage::Damage;
 use file_names::with_suffix;
-pub(crate) use file_names::{DELETED_SUFFIX, file_name};
+pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_file_offset};
 use locate::ReadEnds;
 pub(crate) use read::ReadParams;
+pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
 
 /// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.

@@ -13,11 +13,9 @@ use crate::error::StorageError;
 use crate::files::FileWriter;
 use crate::leader_epochs::LeaderEpochs;
 use crate::manifest::Manifest;
-use crate::producers::ProducerStates;
-use crate::recovery::load_producers;
-use crate::restart_point::ResumedSegment;
+use crate::producers::{ProducerStates, load_producers, snapshot_path};
 use crate::scan::{ScanEnd, scan};
-use crate::segment::{BatchSummary, Segment};
+use crate::segment::{BatchSummary, RestartPoint, Segment};
 
 /// The context for opening a segment.
 pub(crate) struct SegmentLoader<'a> {
@@ -32,6 +30,14 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
+}
+
+/// An active segment restored to a restart point. Only the data after that point needs a scan.
+pub(crate) struct ResumedSegment {
+    pub(crate) segment: Segment,
+    /// The producer state at the restart point.
+    pub(crate) producers: ProducerStates,
+    pub(crate) point: RestartPoint,
 }
 
 /// The last segment after a full or partial check.
@@ -290,4 +296,35 @@ impl SegmentLoader<'_> {
         );
         Ok(())
     }
+}
+
+/// Finds the newest restart point that matches the files of a segment of `length` bytes. Also returns the highest
+/// offset that any restart point, usable or not, proves to have been flushed.
+pub(crate) fn resume(
+    disk: &dyn Disk,
+    dir: &Path,
+    fresh: impl Fn() -> (Segment, ProducerStates),
+    length: u64,
+    snapshots: &[i64],
+) -> Result<(Option<ResumedSegment>, i64), StorageError> {
+    let mut flushed = 0;
+    for offset in snapshots.iter().rev().copied() {
+        let (segment, mut producers) = fresh();
+        if offset <= segment.base_offset() {
+            break;
+        }
+        let Some(point) = producers.load_with_point(disk, &snapshot_path(dir, offset))? else { continue };
+        if (point.base_offset, point.offset) != (segment.base_offset(), offset) {
+            continue;
+        }
+        flushed = flushed.max(offset);
+        if segment.resume(disk, &point, length)? {
+            return Ok((Some(ResumedSegment { segment, producers, point }), flushed));
+        }
+        warn!(
+            segment = %segment.path().display(), offset,
+            "recovery point does not match the segment files; recovering from an earlier offset"
+        );
+    }
+    Ok((None, flushed))
 }

@@ -11,27 +11,12 @@ use protocol::records::{EndTxnMarker, MarkerPosition, control_batch};
 use crate::error::{AppendError, ReadError, StorageError};
 use crate::log::{LogAppendInfo, PartitionLog};
 use crate::mutex::lock;
-use crate::producers::{ProducerState, Verification, VerificationRequest, check_marker};
+use crate::producers::{ProducerState, TxnMarker, Verification, VerificationRequest, check_marker};
 use crate::txn_index::AbortedTxn;
 
 /// The maximum number of completed transactions that wait for the high watermark. Beyond it, adjacent entries are
 /// merged.
 const COMPLETED_MAX: usize = 1_000;
-
-/// A coordinator's decision to commit or abort a producer's transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TxnMarker {
-    /// The producer ID.
-    pub producer_id: i64,
-    /// The producer epoch. With transaction version 2, it is one higher than in the transaction's batches.
-    pub producer_epoch: i16,
-    /// The leader epoch of the coordinator's partition.
-    pub coordinator_epoch: i32,
-    /// True for commit, false for abort.
-    pub committed: bool,
-    /// The transaction version: 2 if every marker bumps the producer epoch (KIP-890, KIP-1228), otherwise 0 or 1.
-    pub transaction_version: i8,
-}
 
 /// An aborted transaction as reported to consumers, which skip the producer's records from `first_offset` to the abort
 /// marker.

@@ -15,11 +15,11 @@ use tracing::{debug, warn};
 use crate::clock::wall_ms;
 use crate::error::StorageError;
 use crate::log::{ALL_COMMITTED, PartitionLog, WriterState};
+use crate::manifest;
 use crate::mutex::lock;
-use crate::producers::ProducerStates;
+use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond};
 use crate::segment::{Segment, TruncationPlan};
 use crate::transactions::UnstableTxns;
-use crate::{manifest, recovery};
 
 impl PartitionLog {
     /// Removes every batch with an offset at or above `offset`. If any is removed, the log then ends after the last
@@ -88,7 +88,7 @@ impl PartitionLog {
         manifest::remove(disk, &self.dir)?;
         lock(&self.restart_points).discard_pending();
         // The removal becomes durable with the next directory fsync, which precedes the removal of any batch.
-        recovery::remove_snapshots_beyond(disk, &self.dir, end)
+        remove_snapshots_beyond(disk, &self.dir, end)
     }
 
     /// The caller holds `flush_lock`.
@@ -112,7 +112,7 @@ impl PartitionLog {
         active.truncate_files(disk)?;
         self.sync_names_and_epochs()?;
         let mut producers = ProducerStates::new(self.shared.limits.producers_per_log);
-        recovery::load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
+        load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
         lock(&self.unstable).truncate(producers.first_open_txn_offset(), end);
         writer.producers = producers;
         self.flushed_offset.store(end, Ordering::Release);
@@ -152,7 +152,7 @@ impl PartitionLog {
             lock(&self.restart_points).discard_pending();
             if writer.has_dir {
                 manifest::remove(disk, &self.dir)?;
-                recovery::remove_snapshots_beyond(disk, &self.dir, -1)?;
+                remove_snapshots_beyond(disk, &self.dir, -1)?;
                 self.remove_newest_first(&segments)?;
                 self.sync_names_and_epochs()?;
             }

@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::remove_file;
-use crate::index::IndexFile;
-use crate::restart_point::IndexMark;
+use crate::index::{IndexFile, IndexMark};
 
 /// Bytes of an entry: version, producer id, first offset, last offset, last stable offset.
 pub(crate) const TXN_ENTRY_BYTES: usize = 34;

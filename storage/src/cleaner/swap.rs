@@ -20,9 +20,8 @@ use crate::files::remove_file;
 use crate::log::PartitionLog;
 use crate::manifest;
 use crate::mutex::lock;
-use crate::recovery::parse_file_offset;
 use crate::scan::scan;
-use crate::segment::{Segment, file_name};
+use crate::segment::{Segment, file_name, parse_file_offset};
 
 impl PartitionLog {
     /// Replaces `old` with `new`. Returns false if `old` is no longer in the log or the log is closed. Readers that

@@ -7,7 +7,9 @@
 //! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exception is
 //! pending verifications (`verification.rs`), which exist only in memory.
 
+mod replay;
 mod snapshot;
+mod snapshot_files;
 mod validation;
 mod verification;
 
@@ -16,7 +18,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use protocol::records::Batch;
 
-pub(crate) use snapshot::snapshot_path;
+pub(crate) use replay::load_producers;
+pub(crate) use snapshot_files::{remove_old_snapshots, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
+pub use validation::TxnMarker;
 pub(crate) use validation::{SequenceCheck, check_marker};
 pub use verification::{TransactionCheck, Verification, VerificationGuard, VerificationRequest};
 

@@ -2,17 +2,17 @@
 //!
 //! Kafka stores only each producer's last batch, so after a restart a producer with five batches in flight gets
 //! out-of-order errors for its retries. Ottla stores all five. The earlier four follow Kafka's entries, where Kafka
-//! ignores them, and are covered by the same checksum. A restart point (`restart_point.rs`) may follow.
+//! ignores them, and are covered by the same checksum. A restart point (`segment/restart_point.rs`) may follow.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::{BATCHES_RETAINED, BatchMetadata, ProducerEntry, ProducerStates};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::files::{read_file, write_file};
-use crate::restart_point::RestartPoint;
+use crate::segment::RestartPoint;
 
 /// Version of the snapshot file.
 const SNAPSHOT_VERSION: i16 = 1;
@@ -174,9 +174,4 @@ fn parse_extension<'a>(mut rest: &'a [u8], entries: &mut [(i64, ProducerEntry)])
 /// Subtracts `delta` from a sequence number, modulo 2^31.
 fn decrement_sequence(sequence: i32, delta: i32) -> i32 {
     ((i64::from(sequence) - i64::from(delta)).rem_euclid(1 << 31)) as i32
-}
-
-/// Returns the path of the snapshot at `offset`.
-pub(crate) fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
-    dir.join(format!("{offset:020}.snapshot"))
 }

@@ -5,11 +5,25 @@ use protocol::records::Batch;
 use super::verification::VerificationRequest;
 use super::{BatchMetadata, ProducerEntry, ProducerStates, TransactionCheck, Verification};
 use crate::AppendError;
-use crate::transactions::TxnMarker;
 use crate::validate::AppendOrigin;
 
 /// The first transaction version in which every marker bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_VERSION: i8 = 2;
+
+/// A coordinator's decision to commit or abort a producer's transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TxnMarker {
+    /// The producer ID.
+    pub producer_id: i64,
+    /// The producer epoch. With transaction version 2, it is one higher than in the transaction's batches.
+    pub producer_epoch: i16,
+    /// The leader epoch of the coordinator's partition.
+    pub coordinator_epoch: i32,
+    /// True for commit, false for abort.
+    pub committed: bool,
+    /// The transaction version: 2 if every marker bumps the producer epoch (KIP-890, KIP-1228), otherwise 0 or 1.
+    pub transaction_version: i8,
+}
 
 /// The result of a successful sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

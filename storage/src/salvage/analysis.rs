@@ -8,8 +8,8 @@ use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::partition_metadata;
-use crate::recovery::parse_file_offset;
 use crate::scan::scan;
+use crate::segment::parse_file_offset;
 use crate::topic_partition::TopicPartition;
 
 /// A finished result of compaction that has not replaced its sources yet.

@@ -7,8 +7,6 @@
 mod block_reader;
 mod verify;
 
-use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -17,29 +15,9 @@ use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log::PartitionLog;
 use crate::mutex::lock;
-use crate::segment::Segment;
+use crate::segment::{Damage, Segment};
 use block_reader::{BlockReader, ReadMode};
 use verify::{SegmentBounds, Verifier};
-
-/// A corrupt part of a segment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Damage {
-    /// The segment's file.
-    pub path: PathBuf,
-    /// The byte range that is not served.
-    pub bytes: Range<u64>,
-    /// The offsets that cannot be read.
-    pub offsets: Range<i64>,
-    /// The problem found at the start of the range.
-    pub reason: String,
-}
-
-impl Damage {
-    /// Returns the error for a read of a damaged offset.
-    pub fn to_error(&self) -> StorageError {
-        StorageError::Corrupt { path: self.path.clone(), position: self.bytes.start, reason: self.reason.clone() }
-    }
-}
 
 /// A consistent snapshot of a segment and its expected bounds and epochs.
 struct ScrubTarget {

@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use protocol::records::{Batch, HEADER_LEN};
 
-use super::Damage;
 use super::block_reader::{BlockReader, Interrupt};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
+use crate::segment::Damage;
 
 /// Positions in a batch: its format version, and the first byte that the CRC covers.
 const MAGIC_POSITION: usize = 16;

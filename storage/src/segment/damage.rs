@@ -1,12 +1,32 @@
 //! The parts of a segment that are known to be corrupt, which no read returns.
 
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use super::Segment;
 use crate::error::StorageError;
 use crate::mutex::lock;
-use crate::scrub::Damage;
+
+/// A corrupt part of a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// The segment's file.
+    pub path: PathBuf,
+    /// The byte range that is not served.
+    pub bytes: Range<u64>,
+    /// The offsets that cannot be read.
+    pub offsets: Range<i64>,
+    /// The problem found at the start of the range.
+    pub reason: String,
+}
+
+impl Damage {
+    /// Returns the error for a read of a damaged offset.
+    pub fn to_error(&self) -> StorageError {
+        StorageError::Corrupt { path: self.path.clone(), position: self.bytes.start, reason: self.reason.clone() }
+    }
+}
 
 impl Segment {
     /// Returns the known damage in file order.

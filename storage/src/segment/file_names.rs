@@ -14,9 +14,19 @@ use crate::mutex::lock;
 /// The suffix of files that are pending deletion.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 
+/// Suffixes of files that are useless without their segment's data file.
+pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
+
 /// Pads the offset to 20 digits, so that names sort numerically.
 pub(crate) fn file_name(base_offset: i64, suffix: &str) -> String {
     format!("{base_offset:020}{suffix}")
+}
+
+/// Parses the 20-digit offset in a file name.
+pub(crate) fn parse_file_offset(name: &str, suffix: &str) -> Option<i64> {
+    let digits = name.strip_suffix(suffix)?;
+    let all_digits = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    if all_digits { digits.parse().ok() } else { None }
 }
 
 impl Segment {

@@ -1,15 +1,76 @@
-//! Creates a segment's restart points, and restores a segment from one.
+//! Restart points: positions in the active segment from which recovery can resume.
+//!
+//! A restart point records the active segment's state at one offset: its size, index lengths, maximum timestamp and
+//! last batch. It is stored in the producer snapshot for that offset, after the part that Kafka reads and under the
+//! same checksum. Recovery uses a restart point only if the segment's files match it.
 
 use std::sync::atomic::Ordering;
 
 use super::{NO_BATCH, Segment};
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
+use crate::index::{IndexFile, IndexMark, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
 use crate::mutex::lock;
-use crate::restart_point::RestartPoint;
 use crate::scan::scan;
-use crate::txn_index::TxnIndex;
+use crate::txn_index::{TXN_ENTRY_BYTES, TxnIndex};
+
+/// A position from which recovery can resume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RestartPoint {
+    /// The segment's base offset.
+    pub(crate) base_offset: i64,
+    /// All records below this offset are flushed.
+    pub(crate) offset: i64,
+    /// The file position of the batch at `offset`, which may not be written yet.
+    pub(crate) position: u64,
+    /// The file position of the preceding batch.
+    pub(crate) last_position: u64,
+    pub(crate) max_timestamp: i64,
+    pub(crate) offset_of_max_timestamp: i64,
+    pub(crate) bytes_since_entry: u64,
+    pub(crate) offset_index: IndexMark<OFFSET_ENTRY_BYTES>,
+    pub(crate) time_index: IndexMark<TIME_ENTRY_BYTES>,
+    pub(crate) txn_index: IndexMark<TXN_ENTRY_BYTES>,
+}
+
+impl RestartPoint {
+    const BYTES: usize = 7 * 8 + (4 + OFFSET_ENTRY_BYTES) + (4 + TIME_ENTRY_BYTES) + (4 + TXN_ENTRY_BYTES);
+
+    pub(crate) fn write(&self, to: &mut Vec<u8>) {
+        to.extend_from_slice(&self.base_offset.to_be_bytes());
+        to.extend_from_slice(&self.offset.to_be_bytes());
+        to.extend_from_slice(&self.position.to_be_bytes());
+        to.extend_from_slice(&self.last_position.to_be_bytes());
+        to.extend_from_slice(&self.max_timestamp.to_be_bytes());
+        to.extend_from_slice(&self.offset_of_max_timestamp.to_be_bytes());
+        to.extend_from_slice(&self.bytes_since_entry.to_be_bytes());
+        to.extend_from_slice(&self.offset_index.count.to_be_bytes());
+        to.extend_from_slice(&self.offset_index.last);
+        to.extend_from_slice(&self.time_index.count.to_be_bytes());
+        to.extend_from_slice(&self.time_index.last);
+        to.extend_from_slice(&self.txn_index.count.to_be_bytes());
+        to.extend_from_slice(&self.txn_index.last);
+    }
+
+    pub(crate) fn read(from: &[u8]) -> Option<RestartPoint> {
+        let from: &[u8; RestartPoint::BYTES] = from.first_chunk()?;
+        let long = |at: usize| from[at..at + 8].try_into().map(i64::from_be_bytes).ok();
+        let size = |at: usize| u64::try_from(long(at)?).ok();
+        let count = |at: usize| from[at..at + 4].try_into().map(u32::from_be_bytes).ok();
+        Some(RestartPoint {
+            base_offset: long(0)?,
+            offset: long(8)?,
+            position: size(16)?,
+            last_position: size(24)?,
+            max_timestamp: long(32)?,
+            offset_of_max_timestamp: long(40)?,
+            bytes_since_entry: size(48)?,
+            offset_index: IndexMark { count: count(56)?, last: from[60..68].try_into().ok()? },
+            time_index: IndexMark { count: count(68)?, last: from[72..84].try_into().ok()? },
+            txn_index: IndexMark { count: count(84)?, last: from[88..122].try_into().ok()? },
+        })
+    }
+}
 
 impl Segment {
     /// Returns a restart point for the active segment's current state, where `offset` is the log end offset. It is
@@ -69,5 +130,30 @@ impl Segment {
         self.max_timestamp.store(point.max_timestamp, Ordering::Release);
         self.offset_of_max_timestamp.store(point.offset_of_max_timestamp, Ordering::Release);
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restart_point_round_trips() {
+        let point = RestartPoint {
+            base_offset: 1 << 40,
+            offset: (1 << 40) + 7,
+            position: 3_000_000_000,
+            last_position: 9,
+            max_timestamp: -1,
+            offset_of_max_timestamp: 1 << 40,
+            bytes_since_entry: 5,
+            offset_index: IndexMark { count: 2, last: [7; 8] },
+            time_index: IndexMark { count: 0, last: [0; 12] },
+            txn_index: IndexMark { count: 3, last: [9; 34] },
+        };
+        let mut bytes = Vec::new();
+        point.write(&mut bytes);
+        assert_eq!(RestartPoint::read(&bytes), Some(point));
+        assert_eq!(RestartPoint::read(&bytes[1..]), None);
     }
 }

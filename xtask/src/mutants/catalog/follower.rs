@@ -26,7 +26,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "producers-of-what-was-cut-off-kept",
         file: "storage/src/truncation.rs",
-        find: "        recovery::remove_snapshots_beyond(disk, &self.dir, end)\n",
+        find: "        remove_snapshots_beyond(disk, &self.dir, end)\n",
         replace: "        Ok(())\n",
         package: "storage",
         target: "logs",

@@ -95,7 +95,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "snapshots-beyond-the-end-believed",
-        file: "storage/src/recovery.rs",
+        file: "storage/src/producers/snapshot_files.rs",
         find: ".filter(|offset| *offset > end)",
         replace: ".filter(|offset| *offset > i64::MAX - 1)",
         package: "storage",
@@ -236,7 +236,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "log-start-not-kept",
         file: "storage/src/checkpoint.rs",
-        find: "            tables.log_starts.set(log.partition(), log.log_start_offset());\n",
+        find: "            tables.log_starts.set(log.partition, log.log_start_offset);\n",
         replace: "",
         package: "storage",
         target: "logs",
@@ -315,7 +315,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "producers-not-read-back",
-        file: "storage/src/recovery.rs",
+        file: "storage/src/producers/replay.rs",
         find: "if batch.base_offset() >= from {",
         replace: "if batch.base_offset() > from {",
         package: "storage",
