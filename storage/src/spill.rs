@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use protocol::records::{Batch, BatchError, Codec, CodecError, RecordSet};
 
-use crate::mmap::map_range;
+use crate::disk::mmap::map_range;
 
 /// The limit on the total size of all spill files.
 pub const SPILL_MAX_BYTES: u64 = 2 << 30;

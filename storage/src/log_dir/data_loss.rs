@@ -14,12 +14,12 @@ use tracing::warn;
 use super::{LogDir, PartitionDir};
 use crate::error::StorageError;
 use crate::files::{read_file, remove_file};
-use crate::intact_batches::{segment_bases, visit_intact};
 use crate::log::PartitionLog;
-use crate::manifest::{self, Manifest};
-use crate::partition_metadata;
+use crate::metadata_files::manifest::{self, Manifest};
+use crate::metadata_files::partition_metadata;
 use crate::producers::remove_snapshots_beyond;
 use crate::segment::file_name;
+use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
 
 /// A topic id that differs from the recorded one in at most this many bytes is damaged, not another topic's.

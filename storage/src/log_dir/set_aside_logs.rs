@@ -11,10 +11,10 @@ use bytes::Bytes;
 use super::{LogDir, aside_name, is_aside_name, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
-use crate::intact_batches::{segment_bases, visit_intact};
 use crate::log::PartitionLog;
-use crate::partition_metadata;
+use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
+use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
 
 const DAMAGED_SUFFIX: &str = "-damaged";

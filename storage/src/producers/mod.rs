@@ -24,7 +24,7 @@ pub use validation::TxnMarker;
 pub(crate) use validation::{SequenceCheck, check_marker};
 pub use verification::{TransactionCheck, Verification, VerificationGuard, VerificationRequest};
 
-use crate::txn_index::AbortedTxn;
+use crate::segment::txn_index::AbortedTxn;
 use verification::Verifications;
 
 /// The number of batches retained per producer, which equals a client's maximum in-flight requests.

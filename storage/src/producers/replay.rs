@@ -7,8 +7,8 @@ use super::ProducerStates;
 use super::snapshot_files::{snapshot_offsets, snapshot_path};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::scan::scan;
 use crate::segment::Segment;
+use crate::segment::scan::scan;
 
 /// Loads the producer state at `end` from the newest usable snapshot and the batches after it.
 pub(crate) fn load_producers(

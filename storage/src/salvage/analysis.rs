@@ -4,12 +4,12 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use super::{PartitionPlan, SetAside};
-use crate::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::partition_metadata;
-use crate::scan::scan;
+use crate::metadata_files::checkpoint::Checkpoints;
+use crate::metadata_files::partition_metadata;
 use crate::segment::parse_file_offset;
+use crate::segment::scan::scan;
 use crate::topic_partition::TopicPartition;
 
 /// A finished result of compaction that has not replaced its sources yet.

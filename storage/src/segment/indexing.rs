@@ -3,10 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use super::Segment;
+use super::index::{IndexFile, parse_offset_entry, parse_time_entry};
+use super::txn_index::TxnIndex;
 use crate::disk::Disk;
-use crate::index::{IndexFile, parse_offset_entry, parse_time_entry};
 use crate::mutex::lock;
-use crate::txn_index::TxnIndex;
 use crate::{StorageError, files};
 
 impl Segment {

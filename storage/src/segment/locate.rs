@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use protocol::records::{Batch, HEADER_LEN};
 
+use super::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use super::{ReadParams, Segment};
 use crate::StorageError;
 use crate::disk::Disk;
+use crate::disk::zero_copy::SendMapping;
 use crate::files::read_exact;
-use crate::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use crate::mutex::lock;
-use crate::zero_copy::SendMapping;
 
 /// Headers within this distance are fetched with one read.
 const BLOCK_BYTES: usize = 1024;

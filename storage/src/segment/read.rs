@@ -8,9 +8,9 @@ use protocol::records::{Batch, BatchError, batches};
 use tracing::warn;
 
 use super::Segment;
+use super::map_budget::MapBudget;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::map_budget::MapBudget;
 
 /// Extra bytes to read after an index entry, because the requested batch may start some way after it.
 const LOOK_AHEAD_BYTES: u64 = 64 * 1024;

@@ -6,13 +6,13 @@
 
 use std::sync::atomic::Ordering;
 
+use super::index::{IndexFile, IndexMark, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
+use super::scan::scan;
+use super::txn_index::{TXN_ENTRY_BYTES, TxnIndex};
 use super::{NO_BATCH, Segment};
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::index::{IndexFile, IndexMark, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
 use crate::mutex::lock;
-use crate::scan::scan;
-use crate::txn_index::{TXN_ENTRY_BYTES, TxnIndex};
 
 /// A position from which recovery can resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

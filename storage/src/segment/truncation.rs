@@ -5,20 +5,20 @@
 //!
 //! Copied data belongs to the reader, but mapped data and zero-copy sends refer to the file's pages. If any such range
 //! ever extended beyond the new end, the file is left intact for those readers, and the segment continues in a copy of
-//! the retained part. Bytes that were handed out therefore never change and their pages never disappear, as `mmap.rs`
-//! requires.
+//! the retained part. Bytes that were handed out therefore never change and their pages never disappear, as
+//! `disk/mmap.rs` requires.
 
 use std::sync::atomic::Ordering;
 use std::sync::{PoisonError, RwLockReadGuard};
 
+use super::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
+use super::scan::scan;
+use super::txn_index::TXN_ENTRY_BYTES;
 use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, with_suffix};
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::files::{TEMP_SUFFIX, read_exact};
-use crate::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
 use crate::mutex::lock;
-use crate::scan::scan;
-use crate::txn_index::TXN_ENTRY_BYTES;
 
 /// The size of the copy buffer.
 const COPY_BUFFER_BYTES: usize = 256 << 10;

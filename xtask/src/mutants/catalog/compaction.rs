@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "tombstone-dropped-early",
-        file: "storage/src/cleaner/rewrite.rs",
+        file: "storage/src/log/cleaner/rewrite.rs",
         find: "is_some_and(|horizon_ms| horizon_ms <= self.now_ms)",
         replace: "is_none_or(|horizon_ms| horizon_ms <= self.now_ms)",
         package: "storage",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "last-record-of-a-key-dropped",
-        file: "storage/src/cleaner/rewrite.rs",
+        file: "storage/src/log/cleaner/rewrite.rs",
         find: "is_none_or(|last| last <= record.offset)",
         replace: "is_none_or(|last| last < record.offset)",
         package: "storage",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "producers-last-batch-compacted-away",
-        file: "storage/src/cleaner/rewrite.rs",
+        file: "storage/src/log/cleaner/rewrite.rs",
         find: "if kept == 0 && !is_last {",
         replace: "if kept == 0 {",
         package: "storage",
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "compacted-segment-not-flushed",
-        file: "storage/src/cleaner/rewrite.rs",
+        file: "storage/src/log/cleaner/rewrite.rs",
         find: "        self.target.file(self.disk)?.sync().map_err(StorageError::io(\"flush\", self.target.path()))?;\n",
         replace: "",
         package: "storage",
@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "old-segments-go-before-the-new-counts",
-        file: "storage/src/cleaner/swap.rs",
+        file: "storage/src/log/cleaner/swap.rs",
         find: "        new.rename_data(disk, SWAP_SUFFIX)?;\n        sync_dir()?;\n        for segment in old {\n            segment.rename_for_deletion(disk)?;\n        }\n",
         replace: "        for segment in old {\n            segment.rename_for_deletion(disk)?;\n        }\n        new.rename_data(disk, SWAP_SUFFIX)?;\n        sync_dir()?;\n",
         package: "storage",
@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "young-records-compacted",
-        file: "storage/src/cleaner/selection.rs",
+        file: "storage/src/log/cleaner/selection.rs",
         find: "find(|segment| is_young(segment))",
         replace: "find(|segment| is_young(segment) && false)",
         package: "storage",
@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "compaction-ends-with-retention",
-        file: "storage/src/cleaner/mod.rs",
+        file: "storage/src/log/cleaner/mod.rs",
         find: "_ if self.check_open().is_ok() && self.is_segment_deleted(&segments[from]) => {}",
         replace: "_ if false => {}",
         package: "storage",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "compaction-believes-what-is-not-durable",
-        file: "storage/src/cleaner/mod.rs",
+        file: "storage/src/log/cleaner/mod.rs",
         find: "        self.flush_markers()?;\n",
         replace: "",
         package: "storage",

@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "damaged-batch-followed",
-        file: "storage/src/follower_append.rs",
+        file: "storage/src/log/follower_append.rs",
         find: "if !batch.is_crc_valid() {",
         replace: "if false {",
         package: "storage",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "claims-of-what-was-cut-off-kept",
-        file: "storage/src/truncation.rs",
+        file: "storage/src/log/truncation.rs",
         find: "        self.shared.checkpoints.truncate(disk, &self.partition, end)?;\n",
         replace: "",
         package: "storage",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "producers-of-what-was-cut-off-kept",
-        file: "storage/src/truncation.rs",
+        file: "storage/src/log/truncation.rs",
         find: "        remove_snapshots_beyond(disk, &self.dir, end)\n",
         replace: "        Ok(())\n",
         package: "storage",
@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "epoch-without-records-kept",
-        file: "storage/src/leader_epochs.rs",
+        file: "storage/src/metadata_files/leader_epochs.rs",
         find: "        self.truncate_from_end(log_end.min(offset));\n        self.assign_if_newer(epoch, offset)\n",
         replace: "        self.assign_if_newer(epoch, offset)\n",
         package: "storage",
@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "deposed-leader-appends",
-        file: "storage/src/append.rs",
+        file: "storage/src/log/append.rs",
         find: "        writer.role.check_leader_epoch(leader_epoch)?;\n",
         replace: "",
         package: "storage",
@@ -65,7 +65,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "uncommitted-records-compacted",
-        file: "storage/src/cleaner/selection.rs",
+        file: "storage/src/log/cleaner/selection.rs",
         find: "        end = end.min(self.high_watermark().unwrap_or(i64::MAX));\n",
         replace: "",
         package: "storage",

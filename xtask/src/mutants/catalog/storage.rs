@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "fsync-result-ignored",
-        file: "storage/src/log.rs",
+        file: "storage/src/log/mod.rs",
         find: "            segment.flush(&*self.shared.disk)?;\n",
         replace: "            let _ = segment.flush(&*self.shared.disk);\n",
         package: "storage",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "short-write-left-behind",
-        file: "storage/src/segment.rs",
+        file: "storage/src/segment/mod.rs",
         find: "            self.torn.store(true, Ordering::Release);\n",
         replace: "return Err(StorageError::io(\"write\", &self.path)(error));\n",
         package: "storage",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "recovery-trusts-the-index",
-        file: "storage/src/recovery.rs",
+        file: "storage/src/log/recovery/mod.rs",
         find: "let trusted = epochs_known && (checkpointed.clean ||",
         replace: "let trusted = epochs_known && (true ||",
         package: "storage",
@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "restart-point-before-the-flush",
-        file: "storage/src/restart_point.rs",
+        file: "storage/src/log/restart_points.rs",
         find: "is_none_or(|pending| pending.0.offset > self.flushed_offset())",
         replace: "is_none()",
         package: "storage",
@@ -55,17 +55,17 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "flush-tried-again",
-        file: "storage/src/log_dir_state.rs",
+        file: "storage/src/disk/fail_stop.rs",
         find: "if let Some(reason) = self.offline() {\n            let text",
         replace: "if let Some(reason) = self.offline().filter(|_| false) {\n            let text",
         package: "storage",
         target: "lib",
-        test: "log_dir_state::tests::no_flush_is_attempted_after_one_has_failed",
+        test: "disk::fail_stop::tests::no_flush_is_attempted_after_one_has_failed",
         consequence: "a checkpoint covers data that the disk dropped",
     },
     Mutant {
         name: "checksums-not-checked",
-        file: "storage/src/segment_recovery.rs",
+        file: "storage/src/log/recovery/segment_loader.rs",
         find: "segment.size()..length, true,",
         replace: "segment.size()..length, false,",
         package: "storage",
@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "cut-in-a-middle-segment",
-        file: "storage/src/segment_recovery.rs",
+        file: "storage/src/log/recovery/segment_loader.rs",
         find: "            return Err(corrupt(reason.clone()));\n",
         replace: "            info!(reason, \"cut\");\n",
         package: "storage",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "cut-below-the-recovery-point",
-        file: "storage/src/segment_recovery.rs",
+        file: "storage/src/log/recovery/segment_loader.rs",
         find: "if end < self.recovery_point {\n            return",
         replace: "if false {\n            return",
         package: "storage",
@@ -105,7 +105,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "clean-marker-survives",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "            remove_file(&*disk, &marker)?;\n",
         replace: "",
         package: "storage",
@@ -115,7 +115,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "clean-marker-removed-in-memory-only",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "        disk.sync_dir(path).map_err(StorageError::io(\"flush\", path))?;\n",
         replace: "",
         package: "storage",
@@ -125,7 +125,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "names-believed-after-a-kill",
-        file: "storage/src/recovery.rs",
+        file: "storage/src/log/recovery/mod.rs",
         find: "        disk.sync_dir(dir).map_err(StorageError::io(\"flush\", dir))?;\n    }\n    let names",
         replace: "    }\n    let names",
         package: "storage",
@@ -155,7 +155,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "closed-segment-not-flushed",
-        file: "storage/src/log.rs",
+        file: "storage/src/log/mod.rs",
         find: "                active.flush(disk)?;\n",
         replace: "",
         package: "storage",
@@ -165,7 +165,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "new-segment-without-directory-fsync",
-        file: "storage/src/log.rs",
+        file: "storage/src/log/mod.rs",
         find: "            disk.sync_dir(&self.dir).map_err(StorageError::io(\"flush\", &self.dir))?;\n        }\n        segments.push",
         replace: "        }\n        segments.push",
         package: "storage",
@@ -175,7 +175,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "first-names-not-flushed",
-        file: "storage/src/deferred_sync.rs",
+        file: "storage/src/log/deferred_sync.rs",
         find: "        if level >= FILES {",
         replace: "        if level > DIRECTORY {",
         package: "storage",
@@ -185,7 +185,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "first-directory-not-flushed",
-        file: "storage/src/deferred_sync.rs",
+        file: "storage/src/log/deferred_sync.rs",
         find: "        if *durable < wanted {",
         replace: "        if *durable == 0 && wanted > 0 {",
         package: "storage",
@@ -195,7 +195,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "owner-of-a-directory-not-flushed",
-        file: "storage/src/deferred_sync.rs",
+        file: "storage/src/log/deferred_sync.rs",
         find: "            partition_metadata::sync(disk, &self.dir)?;\n",
         replace: "",
         package: "storage",
@@ -205,7 +205,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "owner-of-a-directory-believed-after-a-kill",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "            partition_metadata::resync(disk, &dir)?;\n",
         replace: "",
         package: "storage",
@@ -215,7 +215,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "failed-name-flush-forgotten",
-        file: "storage/src/deferred_sync.rs",
+        file: "storage/src/log/deferred_sync.rs",
         find: "            self.unsynced_names.mark(level);\n",
         replace: "",
         package: "storage",
@@ -225,7 +225,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "epoch-not-flushed-with-its-batch",
-        file: "storage/src/deferred_sync.rs",
+        file: "storage/src/log/deferred_sync.rs",
         find: "        let saved_checksum = self.save_epochs()?;\n",
         replace: "        let saved_checksum: Option<u32> = None;\n",
         package: "storage",
@@ -235,7 +235,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "log-start-not-kept",
-        file: "storage/src/checkpoint.rs",
+        file: "storage/src/metadata_files/checkpoint.rs",
         find: "            tables.log_starts.set(log.partition, log.log_start_offset);\n",
         replace: "",
         package: "storage",
@@ -245,7 +245,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "checkpoints-of-the-deleted-topic-kept",
-        file: "storage/src/log.rs",
+        file: "storage/src/log/mod.rs",
         find: "        self.shared.checkpoints.remove_durably(disk, &self.partition)?;\n",
         replace: "",
         package: "storage",
@@ -265,7 +265,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "time-index-not-monotone",
-        file: "storage/src/segment.rs",
+        file: "storage/src/segment/mod.rs",
         find: "if summary.max_timestamp > self.max_timestamp() {",
         replace: "if summary.max_timestamp != self.max_timestamp() {",
         package: "storage",
@@ -305,7 +305,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "producers-not-saved-at-a-stop",
-        file: "storage/src/log.rs",
+        file: "storage/src/log/mod.rs",
         find: "            self.write_final_snapshot(&writer.producers)?;\n",
         replace: "",
         package: "storage",
@@ -325,7 +325,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "offsets-overflow-the-index",
-        file: "storage/src/append.rs",
+        file: "storage/src/log/append.rs",
         find: "            || !active.can_hold(extent.last_offset)\n",
         replace: "",
         package: "storage",
@@ -335,7 +335,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "segments-deleted-newest-first",
-        file: "storage/src/retention.rs",
+        file: "storage/src/log/retention.rs",
         find: "for segment in &segments[..count] {",
         replace: "for segment in segments[..count].iter().rev() {",
         package: "storage",
@@ -345,7 +345,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "damage-forgotten-at-the-second-start",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "Err(_) => needs_recovery.insert(partition.clone()),",
         replace: "Err(_) => needs_recovery.remove(partition),",
         package: "storage",
@@ -355,7 +355,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "whole-log-in-memory",
-        file: "storage/src/scan.rs",
+        file: "storage/src/segment/scan.rs",
         find: "const BLOCK_BYTES: usize = 256 << 10;",
         replace: "const BLOCK_BYTES: usize = 1 << 30;",
         package: "storage",
@@ -365,7 +365,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "directory-shared",
-        file: "storage/src/disk.rs",
+        file: "storage/src/disk/mod.rs",
         find: "        flock(file.as_fd(), FlockOperation::NonBlockingLockExclusive)?;\n",
         replace: "",
         package: "storage",
@@ -435,7 +435,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "sequence-taken-after-the-lock",
-        file: "storage/src/append.rs",
+        file: "storage/src/log/append.rs",
         find: "        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Takes the writer lock, failing if the log is not open.\n",
         replace: "        drop(writer);\n        std::thread::sleep(std::time::Duration::from_millis(1));\n        let mut writer = lock(&self.writer);\n        self.write(&mut writer, batch, leader_epoch, now_ms)\n    }\n\n    /// Takes the writer lock, failing if the log is not open.\n",
         package: "storage",
@@ -445,7 +445,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "refused-batch-counts-as-written",
-        file: "storage/src/append.rs",
+        file: "storage/src/log/append.rs",
         find: "        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;\n",
         replace: "        writer.producers.apply(&parsed, now_ms);\n        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;\n",
         package: "storage",
@@ -455,7 +455,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "clock-that-goes-back-deletes",
-        file: "storage/src/retention.rs",
+        file: "storage/src/log/retention.rs",
         find: "u64::try_from(now_ms.saturating_sub(segment.newest_ms())).is_ok_and(|age| age > retention_ms)",
         replace: "now_ms.abs_diff(segment.newest_ms()) > retention_ms",
         package: "storage",
@@ -465,7 +465,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "lookup-by-time-skips-the-equal",
-        file: "storage/src/timestamp_lookup.rs",
+        file: "storage/src/log/timestamp_lookup.rs",
         find: "segment.max_timestamp() >= timestamp",
         replace: "segment.max_timestamp() > timestamp",
         package: "storage",
@@ -475,7 +475,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "undecided-records-are-stable",
-        file: "storage/src/append.rs",
+        file: "storage/src/log/append.rs",
         find: "lock(&self.unstable)\n            .on_append(",
         replace: "let _ = (",
         package: "storage",
@@ -485,7 +485,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "aborted-transactions-not-rebuilt",
-        file: "storage/src/segment_recovery.rs",
+        file: "storage/src/log/recovery/segment_loader.rs",
         find: "        if scanned.has_aborts {",
         replace: "        if false && scanned.has_aborts {",
         package: "storage",
@@ -515,7 +515,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "marker-goes-before-its-records",
-        file: "storage/src/cleaner/transactions.rs",
+        file: "storage/src/log/cleaner/transactions.rs",
         find: "if self.seen_producers.remove(&batch.producer_id()) {",
         replace: "if self.seen_producers.remove(&batch.producer_id()) && batch.base_offset() < 0 {",
         package: "storage",
@@ -545,7 +545,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "cached-records-cost-nothing",
-        file: "storage/src/read.rs",
+        file: "storage/src/log/read.rs",
         find: "return Ok(ReadBatches { held_bytes: records.len(), records,",
         replace: "return Ok(ReadBatches { held_bytes: 0, records,",
         package: "storage",
@@ -565,7 +565,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "records-of-nobody-deleted",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "        let is_kept = may_have_records(",
         replace: "        let is_kept = self.clean && may_have_records(",
         package: "storage",
@@ -575,7 +575,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "swap-without-its-name-deleted",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: " || name.ends_with(\".log.swap\")",
         replace: "",
         package: "storage",
@@ -585,7 +585,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "set-aside-for-one-run-only",
-        file: "storage/src/log_dir.rs",
+        file: "storage/src/log_dir/mod.rs",
         find: "            if may_have_records(disk, &dir) {\n                kept",
         replace: "            if self.clean && may_have_records(disk, &dir) {\n                kept",
         package: "storage",

@@ -1,0 +1,265 @@
+//! The file system abstraction.
+//!
+//! All log I/O goes through [`Disk`], so that tests can transparently substitute a simulated disk that loses unsynced
+//! data, tears writes and fails operations.
+
+mod cachestat;
+mod direct_io;
+pub(crate) mod fail_stop;
+pub(crate) mod in_flight;
+pub(crate) mod mmap;
+mod page_in;
+mod writeback;
+pub(crate) mod zero_copy;
+
+use std::fmt;
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io;
+use std::ops::Range;
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
+use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, fcntl_setfl, fdatasync, flock};
+use rustix::io::Errno;
+
+use direct_io::read_direct;
+use in_flight::IN_FLIGHT;
+use writeback::write_back;
+
+/// A file system.
+pub trait Disk: Send + Sync + fmt::Debug {
+    /// Creates a directory and its parents.
+    fn create_dir(&self, path: &Path) -> io::Result<()>;
+    /// Returns the names in a directory, and whether each is a directory.
+    fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>>;
+    /// Opens a file for reading and writing. With `create`, a missing file is created.
+    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>>;
+    /// Reads like [`DiskFile::read_at`], but from the device where that is possible, and without filling the page cache.
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        self.open(path, false)?.read_at(buffer, position)
+    }
+    /// Renames a file or directory, replacing a file.
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Removes a file.
+    fn remove_file(&self, path: &Path) -> io::Result<()>;
+    /// Removes a directory with everything in it.
+    fn remove_dir(&self, path: &Path) -> io::Result<()>;
+    /// Makes creations, renames and removals in a directory durable.
+    fn sync_dir(&self, path: &Path) -> io::Result<()>;
+    /// Takes an exclusive lock that is released when the returned value is dropped. Fails with `WouldBlock` if another
+    /// process holds it.
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
+    /// Removes all permissions for users other than the owner and the group.
+    fn restrict_permissions(&self, _path: &Path) {}
+    /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
+    fn boot_id(&self) -> Option<String> {
+        fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
+    }
+}
+
+/// An open file. I/O is positional, so readers and the writer do not share a cursor.
+pub trait DiskFile: Send + Sync + fmt::Debug {
+    /// Returns the length in bytes.
+    fn len(&self) -> io::Result<u64>;
+    /// Whether the file is empty.
+    fn is_empty(&self) -> io::Result<bool> {
+        Ok(self.len()? == 0)
+    }
+    /// Returns the modification time, in ms since the Unix epoch.
+    fn modified_ms(&self) -> io::Result<i64>;
+    /// A value that survives renames and restarts, and differs for a copy of the file. `None` if the file system has none.
+    fn identity(&self) -> Option<String> {
+        None
+    }
+    /// Writes all of `bytes`. After an error, any part of them may have been written.
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
+    /// Fills `buffer`, stopping at the end of the file. Returns the number of bytes read.
+    fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
+    /// Maps a range within the file for reading. The range must not be truncated while it is mapped.
+    fn map(&self, position: u64, length: usize) -> io::Result<Bytes>;
+    /// Returns the OS file for zero-copy sends, or `None` if this file does not support them.
+    fn os_file(&self) -> Option<Arc<File>> {
+        None
+    }
+    /// Writes a range of dirty pages back to the disk and waits for completion. This does not make the data durable,
+    /// but shortens the next fsync.
+    fn write_back(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+    /// Makes the file's contents durable.
+    fn sync(&self) -> io::Result<()>;
+    /// Preallocates space without changing the file's length, so that appends need no allocation.
+    fn reserve(&self, position: u64, length: u64) -> io::Result<()>;
+    /// Truncates the file and releases preallocated space beyond the new end.
+    fn truncate(&self, length: u64) -> io::Result<()>;
+}
+
+/// The operating system's file system.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OsDisk;
+
+#[derive(Debug)]
+struct OsFile {
+    file: Arc<File>,
+    path: Arc<Path>,
+    /// Bytes written through this handle since the last flush.
+    unflushed_bytes: AtomicU64,
+}
+
+impl Disk for OsDisk {
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("creating", path.into(), 0);
+        fs::create_dir_all(path)
+    }
+
+    fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            // The broker never creates names that are not UTF-8.
+            if let Ok(name) = entry.file_name().into_string() {
+                names.push((name, entry.file_type()?.is_dir()));
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
+        let path: Arc<Path> = path.into();
+        let _tracked = IN_FLIGHT.track("opening", Arc::clone(&path), 0);
+        let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
+        // Otherwise a cached read could update the access time and block on the file system's journal. Only the file's
+        // owner may set this flag, so failure is ignored.
+        let _ = fcntl_setfl(&file, OFlags::NOATIME);
+        Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
+    }
+
+    fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let _tracked = IN_FLIGHT.track("reading", path.into(), buffer.len() as u64);
+        match read_direct(path, buffer, position)? {
+            Some(count) => Ok(count),
+            None => self.open(path, false)?.read_at(buffer, position),
+        }
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("renaming", from.into(), 0);
+        fs::rename(from, to)
+    }
+
+    fn remove_file(&self, path: &Path) -> io::Result<()> {
+        fs::remove_file(path)
+    }
+
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        fs::remove_dir_all(path)
+    }
+
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("flushing", path.into(), 0);
+        File::open(path)?.sync_all()
+    }
+
+    fn restrict_permissions(&self, path: &Path) {
+        let restricted = |found: fs::Metadata| Permissions::from_mode(found.permissions().mode() & !0o007);
+        // Ignore failure: the path may belong to another user, as a mounted volume often does.
+        let _ = fs::metadata(path).and_then(|found| fs::set_permissions(path, restricted(found)));
+    }
+
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
+        let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+        flock(file.as_fd(), FlockOperation::NonBlockingLockExclusive)?;
+        // `flock` excludes every other opener, including this process. Java uses `fcntl` locks, so the second lock
+        // excludes an Apache Kafka broker that is configured with the same directory. Closing any descriptor of the
+        // file releases the `fcntl` lock, so production code must not open the file twice.
+        match fcntl_lock(file.as_fd(), FlockOperation::NonBlockingLockExclusive) {
+            Ok(()) => Ok(Box::new(file)),
+            Err(Errno::AGAIN | Errno::ACCESS) => Err(io::ErrorKind::WouldBlock.into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+impl DiskFile for OsFile {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    fn modified_ms(&self) -> io::Result<i64> {
+        let since = self.file.metadata()?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    fn identity(&self) -> Option<String> {
+        use rustix::fs::{AtFlags, StatxFlags, fstat, statx};
+        // The birth time is preferred: inode numbers are reused, and some file systems change them at every mount.
+        match statx(self.file.as_fd(), "", AtFlags::EMPTY_PATH, StatxFlags::BTIME) {
+            Ok(found) if found.stx_mask & StatxFlags::BTIME.bits() != 0 && found.stx_btime.tv_sec > 0 => {
+                Some(format!("born {}.{:09}", found.stx_btime.tv_sec, found.stx_btime.tv_nsec))
+            }
+            _ => Some(format!("inode {}", fstat(self.file.as_fd()).ok()?.st_ino)),
+        }
+    }
+
+    fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("writing", Arc::clone(&self.path), bytes.len() as u64);
+        self.unflushed_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.file.write_all_at(bytes, position)
+    }
+
+    fn read_at(&self, mut buffer: &mut [u8], mut position: u64) -> io::Result<usize> {
+        let mut filled = 0;
+        while !buffer.is_empty() {
+            match self.file.read_at(buffer, position) {
+                Ok(0) => break,
+                Ok(count) => {
+                    filled += count;
+                    position += count as u64;
+                    buffer = &mut buffer[count..];
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(filled)
+    }
+
+    fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
+        mmap::map_range(&self.file, position, length)
+    }
+
+    fn os_file(&self) -> Option<Arc<File>> {
+        Some(Arc::clone(&self.file))
+    }
+
+    fn write_back(&self, range: Range<u64>) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), range.end.saturating_sub(range.start));
+        write_back(self.file.as_fd(), range)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let bytes = self.unflushed_bytes.swap(0, Ordering::Relaxed);
+        let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), bytes);
+        Ok(fdatasync(self.file.as_fd())?)
+    }
+
+    fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("reserving space in", Arc::clone(&self.path), 0);
+        match fallocate(self.file.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
+            // Appends still work on a file system without preallocation.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+            other => Ok(other?),
+        }
+    }
+
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        let _tracked = IN_FLIGHT.track("truncating", Arc::clone(&self.path), 0);
+        self.file.set_len(length)
+    }
+}

@@ -1,0 +1,231 @@
+//! The leader's append path: validates a batch, assigns its offsets and writes it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::{Bytes, BytesMut};
+use protocol::records::{Batch, TimestampType, patch};
+
+use super::{LogAppendInfo, PartitionLog, WriterState};
+use crate::config::LogConfig;
+use crate::error::{AppendError, StorageError};
+use crate::mutex::lock;
+use crate::producers::{SequenceCheck, TransactionCheck};
+use crate::segment::{BatchSummary, Segment};
+use crate::validate::{self, AppendOrigin};
+
+impl PartitionLog {
+    /// Validates one batch, assigns its offsets and writes it. The batch is readable on return, and durable after the
+    /// next [`PartitionLog::flush`].
+    ///
+    /// # Errors
+    /// Nothing is written on error. A batch that would start a transaction is rejected; use
+    /// [`PartitionLog::append`] for that.
+    pub fn append_as_leader(
+        &self,
+        bytes: Bytes,
+        leader_epoch: i32,
+        origin: AppendOrigin,
+        now_ms: i64,
+    ) -> Result<LogAppendInfo, AppendError> {
+        self.append(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms)
+    }
+
+    /// Whether an append of `size_bytes` fits into the open active segment, and so normally does not wait for a flush.
+    /// This is only a hint: concurrent operations or a time-based roll can still block the append.
+    pub fn can_append_without_blocking(&self, size_bytes: usize) -> bool {
+        let config = self.config();
+        let has_capacity = |active: &Arc<Segment>| {
+            active.size() > 0
+                && active.size() + size_bytes as u64 <= segment_bytes(&config)
+                && active.index_bytes() < config.segment_index_bytes
+                && active.is_open()
+        };
+        self.segments().last().is_some_and(has_capacity)
+    }
+
+    /// Like [`PartitionLog::append_as_leader`], but the batch may start its producer's transaction on this partition
+    /// if `check` allows it (KIP-890).
+    ///
+    /// # Errors
+    /// [`AppendError::InvalidTxnState`] if `check` does not allow it. Nothing is written on error.
+    pub fn append(
+        &self,
+        bytes: Bytes,
+        leader_epoch: i32,
+        origin: AppendOrigin,
+        check: TransactionCheck,
+        now_ms: i64,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let config = self.config();
+        let batch = prepare_batch(bytes, &config, origin, now_ms)?;
+        let mut writer = self.leader_writer(leader_epoch)?;
+        let parsed = Batch::parse(&batch)?;
+        if parsed.has_producer_id()
+            && !parsed.is_control()
+            && let SequenceCheck::Duplicate { base_offset, last_offset, timestamp } =
+                writer.producers.check(&parsed, origin, check)?
+        {
+            let uses_log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
+            let log_append_time_ms = uses_log_append_time.then_some(timestamp);
+            return Ok(LogAppendInfo { base_offset, last_offset, log_append_time_ms, duplicate: true });
+        }
+        self.write(&mut writer, batch, leader_epoch, now_ms)
+    }
+
+    /// Appends a coordinator's batch only if the log still ends at `offset`, that is, if the coordinator based the
+    /// batch on the whole log.
+    ///
+    /// # Errors
+    /// [`AppendError::ConcurrentWrite`] if the log end offset differs. Nothing is written on error.
+    pub fn append_at(
+        &self,
+        offset: i64,
+        bytes: Bytes,
+        leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let batch = prepare_batch(bytes, &self.config(), AppendOrigin::Coordinator, now_ms)?;
+        let mut writer = self.leader_writer(leader_epoch)?;
+        if self.log_end_offset() != offset {
+            return Err(AppendError::ConcurrentWrite);
+        }
+        self.write(&mut writer, batch, leader_epoch, now_ms)
+    }
+
+    /// Takes the writer lock, failing if the log is not open.
+    pub(crate) fn writer(&self) -> Result<std::sync::MutexGuard<'_, WriterState>, AppendError> {
+        let writer = lock(&self.writer);
+        self.check_open().map_err(|error| match error {
+            StorageError::Closed => AppendError::Closed,
+            other => other.into(),
+        })?;
+        Ok(writer)
+    }
+
+    /// Takes the writer lock on behalf of the leader of `leader_epoch`.
+    pub(crate) fn leader_writer(
+        &self,
+        leader_epoch: i32,
+    ) -> Result<std::sync::MutexGuard<'_, WriterState>, AppendError> {
+        let writer = self.writer()?;
+        writer.role.check_leader_epoch(leader_epoch)?;
+        Ok(writer)
+    }
+
+    /// Writes a validated batch.
+    pub(crate) fn write(
+        &self,
+        writer: &mut WriterState,
+        mut batch: BytesMut,
+        leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let config = self.config();
+        let base_offset = self.log_end_offset();
+        patch::set_base_offset(&mut batch, base_offset);
+        patch::set_partition_leader_epoch(&mut batch, leader_epoch);
+        let parsed = Batch::parse(&batch)?;
+        let extent = BatchSummary::from_batch(&parsed);
+        let segment = self.segment_for(writer, extent, &config, now_ms)?;
+        // The epoch is persisted by the flush that makes the batch durable. Until then, recovery derives it from the
+        // batches.
+        lock(&self.epochs).assign(leader_epoch, base_offset);
+        let disk = &*self.shared.disk;
+        let preallocate_bytes = config.preallocate.then_some(segment_bytes(&config));
+        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;
+        segment.touch(now_ms);
+        self.update_producer_state(writer, &segment, &parsed, now_ms);
+        let log_append_time_ms =
+            (parsed.timestamp_type() == TimestampType::LogAppendTime).then(|| parsed.max_timestamp());
+        self.publish(batch, extent);
+        Ok(LogAppendInfo { base_offset, last_offset: extent.last_offset, log_append_time_ms, duplicate: false })
+    }
+
+    /// Updates producer and transaction state. Must run before the offsets are published, so that a reader of the
+    /// batch also sees its transaction as undecided.
+    pub(crate) fn update_producer_state(
+        &self,
+        writer: &mut WriterState,
+        segment: &Segment,
+        batch: &Batch<'_>,
+        now_ms: i64,
+    ) {
+        let completed = writer.producers.apply(batch, now_ms);
+        if let Some(completed) = completed.filter(|completed| !completed.committed) {
+            segment.add_aborted(&*self.shared.disk, &completed.txn);
+        }
+        lock(&self.unstable)
+            .on_append(writer.producers.first_open_txn_offset(), completed.map(|completed| completed.txn));
+    }
+
+    fn publish(&self, batch: BytesMut, extent: BatchSummary) {
+        let (base_offset, next_offset) = (self.log_end_offset(), extent.last_offset + 1);
+        self.appended_bytes.fetch_add(extent.size as u64, Ordering::AcqRel);
+        self.shared.cache.push(&self.tail, base_offset, next_offset, batch.freeze());
+        self.log_end_offset.store(next_offset, Ordering::Release);
+    }
+
+    pub(crate) fn segment_for(
+        &self,
+        writer: &mut WriterState,
+        extent: BatchSummary,
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Result<Arc<Segment>, StorageError> {
+        let segments = self.segments();
+        if let Some(active) = segments.last()
+            && (active.size() == 0 || !self.should_roll(active, extent, (0, 0), config, now_ms)?)
+        {
+            active.keep_open(&*self.shared.disk)?;
+            return Ok(Arc::clone(active));
+        }
+        self.roll(writer, now_ms)
+    }
+
+    /// Whether the active segment must roll, by size or age, before it takes this batch. `ahead_bytes` and
+    /// `ahead_index_bytes` are pending writes that precede the batch.
+    pub(crate) fn should_roll(
+        &self,
+        active: &Segment,
+        extent: BatchSummary,
+        (ahead_bytes, ahead_index_bytes): (u64, u64),
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Result<bool, StorageError> {
+        let disk = &*self.shared.disk;
+        Ok(active.size() + ahead_bytes + extent.size as u64 > segment_bytes(config)
+            || !active.can_hold(extent.last_offset)
+            || active.index_bytes() + ahead_index_bytes >= config.segment_index_bytes
+            || active.age_ms(disk, extent.max_timestamp, now_ms)? > self.segment_ms(config, active.base_offset()))
+    }
+
+    /// Returns the maximum age of the active segment.
+    fn segment_ms(&self, config: &LogConfig, base_offset: i64) -> u64 {
+        // Only closed segments are compacted.
+        let lag = config.max_compaction_lag_ms.filter(|_| config.compact).unwrap_or(u64::MAX);
+        let limit = config.segment_ms.min(lag);
+        // Derive the jitter from the partition and segment, so that rolls are staggered but deterministic.
+        let topic = crc32c::crc32c(self.partition.topic.as_bytes());
+        let name = crc32c::crc32c_append(topic, &self.partition.index.to_be_bytes());
+        let spread = crc32c::crc32c_append(name, &base_offset.to_be_bytes());
+        // The jitter must not exceed the limit.
+        let jitter = (u128::from(config.segment_jitter_ms.min(limit)) * u128::from(spread)) >> 32;
+        limit - jitter as u64
+    }
+}
+
+/// Returns `segment.bytes`, capped because index positions have 31 bits.
+pub(crate) fn segment_bytes(config: &LogConfig) -> u64 {
+    config.segment_bytes.min(i32::MAX as u64)
+}
+
+/// Validates a batch and returns the bytes to write, without offsets assigned.
+fn prepare_batch(bytes: Bytes, config: &LogConfig, origin: AppendOrigin, now_ms: i64) -> Result<BytesMut, AppendError> {
+    let batch = validate::prepare(bytes, config, origin, now_ms)?;
+    if batch.len() as u64 > segment_bytes(config) {
+        let limit = usize::try_from(segment_bytes(config)).unwrap_or(usize::MAX);
+        return Err(AppendError::LargerThanSegment { size: batch.len(), limit });
+    }
+    Ok(batch)
+}

@@ -1,0 +1,225 @@
+//! Log compaction: keeps the latest record of each key and never changes offsets.
+//!
+//! A pass reads the dirty (not yet compacted) part of a log into a map from key to latest offset (`offset_map.rs`). It
+//! then rewrites all closed segments up to the end of the map without superseded records (`rewrite.rs`), and swaps the
+//! new segments in (`swap.rs`). The active segment and the log end offset never change.
+//!
+//! Tombstones are removed in two steps (KIP-534): the first pass writes a delete horizon into the batch, and a pass
+//! after that time drops the tombstone. A consumer that lags by less than `delete.retention.ms` therefore sees every
+//! deletion. Transaction markers are removed the same way (`transactions.rs`). Nothing at or after the first open
+//! transaction is modified.
+
+mod offset_map;
+mod rewrite;
+mod selection;
+mod siphash;
+mod swap;
+mod transactions;
+
+use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use tracing::debug;
+
+pub use selection::CompactionBacklog;
+pub(crate) use swap::finish_interrupted_swaps;
+
+use super::PartitionLog;
+use crate::error::StorageError;
+use crate::mutex::lock;
+use crate::segment::Segment;
+use offset_map::OffsetMap;
+use rewrite::{RewriteOutcome, Rewriter};
+use transactions::CleanerTransactions;
+
+/// The suffix of a new segment until it is complete and durable.
+const CLEANED_SUFFIX: &str = ".cleaned";
+/// The suffix of a complete new segment until it has replaced the old segments.
+const SWAP_SUFFIX: &str = ".swap";
+
+/// Throttles compaction I/O and can cancel a pass.
+pub trait Throttler {
+    /// Called after `bytes` were read or written. Blocks as the rate limit requires, or until `is_cancelled` returns
+    /// true. Returns whether the pass should continue.
+    fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool;
+}
+
+/// The result of a compaction pass.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CompactionStats {
+    /// All offsets below this one are now compacted.
+    pub end_offset: i64,
+    /// Keys in the map.
+    pub keys: usize,
+    /// Bytes of the segments that were rewritten.
+    pub before_bytes: u64,
+    /// Bytes of the replacement segments.
+    pub after_bytes: u64,
+}
+
+/// A log's compaction state.
+#[derive(Debug)]
+pub(crate) struct CleanerState {
+    /// Held for the duration of a pass. Closing the log waits for this lock.
+    running: Mutex<()>,
+    /// All offsets below this one are compacted.
+    pub(crate) cleaned_offset: AtomicI64,
+    /// The number of threads that are waiting to abort the pass.
+    abort_waiters: AtomicU32,
+}
+
+impl CleanerState {
+    pub(crate) fn new(cleaned_offset: i64) -> CleanerState {
+        CleanerState {
+            running: Mutex::new(()),
+            cleaned_offset: AtomicI64::new(cleaned_offset),
+            abort_waiters: AtomicU32::new(0),
+        }
+    }
+
+    /// Waits for a running pass to finish.
+    pub(crate) fn wait(&self) -> MutexGuard<'_, ()> {
+        lock(&self.running)
+    }
+
+    /// Aborts a running pass. No new pass starts while the guard is held.
+    pub(crate) fn abort(&self) -> MutexGuard<'_, ()> {
+        self.abort_waiters.fetch_add(1, Ordering::AcqRel);
+        let guard = self.wait();
+        self.abort_waiters.fetch_sub(1, Ordering::AcqRel);
+        guard
+    }
+
+    fn is_aborting(&self) -> bool {
+        self.abort_waiters.load(Ordering::Acquire) > 0
+    }
+}
+
+/// Throttles a pass and detects when it must abort.
+struct PassThrottle<'a> {
+    log: &'a PartitionLog,
+    throttler: &'a dyn Throttler,
+}
+
+impl PassThrottle<'_> {
+    /// Accounts for `bytes` of I/O. Returns false if the pass must abort.
+    fn throttle(&self, bytes: u64) -> bool {
+        let is_cancelled = || self.log.is_closed() || self.log.cleaner.is_aborting();
+        !is_cancelled() && self.throttler.throttle(bytes, &is_cancelled) && !is_cancelled()
+    }
+}
+
+impl PartitionLog {
+    /// Returns the offset below which the log is compacted.
+    pub fn cleaned_offset(&self) -> i64 {
+        self.cleaner.cleaned_offset.load(Ordering::Acquire)
+    }
+
+    /// Runs one compaction pass with an offset map of at most `map_bytes`. Blocks on disk I/O.
+    ///
+    /// Returns `None` if there is nothing to compact, the log is closed meanwhile, or `throttler` cancels the pass.
+    /// Segments that were already replaced stay replaced.
+    ///
+    /// # Errors
+    /// An I/O error, or [`StorageError::Corrupt`] if a segment is damaged. The log remains intact unless it is
+    /// poisoned.
+    pub fn compact(
+        &self,
+        now_ms: i64,
+        map_bytes: usize,
+        throttler: &dyn Throttler,
+    ) -> Result<Option<CompactionStats>, StorageError> {
+        let _running = self.cleaner.wait();
+        if self.check_open().is_err() {
+            return Ok(None);
+        }
+        match self.compact_pass(now_ms, map_bytes, &PassThrottle { log: self, throttler }) {
+            // The log's files were removed during the pass.
+            Err(_) if self.is_closed() => Ok(None),
+            other => other,
+        }
+    }
+
+    fn compact_pass(
+        &self,
+        now_ms: i64,
+        map_bytes: usize,
+        throttle: &PassThrottle<'_>,
+    ) -> Result<Option<CompactionStats>, StorageError> {
+        let Some(range) = self.dirty_range(now_ms) else { return Ok(None) };
+        self.flush_markers()?;
+        let mut map = OffsetMap::new(map_bytes);
+        let segments = self.segments();
+        let below = |end| segments.partition_point(|segment| segment.base_offset() < end);
+        let dirty = &segments[below(range.start + 1).saturating_sub(1)..=below(range.end)];
+        let Some(end) = self.build_map(&mut map, dirty, &range, throttle)? else { return Ok(None) };
+        if end <= range.start {
+            return Ok(None);
+        }
+        let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
+        let producers = lock(&self.writer).producers.last_records();
+        let rewrite = Rewriter { log: self, config: self.config(), map: &map, end, now_ms, producers, throttle };
+        let count = below(end).min(segments.len() - 1);
+        let (mut from, mut transactions) = (0, CleanerTransactions::default());
+        while from < count {
+            if self.is_segment_deleted(&segments[from]) {
+                from += 1;
+                // All earlier segments are deleted too, so their transaction state is obsolete.
+                transactions = CleanerTransactions::default();
+                continue;
+            }
+            let length = rewrite.group_length(&segments[from..=count]);
+            match self.compact_group(&rewrite, &segments[from..=from + length], &mut transactions, &mut stats) {
+                Ok(true) => from += length,
+                // Retention deleted the segment during the rewrite; continue with the remaining segments.
+                _ if self.check_open().is_ok() && self.is_segment_deleted(&segments[from]) => {}
+                Ok(false) => return Ok(None),
+                Err(error) => return Err(error),
+            }
+        }
+        self.cleaner.cleaned_offset.store(end, Ordering::Release);
+        self.shared.checkpoints.set_cleaned(&*self.shared.disk, &self.partition, end)?;
+        debug!(partition = %self.partition, end_offset = stats.end_offset, "cleaner checkpoint advanced");
+        Ok(Some(stats))
+    }
+
+    /// Whether retention has deleted a segment since the pass began. A pass never revisits segments that it replaced
+    /// itself.
+    fn is_segment_deleted(&self, segment: &Segment) -> bool {
+        self.segments().first().is_none_or(|first| first.base_offset() > segment.base_offset())
+    }
+
+    /// Replaces all of `segments` except the last with one new segment. Returns false if the pass must abort.
+    fn compact_group(
+        &self,
+        rewrite: &Rewriter<'_>,
+        segments: &[Arc<Segment>],
+        transactions: &mut CleanerTransactions,
+        stats: &mut CompactionStats,
+    ) -> Result<bool, StorageError> {
+        let group = &segments[..segments.len() - 1];
+        let before: u64 = group.iter().map(|segment| segment.size()).sum();
+        if before == 0 && group.len() == 1 {
+            return Ok(true);
+        }
+        let disk = &*self.shared.disk;
+        let (new, rewritten) = rewrite.run(segments, transactions)?;
+        let after = new.size();
+        let is_done = match rewritten {
+            RewriteOutcome::Interrupted => {
+                new.discard(disk)?;
+                false
+            }
+            RewriteOutcome::Unchanged if group.len() == 1 => {
+                new.discard(disk)?;
+                true
+            }
+            RewriteOutcome::Unchanged | RewriteOutcome::Changed => self.replace_segments(group, new)?,
+        };
+        if is_done {
+            stats.before_bytes += before;
+            stats.after_bytes += after;
+        }
+        Ok(is_done)
+    }
+}

@@ -1,0 +1,136 @@
+//! Defers the fsync of newly created files and directories to the next flush.
+//!
+//! A partition's first append creates a directory and files. Nothing depends on them until the record is reported as
+//! durable, so the flush that persists the record also persists the names, and the append does not wait for an fsync.
+//! A power failure before that flush leaves no log, or a partial directory without a trustworthy topic ID, which
+//! the log directory sets aside.
+//!
+//! File creation is expensive: 0.4 ms on ext4 without a journal, against 0.05 ms for other calls, because the search
+//! for a free inode skips every recently deleted inode. The first append therefore creates only the directory, the
+//! segment, and `partition.metadata`, without which a kill would leave records of an unknown topic. Index files are
+//! created when they have entries to write or when the log is closed.
+
+use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+
+use super::PartitionLog;
+use crate::error::StorageError;
+use crate::metadata_files::inventory::InventoryEntry;
+use crate::metadata_files::partition_metadata;
+use crate::mutex::lock;
+
+/// The entries in the partition directory need an fsync.
+pub(crate) const FILES: u8 = 1;
+/// In addition to `FILES`, the directory's own entry and the contents of `partition.metadata` need an fsync.
+pub(crate) const DIRECTORY: u8 = 2;
+
+/// The fsyncs that a log's next flush must perform for new names.
+#[derive(Debug, Default)]
+pub(crate) struct UnsyncedNames(AtomicU8);
+
+impl UnsyncedNames {
+    /// Must be called after the names are created, and before publishing anything that depends on them.
+    pub(crate) fn mark(&self, level: u8) {
+        self.0.fetch_max(level, Ordering::AcqRel);
+    }
+}
+
+/// Counts the partition directories created in a log directory. One fsync of the log directory makes all of them
+/// durable.
+#[derive(Debug, Default)]
+pub(crate) struct UnsyncedDirs {
+    created: AtomicU64,
+    /// How many of the created directories are durable.
+    durable: Mutex<u64>,
+}
+
+impl UnsyncedDirs {
+    pub(crate) fn record_created(&self) {
+        self.created.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Runs `flush`, unless another thread has already flushed the caller's directory.
+    fn sync(&self, flush: impl FnOnce() -> Result<(), StorageError>) -> Result<(), StorageError> {
+        let wanted = self.created.load(Ordering::Acquire);
+        let mut durable = lock(&self.durable);
+        if *durable < wanted {
+            let created = self.created.load(Ordering::Acquire);
+            flush()?;
+            *durable = created;
+        }
+        Ok(())
+    }
+}
+
+impl PartitionLog {
+    /// Makes the log's file names and leader epochs durable. The caller must hold `flushing` and must already have
+    /// read the end offset that it will flush.
+    pub(crate) fn sync_names_and_epochs(&self) -> Result<(), StorageError> {
+        let saved_checksum = self.save_epochs()?;
+        let level = self.unsynced_names.0.swap(0, Ordering::AcqRel);
+        let synced = self.flush_names(level);
+        if synced.is_err() {
+            self.unsynced_names.mark(level);
+        } else if let Some(epochs_checksum) = saved_checksum.or((level >= DIRECTORY).then_some(0)) {
+            let entry = InventoryEntry { topic_id: self.topic_id, epochs_checksum };
+            self.shared.inventory.record(&*self.shared.disk, &self.partition, entry);
+        }
+        synced
+    }
+
+    /// Fsyncs from the inside out, so that a directory that survives a power failure has its contents.
+    fn flush_names(&self, level: u8) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        let flush = |dir: &Path| disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
+        if level >= DIRECTORY {
+            partition_metadata::sync(disk, &self.dir)?;
+        }
+        if level >= FILES {
+            flush(&self.dir)?;
+        }
+        match self.dir.parent() {
+            Some(parent) if level >= DIRECTORY => self.shared.unsynced_dirs.sync(|| flush(parent)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes the leader epochs if they have changed, and returns the file's new checksum. Does not block readers of
+    /// the epochs during the write.
+    fn save_epochs(&self) -> Result<Option<u32>, StorageError> {
+        let Some(unsaved) = lock(&self.epochs).take_unsaved() else { return Ok(None) };
+        match unsaved.write_without_dir_sync(&*self.shared.disk, &self.dir) {
+            Ok(()) => self.unsynced_names.mark(FILES),
+            Err(error) => {
+                lock(&self.epochs).mark_unsaved();
+                return Err(error);
+            }
+        }
+        Ok(Some(unsaved.checksum()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_fsync_covers_all_directories_created_before_it() {
+        let (dirs, flushes) = (UnsyncedDirs::default(), AtomicU64::new(0));
+        let sync = || {
+            dirs.sync(|| {
+                flushes.fetch_add(1, Ordering::Relaxed);
+                Ok(())
+            })
+        };
+        dirs.record_created();
+        dirs.record_created();
+        sync().unwrap();
+        sync().unwrap();
+        assert_eq!(flushes.load(Ordering::Relaxed), 1);
+        dirs.record_created();
+        assert!(dirs.sync(|| Err(StorageError::Closed)).is_err());
+        sync().unwrap();
+        assert_eq!(flushes.load(Ordering::Relaxed), 2);
+    }
+}

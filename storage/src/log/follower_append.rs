@@ -1,0 +1,206 @@
+//! The follower's append path: writes the leader's batches unchanged, many per call.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use protocol::records::{Batch, batches};
+
+use super::append::segment_bytes;
+use super::{PartitionLog, WriterState};
+use crate::config::LogConfig;
+use crate::error::{AppendError, StorageError};
+use crate::mutex::lock;
+use crate::segment::index::TIME_ENTRY_BYTES;
+use crate::segment::{BatchSummary, Segment};
+
+/// A follower that receives more than this at once is lagging and has no readers at its log end, so its batches bypass
+/// the tail cache.
+const CACHED_MAX_BYTES: usize = 256 << 10;
+
+/// The result of a follower append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FollowerAppendInfo {
+    /// The total size of the appended batches.
+    pub bytes: usize,
+    /// The number of appended records.
+    pub records: u64,
+    /// The log end offset after the append.
+    pub log_end_offset: i64,
+}
+
+impl PartitionLog {
+    /// Appends the leader's batches unchanged, stopping at the first batch that is corrupt, incomplete or of an epoch
+    /// above `epoch_max`. Offsets may have gaps left by compaction. The batches are readable on return, and durable
+    /// after the next [`PartitionLog::flush`].
+    ///
+    /// # Errors
+    /// - [`AppendError::Corrupt`] if the first batch is corrupt or starts below the log end offset, which is allowed
+    ///   only for an empty log. Nothing is written.
+    /// - [`StorageError::IsLeader`] if this broker is the leader.
+    /// - An I/O error. Batches written before it remain in the log.
+    pub fn append_as_follower(
+        &self,
+        batches: Bytes,
+        epoch_max: i32,
+        now_ms: i64,
+    ) -> Result<FollowerAppendInfo, AppendError> {
+        let mut writer = self.writer()?;
+        writer.role.check_not_leader()?;
+        let config = self.config();
+        let valid = self.valid_prefix(&batches, epoch_max)?;
+        let (mut rest, mut position) = (&valid[..], 0);
+        while let Some(first) = rest.first() {
+            let segment = self.follower_segment_for(&mut writer, first, &config, now_ms)?;
+            let (run, later) = rest.split_at(self.count_fitting(&segment, rest, &config, now_ms)?);
+            let end = position + run.iter().map(Batch::size_bytes).sum::<usize>();
+            let run = BatchRun { batches: run, bytes: batches.slice(position..end) };
+            self.write_run(&mut writer, &segment, &run, &config, now_ms)?;
+            (rest, position) = (later, end);
+        }
+        let records = valid.iter().map(|batch| u64::try_from(batch.record_count()).unwrap_or(0)).sum();
+        Ok(FollowerAppendInfo { bytes: position, records, log_end_offset: self.log_end_offset() })
+    }
+
+    /// Returns the leading batches that are valid and continue the log.
+    fn valid_prefix<'a>(&self, bytes: &'a [u8], epoch_max: i32) -> Result<Vec<Batch<'a>>, AppendError> {
+        let mut valid: Vec<Batch<'a>> = Vec::new();
+        for batch in batches(bytes) {
+            // The CRC does not cover the base offset. If a batch follows a gap and overlaps the next batch, its base
+            // offset is corrupt.
+            if let (Ok(next), [earlier @ .., last]) = (&batch, &valid[..])
+                && next.base_offset() < last.next_offset()
+                && last.base_offset() > earlier.last().map_or(self.log_end_offset(), Batch::next_offset)
+            {
+                let reason = format!("its base offset {} overlaps the next batch", last.base_offset());
+                valid.pop();
+                return if valid.is_empty() { Err(AppendError::Corrupt(reason)) } else { Ok(valid) };
+            }
+            let checked = batch.map_err(AppendError::from).and_then(|batch| {
+                self.check_continues_log(&batch, valid.last())?;
+                Ok(batch)
+            });
+            match checked {
+                Ok(batch) if batch.partition_leader_epoch() > epoch_max => break,
+                Ok(batch) => valid.push(batch),
+                Err(error) if valid.is_empty() => return Err(error),
+                // The next fetch returns this batch first, and the error is reported then.
+                Err(_) => break,
+            }
+        }
+        Ok(valid)
+    }
+
+    fn check_continues_log(&self, batch: &Batch<'_>, previous: Option<&Batch<'_>>) -> Result<(), AppendError> {
+        if !batch.is_crc_valid() {
+            return Err(AppendError::Corrupt("its checksum does not match".into()));
+        }
+        let (base, last) = (batch.base_offset(), batch.last_offset());
+        let end = previous.map_or(self.log_end_offset(), Batch::next_offset);
+        // The leader's log start offset may be inside a batch, and the leader sends that batch whole.
+        let spans_log_start = previous.is_none() && end == self.log_start_offset() && last >= end;
+        if base < 0 || last < base || last == i64::MAX || (base < end && !spans_log_start) {
+            return Err(AppendError::Corrupt(format!(
+                "it has offsets {base} to {last}, but the log end offset is {end}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the segment for the next batch, rolling by the same rules as the leader.
+    fn follower_segment_for(
+        &self,
+        writer: &mut WriterState,
+        next: &Batch<'_>,
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Result<Arc<Segment>, StorageError> {
+        let (base, extent) = (next.base_offset(), BatchSummary::from_batch(next));
+        if base < self.log_end_offset() {
+            // A segment cannot contain offsets below its base offset.
+            self.remove_all_segments(writer, self.log_start_offset())?;
+            return self.roll_at(writer, base, now_ms);
+        }
+        let active = self.segments().last().cloned();
+        match active {
+            Some(active) if !active.can_hold(extent.last_offset) => {
+                // The gap is too large for a relative offset in the index. No replica has records in the gap, so skip
+                // to the batch.
+                self.log_end_offset.store(base, Ordering::Release);
+                self.roll_at(writer, base, now_ms)
+            }
+            _ => self.segment_for(writer, extent, config, now_ms),
+        }
+    }
+
+    /// Returns how many of `next` fit into `segment`. The first batch is known to fit.
+    fn count_fitting(
+        &self,
+        segment: &Segment,
+        next: &[Batch<'_>],
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Result<usize, StorageError> {
+        // The first batch determines the segment's age, so it is written alone.
+        if segment.size() == 0 {
+            return Ok(1);
+        }
+        let (mut count, mut bytes) = (1, next[0].size_bytes() as u64);
+        for batch in &next[1..] {
+            let pending = (bytes, count as u64 * TIME_ENTRY_BYTES as u64);
+            if self.should_roll(segment, BatchSummary::from_batch(batch), pending, config, now_ms)? {
+                break;
+            }
+            (count, bytes) = (count + 1, bytes + batch.size_bytes() as u64);
+        }
+        Ok(count)
+    }
+
+    /// Writes batches to one segment and updates epochs, indexes and producer state.
+    fn write_run(
+        &self,
+        writer: &mut WriterState,
+        segment: &Segment,
+        run: &BatchRun<'_>,
+        config: &LogConfig,
+        now_ms: i64,
+    ) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        segment.write(disk, &run.bytes, config.preallocate.then_some(segment_bytes(config)))?;
+        segment.touch(now_ms);
+        let mut end = self.log_end_offset();
+        for batch in run.batches {
+            lock(&self.epochs).assign_after_gap(end, batch.partition_leader_epoch(), batch.base_offset());
+            end = batch.next_offset();
+            segment.publish(disk, BatchSummary::from_batch(batch), config.index_interval_bytes);
+            self.update_producer_state(writer, segment, batch, now_ms);
+        }
+        self.appended_bytes.fetch_add(run.bytes.len() as u64, Ordering::AcqRel);
+        self.add_to_tail_cache(run);
+        if let Some(last) = run.batches.last() {
+            self.log_end_offset.store(last.next_offset(), Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Adds batches to the tail cache. They are copied, because their buffer is shared with other partitions of the
+    /// fetch response.
+    fn add_to_tail_cache(&self, run: &BatchRun<'_>) {
+        if run.bytes.len() > CACHED_MAX_BYTES.min(self.shared.limits.tail_cache_bytes) || !self.tail.has_recent_reader()
+        {
+            return self.tail.clear();
+        }
+        let (copy, mut position) = (Bytes::copy_from_slice(&run.bytes), 0);
+        for batch in run.batches {
+            let end = position + batch.size_bytes();
+            self.shared.cache.push(&self.tail, batch.base_offset(), batch.next_offset(), copy.slice(position..end));
+            position = end;
+        }
+    }
+}
+
+/// Consecutive batches and the buffer that contains them.
+struct BatchRun<'a> {
+    batches: &'a [Batch<'a>],
+    bytes: Bytes,
+}

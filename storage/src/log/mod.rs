@@ -1,0 +1,528 @@
+//! The log of one partition.
+//!
+//! Appends are serialized. Reads never wait for an append's write or for an fsync. Offsets are published only after
+//! their bytes are written, and bytes below the published end never change.
+//!
+//! This module has the log's state, rolling, flushing and closing. Most child modules add one operation to
+//! [`PartitionLog`].
+
+mod append;
+pub(crate) mod cleaner;
+pub(crate) mod deferred_sync;
+mod file_checks;
+pub(crate) mod follower_append;
+pub(crate) mod pending_deletes;
+mod read;
+mod read_committed;
+pub(crate) mod recovery;
+mod restart_points;
+pub(crate) mod retention;
+mod scrub;
+pub(crate) mod tail_cache;
+mod timestamp_lookup;
+pub(crate) mod transactions;
+mod truncation;
+mod writer_role;
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::time::Duration;
+
+use protocol::Uuid;
+use protocol::wire::Records;
+use tracing::warn;
+
+use crate::config::{LogConfig, SharedLimits};
+use crate::disk::Disk;
+use crate::disk::fail_stop::LogDirState;
+use crate::error::StorageError;
+use crate::metadata_files::checkpoint::Checkpoints;
+use crate::metadata_files::inventory::Inventory;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
+use crate::metadata_files::manifest::{self, LastSegment};
+use crate::metadata_files::partition_metadata;
+use crate::mutex::lock;
+use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
+use crate::segment::Segment;
+use crate::segment::map_budget::MapBudget;
+use crate::topic_partition::TopicPartition;
+use cleaner::CleanerState;
+use deferred_sync::{UnsyncedDirs, UnsyncedNames};
+use pending_deletes::PendingDeletes;
+use read_committed::SegmentSeqlock;
+use recovery::RecoveredLog;
+use restart_points::RestartPoints;
+use tail_cache::{CachedTail, TailCache};
+use transactions::UnstableTxns;
+use writer_role::WriterRole;
+
+/// State shared by all logs of a log directory.
+#[derive(Debug)]
+pub(crate) struct LogDirShared {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) cache: TailCache,
+    pub(crate) windows: MapBudget,
+    pub(crate) limits: SharedLimits,
+    pub(crate) checkpoints: Checkpoints,
+    pub(crate) inventory: Inventory,
+    pub(crate) state: Arc<LogDirState>,
+    pub(crate) unsynced_dirs: UnsyncedDirs,
+    pub(crate) pending_deletes: PendingDeletes,
+    /// Bytes that were flushed since the recovery points were written.
+    pub(crate) uncheckpointed_bytes: AtomicU64,
+}
+
+/// The result of a leader append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogAppendInfo {
+    /// Offset of the first record.
+    pub base_offset: i64,
+    /// Offset of the last record.
+    pub last_offset: i64,
+    /// The broker's time in ms, on topics with LogAppendTime.
+    pub log_append_time_ms: Option<i64>,
+    /// Whether the batch was a duplicate, in which case nothing was written (KIP-98).
+    pub duplicate: bool,
+}
+
+/// The result of a read: whole batches in offset order.
+#[derive(Clone, Debug, Default)]
+pub struct ReadBatches {
+    /// The batches, in chunks of one or more batches.
+    pub records: Records,
+    /// The bytes of memory that the batches hold. Memory-mapped and zero-copy data do not count.
+    pub held_bytes: usize,
+    /// Whether the size limit left out data below the upper bound.
+    pub hit_size_limit: bool,
+    /// The offset after the last batch, or `None` if there are no batches.
+    pub(crate) next_offset: Option<i64>,
+}
+
+/// A partition's log. It has no files until the first append.
+#[derive(Debug)]
+pub struct PartitionLog {
+    pub(crate) shared: Arc<LogDirShared>,
+    pub(crate) partition: TopicPartition,
+    pub(crate) topic_id: Uuid,
+    pub(crate) dir: PathBuf,
+    config: RwLock<Arc<LogConfig>>,
+    log_start_offset: AtomicI64,
+    log_end_offset: AtomicI64,
+    flushed_offset: AtomicI64,
+    /// Bytes that were appended since the log was opened, and those that recovery had to read.
+    appended_bytes: AtomicU64,
+    /// The flushed part of `appended_bytes`.
+    flushed_bytes: AtomicU64,
+    segments: RwLock<Arc<Vec<Arc<Segment>>>>,
+    /// Held only briefly. The next flush persists changes.
+    epochs: Mutex<LeaderEpochs>,
+    unsynced_names: UnsyncedNames,
+    writer: Mutex<WriterState>,
+    /// The transactions that hold back the last stable offset.
+    unstable: Mutex<UnstableTxns>,
+    /// Lock order: after `writer`.
+    restart_points: Mutex<RestartPoints>,
+    cleaner: CleanerState,
+    segment_seqlock: SegmentSeqlock,
+    /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
+    flush_lock: Mutex<()>,
+    tail: Arc<CachedTail>,
+    poisoned: AtomicBool,
+    closed: AtomicBool,
+    /// Whether the log was closed cleanly, with all files complete.
+    closed_cleanly: AtomicBool,
+    deleted: AtomicBool,
+    /// The high watermark as last set by the replication layer, or [`ALL_COMMITTED`] before that.
+    high_watermark: AtomicI64,
+}
+
+/// The high watermark of a log that is not replicated.
+pub(crate) const ALL_COMMITTED: i64 = i64::MAX;
+
+/// State guarded by the writer lock.
+#[derive(Debug)]
+pub(crate) struct WriterState {
+    producers: ProducerStates,
+    role: WriterRole,
+    /// Whether the partition directory exists.
+    has_dir: bool,
+}
+
+impl PartitionLog {
+    pub(crate) fn new(
+        shared: Arc<LogDirShared>,
+        partition: TopicPartition,
+        topic_id: Uuid,
+        dir: PathBuf,
+        config: LogConfig,
+        recovered: RecoveredLog,
+    ) -> PartitionLog {
+        let cleaned = shared.checkpoints.cleaned_offset(&partition);
+        PartitionLog {
+            cleaner: CleanerState::new(cleaned),
+            segment_seqlock: SegmentSeqlock::default(),
+            shared,
+            partition,
+            topic_id,
+            dir,
+            config: RwLock::new(Arc::new(config)),
+            log_start_offset: AtomicI64::new(recovered.log_start_offset),
+            log_end_offset: AtomicI64::new(recovered.log_end_offset),
+            flushed_offset: AtomicI64::new(recovered.log_end_offset),
+            appended_bytes: AtomicU64::new(recovered.reread_bytes),
+            flushed_bytes: AtomicU64::new(recovered.reread_bytes),
+            segments: RwLock::new(Arc::new(recovered.segments)),
+            epochs: Mutex::new(recovered.epochs),
+            unsynced_names: UnsyncedNames::default(),
+            unstable: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
+            writer: Mutex::new(WriterState {
+                producers: recovered.producers,
+                role: WriterRole::Unassigned,
+                has_dir: recovered.has_dir,
+            }),
+            restart_points: Mutex::default(),
+            flush_lock: Mutex::new(()),
+            tail: Arc::default(),
+            poisoned: AtomicBool::new(false),
+            closed: AtomicBool::new(false),
+            closed_cleanly: AtomicBool::new(false),
+            deleted: AtomicBool::new(false),
+            high_watermark: AtomicI64::new(ALL_COMMITTED),
+        }
+    }
+
+    /// Returns the partition that this log stores.
+    pub fn partition(&self) -> &TopicPartition {
+        &self.partition
+    }
+
+    /// The topic's id.
+    pub fn topic_id(&self) -> Uuid {
+        self.topic_id
+    }
+
+    /// The first offset that may be read.
+    pub fn log_start_offset(&self) -> i64 {
+        self.log_start_offset.load(Ordering::Acquire)
+    }
+
+    /// The offset the next record will get.
+    pub fn log_end_offset(&self) -> i64 {
+        self.log_end_offset.load(Ordering::Acquire)
+    }
+
+    /// Returns the offset below which all records are durable.
+    pub fn flushed_offset(&self) -> i64 {
+        self.flushed_offset.load(Ordering::Acquire)
+    }
+
+    /// Whether the log rejects writes until it is reopened, because a flush failed in its log directory or a segment
+    /// replacement failed partway.
+    pub fn is_poisoned(&self) -> bool {
+        self.check_writable().is_err()
+    }
+
+    /// Returns the log directory's state, which tells whether it accepts writes.
+    pub fn dir_state(&self) -> &LogDirState {
+        &self.shared.state
+    }
+
+    /// Bytes that were appended and are not flushed yet.
+    pub fn unflushed_bytes(&self) -> u64 {
+        self.appended_bytes().saturating_sub(self.flushed_bytes.load(Ordering::Acquire))
+    }
+
+    /// Bytes of all logs of the directory that were flushed since recovery points were written.
+    pub fn uncheckpointed_bytes(&self) -> u64 {
+        self.shared.uncheckpointed_bytes.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.appended_bytes.load(Ordering::Acquire)
+    }
+
+    /// Returns the total size of all segments.
+    pub fn size_bytes(&self) -> u64 {
+        self.segments().iter().map(|segment| segment.size()).sum()
+    }
+
+    /// Returns the number of segments.
+    pub fn segment_count(&self) -> usize {
+        self.segments().len()
+    }
+
+    /// Returns the number of idempotent producers that the log tracks.
+    pub fn producer_count(&self) -> usize {
+        lock(&self.writer).producers.len()
+    }
+
+    /// Replaces the configuration, effective immediately.
+    pub fn set_config(&self, config: LogConfig) {
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
+    }
+
+    /// Returns the current configuration.
+    pub fn config(&self) -> Arc<LogConfig> {
+        Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn segments(&self) -> Arc<Vec<Arc<Segment>>> {
+        Arc::clone(&self.segments.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn publish_segments(&self, segments: Vec<Arc<Segment>>) {
+        *self.segments.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(segments);
+    }
+
+    pub(crate) fn check_open(&self) -> Result<(), StorageError> {
+        if self.closed.load(Ordering::Acquire) {
+            return Err(StorageError::Closed);
+        }
+        self.check_writable()
+    }
+
+    fn check_writable(&self) -> Result<(), StorageError> {
+        self.shared.state.check()?;
+        if self.poisoned.load(Ordering::Acquire) { Err(StorageError::Poisoned) } else { Ok(()) }
+    }
+
+    /// Rolls the log. The active segment is made durable first, so that only the last segment of a log can be torn.
+    pub(crate) fn roll(&self, writer: &mut WriterState, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
+        self.roll_at(writer, self.log_end_offset(), now_ms)
+    }
+
+    /// Like `roll`, but with a base offset that may differ from the log end offset.
+    pub(crate) fn roll_at(
+        &self,
+        writer: &mut WriterState,
+        base: i64,
+        now_ms: i64,
+    ) -> Result<Arc<Segment>, StorageError> {
+        let disk = &*self.shared.disk;
+        if !writer.has_dir {
+            self.create_dir()?;
+            writer.has_dir = true;
+        }
+        let end = self.log_end_offset();
+        let mut segments = (*self.segments()).clone();
+        if let Some(active) = segments.last() {
+            active.seal(disk)?;
+            {
+                // A concurrent flush of this segment must have succeeded before the roll continues.
+                let _flush_guard = lock(&self.flush_lock);
+                self.check_open()?;
+                self.sync_names_and_epochs()?;
+                active.flush(disk)?;
+            }
+            let mut restart_points = lock(&self.restart_points);
+            restart_points.discard_pending();
+            // Write a snapshot even without producers. Otherwise crash recovery would scan all earlier segments for
+            // producer state.
+            writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
+        }
+        let next = Arc::new(Segment::create(disk, &self.dir, base, now_ms)?);
+        let is_first = segments.is_empty();
+        if is_first {
+            self.unsynced_names.mark(deferred_sync::FILES);
+        } else {
+            disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
+        }
+        segments.push(Arc::clone(&next));
+        self.publish_segments(segments);
+        self.update_manifest();
+        if !is_first && let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
+            warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
+        }
+        Ok(next)
+    }
+
+    /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer
+    /// lock.
+    pub(crate) fn update_manifest(&self) {
+        let segments = self.segments();
+        if segments.len() > 1 {
+            manifest::write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);
+        }
+    }
+
+    fn create_dir(&self) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        // After a crash, the checkpoints of an earlier topic with this name must not be applied to this log.
+        self.shared.checkpoints.remove_durably(disk, &self.partition)?;
+        disk.create_dir(&self.dir).map_err(StorageError::io("create", &self.dir))?;
+        self.shared.unsynced_dirs.record_created();
+        partition_metadata::write(disk, &self.dir, self.topic_id)?;
+        self.unsynced_names.mark(deferred_sync::DIRECTORY);
+        Ok(())
+    }
+
+    /// Returns `file.delete.delay.ms`.
+    pub(crate) fn file_delete_delay(&self) -> Duration {
+        Duration::from_millis(self.config().file_delete_delay_ms)
+    }
+
+    /// Removes the files of a segment that was renamed for deletion, now or after `file.delete.delay.ms`.
+    pub(crate) fn delete_renamed_segment(&self, segment: &Segment) -> Result<(), StorageError> {
+        let delay = self.file_delete_delay();
+        if delay.is_zero() {
+            return segment.remove_deleted_files(&*self.shared.disk);
+        }
+        self.shared.pending_deletes.add_files(segment.deleted_files(), delay);
+        Ok(())
+    }
+
+    /// Rejects further writes, because the files no longer match the in-memory state. A restart recovers the log.
+    pub(crate) fn poison(&self) {
+        self.poisoned.store(true, Ordering::Release);
+    }
+
+    /// Evicts cached batches that end before `offset`, so that reads of them go to the files.
+    pub(crate) fn trim_tail_cache(&self, offset: i64) {
+        self.tail.trim_below(offset);
+    }
+
+    /// Whether a read at `offset` is served from memory: the end of the log, or its cached tail.
+    pub fn is_in_memory(&self, offset: i64) -> bool {
+        offset >= self.log_end_offset() || offset < self.log_start_offset() || self.tail.covers(offset)
+    }
+
+    /// The leader epoch that wrote `offset`.
+    pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
+        lock(&self.epochs).epoch_for_offset(offset)
+    }
+
+    /// The largest known epoch not above `epoch`, and the offset where its records end.
+    pub fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
+        lock(&self.epochs).end_offset_for(epoch, self.log_end_offset())
+    }
+
+    /// Returns each segment's base offset and last append time in ms, newest first, for ListOffsets v0.
+    pub fn segment_base_offsets(&self) -> Vec<(i64, i64)> {
+        self.segments().iter().rev().map(|segment| (segment.base_offset(), segment.last_append_ms())).collect()
+    }
+
+    /// Writes unflushed data back to the disk in chunks, calling `pause` after each. This shortens the next flush, and
+    /// keeps one large writeback from delaying flushes of other files.
+    ///
+    /// # Errors
+    /// As for [`PartitionLog::flush`].
+    pub fn write_back(&self, mut pause: impl FnMut()) -> Result<(), StorageError> {
+        let segments = self.segments();
+        let Some(active) = segments.last() else { return Ok(()) };
+        let end = active.size();
+        let mut position = end.saturating_sub(self.unflushed_bytes());
+        while position < end {
+            {
+                // The kernel reports a writeback error only once. A concurrent flush would miss the error and succeed.
+                let _flush_guard = lock(&self.flush_lock);
+                if self.deleted.load(Ordering::Acquire) {
+                    return Ok(());
+                }
+                let next = active.write_back(&*self.shared.disk, position)?;
+                if next <= position {
+                    // The rest of the segment was truncated.
+                    return Ok(());
+                }
+                position = next;
+            }
+            pause();
+        }
+        Ok(())
+    }
+
+    /// Makes all appended data durable and returns the flushed offset. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// After a failed fsync, the kernel may drop the data and report success next time. The log directory therefore
+    /// rejects writes until a restart recovers it.
+    pub fn flush(&self) -> Result<i64, StorageError> {
+        let _flush_guard = lock(&self.flush_lock);
+        if self.deleted.load(Ordering::Acquire) {
+            return Err(StorageError::Closed);
+        }
+        self.check_writable()?;
+        let (end, bytes) = (self.log_end_offset(), self.appended_bytes());
+        self.sync_names_and_epochs()?;
+        let segments = self.segments();
+        let active = segments.last().map_or(-1, |segment| segment.base_offset());
+        for segment in segments.iter() {
+            segment.flush(&*self.shared.disk)?;
+            if segment.base_offset() != active {
+                segment.close();
+            }
+        }
+        self.flushed_offset.store(end, Ordering::Release);
+        let before = self.flushed_bytes.swap(bytes, Ordering::AcqRel);
+        self.shared.uncheckpointed_bytes.fetch_add(bytes.saturating_sub(before), Ordering::AcqRel);
+        Ok(end)
+    }
+
+    /// Whether there is anything to flush.
+    pub fn is_dirty(&self) -> bool {
+        self.flushed_offset() < self.log_end_offset()
+    }
+
+    /// Flushes the log and completes its files for a clean restart. Later reads and appends fail.
+    ///
+    /// # Errors
+    /// After an I/O error, the next start must recover the log.
+    pub fn close(&self) -> Result<(), StorageError> {
+        // A running compaction sees this flag and aborts.
+        self.closed.store(true, Ordering::Release);
+        let _compacting = self.cleaner.wait();
+        let writer = lock(&self.writer);
+        if self.deleted.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        self.flush()?;
+        let disk = &*self.shared.disk;
+        if let Some(active) = self.segments().last() {
+            active.seal(disk)?;
+            active.close();
+            manifest::write(disk, &self.dir, &self.segments(), LastSegment::Sealed);
+            // The index files may have been created just now.
+            disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
+        }
+        if writer.has_dir {
+            let mut restart_points = lock(&self.restart_points);
+            restart_points.discard_pending();
+            self.write_final_snapshot(&writer.producers)?;
+        }
+        self.closed_cleanly.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Whether the log was closed cleanly.
+    pub(crate) fn is_closed_cleanly(&self) -> bool {
+        self.closed_cleanly.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.deleted.load(Ordering::Acquire)
+    }
+
+    /// Closes the log for deletion, without flushing. Returns whether it has a directory.
+    pub(crate) fn close_without_flush(&self) -> bool {
+        // A running compaction sees this flag and aborts. A later compaction would write into the directory of the
+        // next topic with this name.
+        self.closed.store(true, Ordering::Release);
+        let _compacting = self.cleaner.wait();
+        let writer = lock(&self.writer);
+        // Wait for a running flush, which still needs the files.
+        let _flushing = lock(&self.flush_lock);
+        lock(&self.restart_points).discard_pending();
+        self.deleted.store(true, Ordering::Release);
+        self.tail.clear();
+        self.segments().iter().for_each(|segment| segment.close());
+        writer.has_dir
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.dir
+    }
+}

@@ -1,0 +1,202 @@
+//! The read path: serves batches from the tail cache, by reading files, or as zero-copy file ranges.
+
+use std::cell::Cell;
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use protocol::records::batches;
+
+use super::{PartitionLog, ReadBatches};
+use crate::error::{ReadError, StorageError};
+use crate::files::read_exact;
+use crate::segment::ReadParams;
+use crate::segment::map_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
+
+impl PartitionLog {
+    /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
+    /// `max_bytes`, except that `at_least_one` always allows the first batch. Returns no batches at the log end.
+    ///
+    /// # Errors
+    /// [`ReadError::OutOfRange`] if `offset` is outside the log, or an I/O error.
+    pub fn read(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        upper_bound: i64,
+        at_least_one: bool,
+    ) -> Result<ReadBatches, ReadError> {
+        self.read_with(ReadParams { offset, max_bytes, upper_bound, at_least_one }, Self::read_files)
+    }
+
+    /// Like [`PartitionLog::read`], for a caller that sends the batches without inspecting them. Data in the page
+    /// cache is returned as untouched mapped bytes, and [`crate::file_location`] gives their file position for a
+    /// zero-copy send.
+    pub fn read_zero_copy(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        upper_bound: i64,
+        at_least_one: bool,
+    ) -> Result<ReadBatches, ReadError> {
+        let request = ReadParams { offset, max_bytes, upper_bound, at_least_one };
+        self.read_with(request, |log, request| match log.read_segment_zero_copy(request)? {
+            Some(read) => Ok(read),
+            None => log.read_files(request),
+        })
+    }
+
+    /// A non-blocking read for a sequential reader: it waits neither for the disk nor for a lock that is held during
+    /// I/O. Returns `None` if the caller must use [`PartitionLog::read_zero_copy`] instead.
+    pub fn try_read(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        upper_bound: i64,
+        at_least_one: bool,
+    ) -> Option<Result<ReadBatches, ReadError>> {
+        let is_ready = Cell::new(true);
+        let read = self.read_with(ReadParams { offset, max_bytes, upper_bound, at_least_one }, |log, request| {
+            let read = log.try_read_segment(request);
+            is_ready.set(read.is_some());
+            Ok(read.unwrap_or_default())
+        });
+        is_ready.get().then_some(read)
+    }
+
+    /// Small and empty reads are served here too, because the last partition of every full fetch response gets only
+    /// the remaining space.
+    fn try_read_segment(&self, request: ReadParams) -> Option<ReadBatches> {
+        let segments = self.segments();
+        let index = segments.partition_point(|segment| segment.base_offset() <= request.offset);
+        let segment = &segments[index.checked_sub(1)?];
+        let _truncation_guard = segment.try_block_truncation().filter(|_| !segment.is_damaged())?;
+        let mapping = segment.try_mapping()?;
+        let (range, next_offset) = segment.try_locate(&mapping, request)?;
+        if range.end - range.start < SEND_MIN_BYTES {
+            return copy_range(range, next_offset, request, |buffer, position| mapping.read_nowait(buffer, position))
+                .ok()?;
+        }
+        segment.record_mapped(range.end);
+        Some(zero_copy_result(mapping.resident_window(range)?, next_offset, request))
+    }
+
+    fn read_with(
+        &self,
+        request: ReadParams,
+        read_files: impl Fn(&PartitionLog, ReadParams) -> Result<ReadBatches, StorageError>,
+    ) -> Result<ReadBatches, ReadError> {
+        let ReadParams { offset, max_bytes, upper_bound, at_least_one } = request;
+        self.tail.record_read();
+        let sequence = self.segment_seqlock.sequence();
+        // Load the end first. If the start moves concurrently, the only effect is an `OutOfRange` error.
+        let (end, start) = (self.log_end_offset(), self.log_start_offset());
+        if self.closed.load(Ordering::Acquire) {
+            return Err(ReadError::Closed);
+        }
+        if offset < start || offset > end {
+            return Err(ReadError::OutOfRange { offset, start, end });
+        }
+        let upper_bound = upper_bound.min(end);
+        if offset >= upper_bound || (max_bytes == 0 && !at_least_one) {
+            return Ok(ReadBatches { hit_size_limit: offset < upper_bound, ..Default::default() });
+        }
+        if let Some((records, next_offset)) = self.tail.read(offset, max_bytes, upper_bound, at_least_one) {
+            let (hit_size_limit, next_offset) =
+                (next_offset < upper_bound, (next_offset > offset).then_some(next_offset));
+            return Ok(ReadBatches { held_bytes: records.len(), records, hit_size_limit, next_offset });
+        }
+        let read = read_files(self, ReadParams { upper_bound, ..request });
+        // During the read, the files may have been deleted or replaced by those of a new topic with the same name.
+        if self.closed.load(Ordering::Acquire) {
+            return Err(ReadError::Closed);
+        }
+        let start = self.log_start_offset();
+        if offset < start {
+            return Err(ReadError::OutOfRange { offset, start, end });
+        }
+        if read.is_err() && self.segment_seqlock.sequence() != sequence {
+            // The log was truncated or compacted during the read, so retry.
+            return self.read_with(request, read_files);
+        }
+        Ok(read?)
+    }
+
+    /// Reads from the segment that contains the offset, if the request is large enough for a zero-copy send.
+    fn read_segment_zero_copy(&self, request: ReadParams) -> Result<Option<ReadBatches>, StorageError> {
+        if (request.max_bytes as u64) < SEND_MIN_BYTES {
+            return Ok(None);
+        }
+        let segments = self.segments();
+        let index = segments.partition_point(|segment| segment.base_offset() <= request.offset);
+        let Some(segment) = index.checked_sub(1).map(|index| &segments[index]) else { return Ok(None) };
+        if segment.is_damaged() {
+            return Ok(None);
+        }
+        let disk = &*self.shared.disk;
+        let _truncation_guard = segment.block_truncation();
+        let Some(mapping) = segment.mapping(disk)? else { return Ok(None) };
+        let Some((range, next_offset)) = segment.locate(disk, &mapping, request)? else { return Ok(None) };
+        let read = if range.end - range.start < SEND_MIN_BYTES {
+            let read = |buffer: &mut [u8], position| read_exact(mapping.disk_file(), buffer, position);
+            copy_range(range, next_offset, request, read)
+        } else {
+            segment.record_mapped(range.end);
+            let window = mapping.window(range, segment.size());
+            window.map(|window| window.map(|window| zero_copy_result(window, next_offset, request)))
+        };
+        read.map_err(StorageError::io("read", segment.path()))
+    }
+
+    fn read_files(&self, request: ReadParams) -> Result<ReadBatches, StorageError> {
+        let segments = self.segments();
+        let first = segments.partition_point(|segment| segment.base_offset() <= request.offset).saturating_sub(1);
+        for segment in &segments[first..] {
+            if segment.base_offset() >= request.upper_bound {
+                break;
+            }
+            let bytes = segment.read(&*self.shared.disk, &self.shared.windows, request)?;
+            // An empty result normally means a compaction gap, and the next segment has the following records.
+            let bounded = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
+            if !bytes.is_empty() || bounded {
+                let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
+                let next_offset = batches(&bytes).filter_map(Result::ok).last().map(|batch| batch.next_offset());
+                let hit_size_limit = next_offset.unwrap_or(request.offset) < request.upper_bound;
+                return Ok(ReadBatches { records: bytes.into(), held_bytes, hit_size_limit, next_offset });
+            }
+        }
+        Ok(ReadBatches::default())
+    }
+}
+
+fn zero_copy_result(window: Bytes, next_offset: i64, request: ReadParams) -> ReadBatches {
+    let hit_size_limit = next_offset < request.upper_bound;
+    ReadBatches { records: window.into(), held_bytes: 0, hit_size_limit, next_offset: Some(next_offset) }
+}
+
+/// Copies a file range that is too short for a zero-copy send. Returns `None` unless all its batches are intact; the
+/// slower read path then locates the damage.
+fn copy_range(
+    range: Range<u64>,
+    next_offset: i64,
+    request: ReadParams,
+    read: impl FnOnce(&mut [u8], u64) -> io::Result<()>,
+) -> io::Result<Option<ReadBatches>> {
+    let hit_size_limit = next_offset < request.upper_bound;
+    if range.is_empty() {
+        return Ok(Some(ReadBatches { hit_size_limit, ..ReadBatches::default() }));
+    }
+    let held_bytes = (range.end - range.start) as usize;
+    let mut bytes = vec![0; held_bytes];
+    read(&mut bytes, range.start)?;
+    if batches(&bytes).any(|batch| !batch.is_ok_and(|batch| batch.is_crc_valid())) {
+        return Ok(None);
+    }
+    Ok(Some(ReadBatches {
+        records: Bytes::from(bytes).into(),
+        held_bytes,
+        hit_size_limit,
+        next_offset: Some(next_offset),
+    }))
+}

@@ -1,0 +1,249 @@
+//! Opens a log after a clean shutdown or a crash.
+//!
+//! Each segment is flushed before the next is created. The recovery point and the restart points
+//! (`segment/restart_point.rs`) tell how far the active segment was flushed. Recovery scans it from the newest
+//! restart point.
+//!
+//! An invalid batch beyond the flushed data is a torn write, and the log is truncated there. An invalid batch anywhere
+//! else is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before
+//! it is served.
+
+mod segment_loader;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tracing::warn;
+
+use super::cleaner::finish_interrupted_swaps;
+use crate::config::{LogConfig, SharedLimits};
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::files::remove_file;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
+use crate::metadata_files::manifest::{self, Manifest};
+use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
+use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
+use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
+
+/// Suffixes of files that a crash may leave half created or half removed.
+const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
+
+/// The checkpointed state of a log, known before it is opened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Checkpointed {
+    /// Whether the directory was shut down cleanly.
+    pub(crate) clean: bool,
+    pub(crate) recovery_point: i64,
+    pub(crate) log_start_offset: i64,
+    /// The checksum of the leader epochs, if the inventory has it.
+    pub(crate) epochs_checksum: Option<u32>,
+}
+
+impl Checkpointed {
+    fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
+        self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
+    }
+}
+
+/// The state recovered when a log is opened.
+pub(crate) struct RecoveredLog {
+    pub(crate) segments: Vec<Arc<Segment>>,
+    pub(crate) log_start_offset: i64,
+    pub(crate) log_end_offset: i64,
+    pub(crate) epochs: LeaderEpochs,
+    pub(crate) producers: ProducerStates,
+    pub(crate) has_dir: bool,
+    /// Bytes that recovery had to read because they follow the last restart point.
+    pub(crate) reread_bytes: u64,
+}
+
+/// Opens the log in `dir`, which may not exist yet.
+pub(crate) fn open(
+    disk: &dyn Disk,
+    dir: &Path,
+    config: &LogConfig,
+    limits: &SharedLimits,
+    checkpointed: Checkpointed,
+    now_ms: i64,
+) -> Result<RecoveredLog, StorageError> {
+    let start = checkpointed.log_start_offset.max(0);
+    let empty_log = |has_dir| RecoveredLog {
+        segments: Vec::new(),
+        log_start_offset: start,
+        log_end_offset: start,
+        epochs: LeaderEpochs::default(),
+        producers: ProducerStates::new(limits.producers_per_log),
+        has_dir,
+        reread_bytes: 0,
+    };
+    let names = match disk.list(dir) {
+        Ok(names) => names,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(empty_log(false)),
+        Err(error) => return Err(StorageError::io("list", dir)(error)),
+    };
+    if !checkpointed.clean {
+        // The previous process may have been killed between creating these files and fsyncing the directory.
+        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
+    }
+    let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
+    let bases = segment_bases(disk, dir, names)?;
+    let manifest = &Manifest::read(disk, dir)?;
+    manifest.check_present(dir, &bases)?;
+    let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| checkpointed.matches_epochs(epochs));
+    let (Some(first), Some((active, older))) = (bases.first().copied(), bases.split_last()) else {
+        if checkpointed.recovery_point > start {
+            let reason = "its segments are missing".to_owned();
+            return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
+        }
+        return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, known_epochs)?, ..empty_log(true) });
+    };
+    let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
+    let recovery_point = checkpointed.recovery_point;
+    let loader =
+        SegmentLoader { disk, dir, config, limits, manifest, now_ms, next: None, recovery_point, epochs_known };
+    let mut segments = Vec::with_capacity(bases.len());
+    for (base, next) in older.iter().zip(&bases[1..]) {
+        let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
+        let loader = SegmentLoader { next: Some(*next), ..loader };
+        segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
+    }
+    let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
+    let (end, mut producers, reread_bytes) = match trusted {
+        Some((segment, end)) => {
+            segments.push(segment);
+            (end, producers_after_clean_shutdown(&loader, &segments, end)?, 0)
+        }
+        None => {
+            let checked = recover_active(&loader, *active, &segments, &mut epochs)?;
+            segments.push(Arc::new(checked.segment));
+            (checked.end, checked.producers, checked.read_bytes)
+        }
+    };
+    if end < start {
+        let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
+        return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
+    }
+    epochs.truncate_from_end(end);
+    epochs.save(disk, dir)?;
+    remove_snapshots_beyond(disk, dir, end)?;
+    manifest.extend(disk, dir, &segments);
+    producers.expire(now_ms, config.producer_id_expiration_ms);
+    Ok(RecoveredLog {
+        segments,
+        log_start_offset: start.max(first),
+        log_end_offset: end,
+        epochs,
+        producers,
+        has_dir: true,
+        reread_bytes,
+    })
+}
+
+fn producers_after_clean_shutdown(
+    loader: &SegmentLoader<'_>,
+    segments: &[Arc<Segment>],
+    end: i64,
+) -> Result<ProducerStates, StorageError> {
+    let mut producers = ProducerStates::new(loader.limits.producers_per_log);
+    // A clean shutdown without a snapshot means that there were no producers. If a manifest exists, however, the
+    // snapshot was lost.
+    if !loader.manifest.is_empty() || !snapshot_offsets(loader.disk, loader.dir)?.is_empty() {
+        load_producers(loader.disk, loader.dir, segments, end, loader.now_ms, &mut producers)?;
+    }
+    Ok(producers)
+}
+
+/// Clears the leader epochs of an empty log. Stale entries would apply to future records, which may have older epochs.
+fn clear_epochs(disk: &dyn Disk, dir: &Path, stored: Option<LeaderEpochs>) -> Result<LeaderEpochs, StorageError> {
+    let mut epochs = stored.unwrap_or_default();
+    epochs.truncate_from_end(i64::MIN);
+    epochs.save(disk, dir)?;
+    Ok(epochs)
+}
+
+/// Opens a closed segment, rebuilding its indexes unless they can be trusted.
+fn open_closed(
+    loader: &SegmentLoader<'_>,
+    base: i64,
+    trusted: bool,
+    epochs: &mut LeaderEpochs,
+    older: &[Arc<Segment>],
+) -> Result<Arc<Segment>, StorageError> {
+    if trusted && let Some((segment, _)) = loader.open_trusted(base)? {
+        return Ok(segment);
+    }
+    loader.rebuild(base, epochs, older)
+}
+
+/// Recovers the active segment, starting at the last position known to be intact.
+fn recover_active(
+    loader: &SegmentLoader<'_>,
+    base: i64,
+    older: &[Arc<Segment>],
+    epochs: &mut LeaderEpochs,
+) -> Result<RecoveredActiveSegment, StorageError> {
+    let (disk, dir) = (loader.disk, loader.dir);
+    let (length, _) = loader.stat(base)?;
+    let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
+    let (mut resumed, flushed) = resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
+    if !loader.epochs_known {
+        // The leader epochs must be rebuilt from every batch.
+        resumed = None;
+    }
+    let mut producers = ProducerStates::new(loader.limits.producers_per_log);
+    if resumed.is_none() {
+        load_producers(disk, dir, older, base, loader.now_ms, &mut producers)?;
+    }
+    let loader = SegmentLoader { recovery_point: loader.recovery_point.max(flushed), ..*loader };
+    loader.recover_active(base, epochs, resumed, producers)
+}
+
+/// Resets the log to its start offset, when a crash lost the end of the log and all surviving records had been
+/// deleted. This prevents offsets from being reused.
+fn reset_to_start_offset(
+    disk: &dyn Disk,
+    dir: &Path,
+    segments: &[Arc<Segment>],
+    now_ms: i64,
+    mut reset: RecoveredLog,
+) -> Result<RecoveredLog, StorageError> {
+    let start = reset.log_start_offset;
+    warn!(log = %dir.display(), start, "log reset to its start offset: all its records were deleted before the crash");
+    manifest::remove(disk, dir)?;
+    for segment in segments {
+        segment.rename_for_deletion(disk)?;
+    }
+    for offset in snapshot_offsets(disk, dir)? {
+        remove_file(disk, &snapshot_path(dir, offset))?;
+    }
+    reset.segments = vec![Arc::new(Segment::create(disk, dir, start, now_ms)?)];
+    disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
+    segments.iter().try_for_each(|segment| segment.remove_deleted_files(disk))?;
+    Ok(reset)
+}
+
+/// Returns the segments' base offsets in ascending order, and removes files left over from a crash.
+fn segment_bases(disk: &dyn Disk, dir: &Path, names: Vec<(String, bool)>) -> Result<Vec<i64>, StorageError> {
+    let mut bases = Vec::new();
+    let mut index_files = Vec::new();
+    for (name, is_dir) in names {
+        if is_dir {
+            continue;
+        }
+        if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+            remove_file(disk, &dir.join(&name))?;
+        } else if let Some(base) = parse_file_offset(&name, ".log") {
+            bases.push(base);
+        } else if let Some(base) = INDEX_SUFFIXES.iter().find_map(|suffix| parse_file_offset(&name, suffix)) {
+            index_files.push((base, name));
+        }
+    }
+    bases.sort_unstable();
+    for (base, name) in index_files {
+        if bases.binary_search(&base).is_err() {
+            remove_file(disk, &dir.join(&name))?;
+        }
+    }
+    Ok(bases)
+}

@@ -1,0 +1,94 @@
+//! Decides when a log takes a restart point (`segment/restart_point.rs`), and writes it.
+//!
+//! A restart point is written only after all data below its offset is flushed, so it also proves that the data was
+//! durable. It is not fsynced itself: a process crash loses no files, and after a power failure, falling back to an
+//! older point or the segment's start only lengthens recovery.
+
+use super::PartitionLog;
+use crate::error::StorageError;
+use crate::files::write_unflushed;
+use crate::mutex::lock;
+use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
+use crate::segment::RestartPoint;
+
+/// The minimum distance between restart points, as a multiple of the snapshot's size.
+const INTERVAL_SNAPSHOTS: u64 = 8;
+
+/// A log's restart point bookkeeping.
+#[derive(Debug, Default)]
+pub(crate) struct RestartPoints {
+    /// The log's `appended_bytes` when the newest restart point was taken.
+    taken_at_bytes: u64,
+    /// The minimum bytes to append before the next restart point.
+    min_interval_bytes: u64,
+    /// A restart point and its encoded snapshot, held until its data is flushed.
+    pending: Option<Box<(RestartPoint, Vec<u8>)>>,
+}
+
+impl PartitionLog {
+    /// Takes a restart point if enough data follows the newest. The point is written by this or a later call, once the
+    /// data before it is flushed. Does not flush. After an error, recovery only has more to read.
+    pub(crate) fn update_restart_point(&self) -> Result<(), StorageError> {
+        if self.is_restart_point_due(&lock(&self.restart_points)) {
+            let writer = lock(&self.writer);
+            let active = self.segments().last().cloned();
+            let taken = active.and_then(|active| active.restart_point(self.log_end_offset()));
+            let mut restart_points = lock(&self.restart_points);
+            if let Some(point) = taken {
+                let snapshot = writer.producers.encode(Some(&point));
+                restart_points.taken_at_bytes = self.appended_bytes();
+                restart_points.min_interval_bytes = snapshot.len() as u64 * INTERVAL_SNAPSHOTS;
+                restart_points.pending = Some(Box::new((point, snapshot)));
+            }
+        }
+        let mut restart_points = lock(&self.restart_points);
+        if restart_points.pending.as_ref().is_none_or(|pending| pending.0.offset > self.flushed_offset()) {
+            return Ok(());
+        }
+        // Closing or rolling the log takes this lock too. Either it drops the waiting point first, or it runs after
+        // this write.
+        match restart_points.pending.take() {
+            Some(pending) if !self.is_closed() => self.write_restart_point(&pending.0, &pending.1),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_restart_point_due(&self, restart_points: &RestartPoints) -> bool {
+        let due_bytes = self.shared.limits.restart_interval_bytes.max(restart_points.min_interval_bytes);
+        restart_points.pending.is_none() && self.appended_bytes() - restart_points.taken_at_bytes >= due_bytes
+    }
+
+    fn write_restart_point(&self, point: &RestartPoint, snapshot: &[u8]) -> Result<(), StorageError> {
+        let (disk, segments) = (&*self.shared.disk, self.segments());
+        let Some(active) = segments.last().filter(|active| active.base_offset() == point.base_offset) else {
+            return Ok(());
+        };
+        active.write_indexes(disk)?;
+        let path = snapshot_path(self.path(), point.offset);
+        write_unflushed(disk, &path, snapshot).map_err(StorageError::io("write", &path))?;
+        remove_old_snapshots(disk, self.path(), point.base_offset)
+    }
+
+    /// Writes the snapshot for a closed log. Producer state is written durably; a restart point alone needs no fsync.
+    pub(crate) fn write_final_snapshot(&self, producers: &ProducerStates) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        let segments = self.segments();
+        let Some(active) = segments.last() else { return Ok(()) };
+        let (end, point) = (self.log_end_offset(), active.restart_point(self.log_end_offset()));
+        let path = snapshot_path(self.path(), end);
+        if producers.len() > 0 {
+            producers.save(disk, &path, point.as_ref())?;
+        } else if let Some(point) = &point {
+            let snapshot = producers.encode(Some(point));
+            write_unflushed(disk, &path, &snapshot).map_err(StorageError::io("write", &path))?;
+        }
+        remove_old_snapshots(disk, self.path(), active.base_offset())
+    }
+}
+
+impl RestartPoints {
+    /// Discards the restart point that is waiting for a flush, so that it is not written after it becomes obsolete.
+    pub(crate) fn discard_pending(&mut self) {
+        self.pending = None;
+    }
+}

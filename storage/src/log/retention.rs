@@ -1,0 +1,166 @@
+//! Deletion from the start of a log: by age, by size, or through DeleteRecords.
+//!
+//! The log start offset moves first, and segments are then removed oldest first, so the remaining segments always form
+//! a contiguous log.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::{PartitionLog, WriterState};
+use crate::config::LogConfig;
+use crate::error::StorageError;
+use crate::metadata_files::manifest;
+use crate::mutex::lock;
+use crate::segment::Segment;
+
+/// A deletable closed segment, for callers that enforce a size budget across several logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClosedSegment {
+    /// The base offset of the next segment.
+    pub end_offset: i64,
+    /// The size of the data file.
+    pub size_bytes: u64,
+    /// The maximum record timestamp in ms since the Unix epoch, or the last write time if no record has a timestamp.
+    pub newest_ms: i64,
+}
+
+impl PartitionLog {
+    /// Advances the log start offset (DeleteRecords) and removes the segments below it. Returns the new log start
+    /// offset.
+    pub fn advance_log_start_offset(&self, offset: i64, now_ms: i64) -> Result<i64, StorageError> {
+        let mut writer = lock(&self.writer);
+        self.check_open()?;
+        let start = self.log_start_offset().max(offset.min(self.log_end_offset()));
+        self.move_log_start(&writer, start)?;
+        let active_has_records = self.segments().last().is_some_and(|active| active.size() > 0);
+        if start == self.log_end_offset() && active_has_records {
+            self.roll(&mut writer, now_ms)?;
+        }
+        let delete_count = self.count_segments_below(start);
+        self.delete_oldest_segments(delete_count)?;
+        Ok(start)
+    }
+
+    /// Returns the number of closed segments that lie entirely below `start`.
+    fn count_segments_below(&self, start: i64) -> usize {
+        self.segments().windows(2).take_while(|pair| pair[1].base_offset() <= start).count()
+    }
+
+    fn move_log_start(&self, writer: &WriterState, start: i64) -> Result<(), StorageError> {
+        self.log_start_offset.fetch_max(start, Ordering::AcqRel);
+        lock(&self.epochs).truncate_from_start(start);
+        if writer.has_dir {
+            let _flush_guard = lock(&self.flush_lock);
+            self.sync_names_and_epochs()?;
+        }
+        Ok(())
+    }
+
+    /// Removes the segments that exceed the retention limits and returns their number. The log start offset moves
+    /// first.
+    pub fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
+        let config = self.config();
+        let mut writer = lock(&self.writer);
+        self.check_open()?;
+        writer.producers.expire(now_ms, config.producer_id_expiration_ms);
+        let segments = self.segments();
+        let mut delete_count = self.count_segments_below(self.log_start_offset());
+        if config.delete {
+            delete_count =
+                delete_count.max(count_expired(&segments, &config, now_ms)).max(count_over_size(&segments, &config));
+        }
+        delete_count = delete_count.min(self.count_committed_segments(&segments));
+        if delete_count == segments.len() && delete_count > 0 {
+            if segments.last().is_some_and(|active| active.size() == 0) {
+                delete_count -= 1;
+            } else {
+                self.roll(&mut writer, now_ms)?;
+            }
+        }
+        if delete_count > 0 {
+            let start = self.segments()[delete_count].base_offset();
+            self.move_log_start(&writer, start)?;
+            self.delete_oldest_segments(delete_count)?;
+        }
+        Ok(delete_count)
+    }
+
+    /// Returns the closed, fully committed segments, oldest first. Empty if `cleanup.policy` lacks `delete` or the log
+    /// rejects writes.
+    pub fn deletable_segments(&self) -> Vec<ClosedSegment> {
+        if !self.config().delete || self.check_open().is_err() {
+            return Vec::new();
+        }
+        let closed = |pair: &[Arc<Segment>]| ClosedSegment {
+            end_offset: pair[1].base_offset(),
+            size_bytes: pair[0].size(),
+            newest_ms: pair[0].newest_ms(),
+        };
+        let segments = self.segments();
+        segments.windows(2).take(self.count_committed_segments(&segments)).map(closed).collect()
+    }
+
+    /// Removes the closed segments that end at or before `end_offset`, as retention does. Returns their total size.
+    ///
+    /// # Errors
+    /// [`StorageError::Closed`] if the log was closed or deleted, or an I/O error.
+    pub fn delete_segments_below(&self, end_offset: i64) -> Result<u64, StorageError> {
+        let writer = lock(&self.writer);
+        self.check_open()?;
+        let delete_count = self.count_segments_below(end_offset).min(self.count_committed_segments(&self.segments()));
+        if delete_count == 0 {
+            return Ok(0);
+        }
+        let segments = self.segments();
+        self.move_log_start(&writer, segments[delete_count].base_offset())?;
+        self.delete_oldest_segments(delete_count)?;
+        Ok(segments[..delete_count].iter().map(|segment| segment.size()).sum())
+    }
+
+    /// Returns the number of segments entirely below the high watermark. Other replicas may still need the rest.
+    fn count_committed_segments(&self, segments: &[Arc<Segment>]) -> usize {
+        match self.high_watermark() {
+            Some(high_watermark) if high_watermark < self.log_end_offset() => self.count_segments_below(high_watermark),
+            _ => segments.len(),
+        }
+    }
+
+    /// Removes the first `count` segments. This makes the new log start offset durable without a checkpoint, because a
+    /// log never starts below its first segment's base offset.
+    fn delete_oldest_segments(&self, count: usize) -> Result<(), StorageError> {
+        if count == 0 {
+            return Ok(());
+        }
+        let (disk, segments) = (&*self.shared.disk, self.segments());
+        manifest::remove(disk, &self.dir)?;
+        self.publish_segments(segments[count..].to_vec());
+        for segment in &segments[..count] {
+            segment.rename_for_deletion(disk)?;
+        }
+        disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
+        self.update_manifest();
+        segments[..count].iter().try_for_each(|segment| self.delete_renamed_segment(segment))
+    }
+}
+
+/// Returns the number of leading segments whose newest record is older than `retention.ms`.
+fn count_expired(segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize {
+    let Some(retention_ms) = config.retention_ms else { return 0 };
+    let is_old = |segment: &&Arc<Segment>| {
+        u64::try_from(now_ms.saturating_sub(segment.newest_ms())).is_ok_and(|age| age > retention_ms)
+    };
+    segments.iter().take_while(is_old).count()
+}
+
+/// Returns how many leading segments can be deleted while the log keeps at least `retention.bytes`.
+fn count_over_size(segments: &[Arc<Segment>], config: &LogConfig) -> usize {
+    let Some(limit) = config.retention_bytes else { return 0 };
+    let mut excess_bytes = segments.iter().map(|segment| segment.size()).sum::<u64>().saturating_sub(limit);
+    let fits = |segment: &&Arc<Segment>| {
+        let size = segment.size();
+        let is_deletable = size <= excess_bytes && excess_bytes > 0;
+        excess_bytes = excess_bytes.saturating_sub(size);
+        is_deletable
+    };
+    segments.iter().take_while(fits).count()
+}

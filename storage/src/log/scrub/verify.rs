@@ -1,0 +1,229 @@
+//! The checks of one segment.
+//!
+//! The CRC covers a batch from its attributes on. A wrong length makes the CRC fail. The base offset and the leader epoch are
+//! compared with the neighbouring batches, the segment's bounds and the log's epochs.
+
+use std::ops::Range;
+
+use protocol::records::{Batch, HEADER_LEN};
+
+use super::block_reader::{BlockReader, Interrupt};
+use crate::error::StorageError;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
+use crate::segment::Damage;
+
+/// Positions in a batch: its format version, and the first byte that the CRC covers.
+const MAGIC_POSITION: usize = 16;
+const CRC_START_POSITION: u64 = 21;
+const MAGIC: u8 = 2;
+
+/// What a segment must contain.
+#[derive(Clone)]
+pub(super) struct SegmentBounds {
+    pub(super) bytes: u64,
+    /// From its base offset to that of the next segment, or to the log end.
+    pub(super) offsets: Range<i64>,
+    /// Whether compaction may have removed its last batches.
+    pub(super) may_end_early: bool,
+}
+
+/// A batch whose CRC is valid.
+#[derive(Clone)]
+struct CheckedBatch {
+    bytes: Range<u64>,
+    offsets: Range<i64>,
+    epoch: i32,
+}
+
+/// The latest batch that passed all checks. The next batch can still reveal it as corrupt.
+struct PreviousBatch {
+    batch: CheckedBatch,
+    /// The end offset of the batch before this one.
+    expected_offset: i64,
+    /// How many batches in a row, up to this one, have a lower epoch than the log's epochs say.
+    low_epochs: u32,
+}
+
+/// Scans a segment and yields each damaged range.
+pub(super) struct Verifier<'a> {
+    reader: BlockReader<'a>,
+    bounds: SegmentBounds,
+    epochs: &'a LeaderEpochs,
+    position: u64,
+    /// The lowest offset that the next batch may have.
+    expected_offset: i64,
+    previous: Option<PreviousBatch>,
+    /// The walk ends after the first batch above this offset.
+    last_offset: i64,
+    is_cancelled: bool,
+}
+
+impl<'a> Verifier<'a> {
+    pub(super) fn new(reader: BlockReader<'a>, bounds: SegmentBounds, epochs: &'a LeaderEpochs) -> Verifier<'a> {
+        let expected_offset = bounds.offsets.start;
+        Verifier {
+            reader,
+            bounds,
+            epochs,
+            position: 0,
+            expected_offset,
+            previous: None,
+            last_offset: i64::MAX,
+            is_cancelled: false,
+        }
+    }
+
+    /// Restricts the scan to the batches around `offset`. It starts at `position`, an index entry, only if an intact
+    /// batch is there, because a wrong index does not mean that the records are damaged.
+    pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
+        self.last_offset = offset;
+        match self.check(position) {
+            Ok(Ok(batch)) if position > 0 && (self.expected_offset..offset).contains(&batch.offsets.start) => {
+                (self.position, self.expected_offset) = (position, batch.offsets.start);
+            }
+            Err(Interrupt::Failed(error)) => return Err(error),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.is_cancelled
+    }
+
+    /// `None` at the end of the segment, or when the walk is cancelled.
+    pub(super) fn next_damage(&mut self) -> Result<Option<Damage>, StorageError> {
+        match self.walk() {
+            Ok(damage) => Ok(damage),
+            Err(Interrupt::Failed(error)) => Err(error),
+            Err(Interrupt::Cancelled) => {
+                self.is_cancelled = true;
+                Ok(None)
+            }
+        }
+    }
+
+    fn walk(&mut self) -> Result<Option<Damage>, Interrupt> {
+        while self.position < self.bounds.bytes {
+            if self.previous.as_ref().is_some_and(|previous| previous.batch.offsets.start > self.last_offset) {
+                return Ok(None);
+            }
+            let batch = match self.check(self.position)? {
+                Ok(batch) => batch,
+                Err(reason) => return self.skip_damage(reason).map(Some),
+            };
+            if let Some(reason) = self.check_header_fields(&batch) {
+                self.suspect_previous(&batch);
+                return self.skip_damage(reason).map(Some);
+            }
+            if let Some(damage) = self.accept(batch) {
+                return Ok(Some(damage));
+            }
+        }
+        let missing = self.expected_offset..self.bounds.offsets.end;
+        if missing.is_empty() || self.bounds.may_end_early {
+            return Ok(None);
+        }
+        self.expected_offset = missing.end;
+        let reason = format!("the records from offset {} to the next segment are missing", missing.start);
+        Ok(Some(self.damage(self.position..self.position, missing, reason)))
+    }
+
+    /// Returns the batch at `position`, or the reason why it is not intact.
+    fn check(&mut self, position: u64) -> Result<Result<CheckedBatch, String>, Interrupt> {
+        let left = self.bounds.bytes.saturating_sub(position);
+        if left < HEADER_LEN as u64 {
+            return Ok(Err("the last batch is incomplete".to_owned()));
+        }
+        let (header, size) = match Batch::parse_header(self.reader.bytes(position..self.bounds.bytes, HEADER_LEN)?) {
+            Ok((_, size)) if size as u64 > left => return Ok(Err(format!("invalid batch size of {size} bytes"))),
+            Ok(parsed) => parsed,
+            Err(error) => return Ok(Err(error.to_string())),
+        };
+        let (bytes, offsets) = (position..position + size as u64, header.base_offset()..header.next_offset());
+        let (epoch, stored_crc) = (header.partition_leader_epoch(), header.crc());
+        let (mut crc, mut at) = (0, position + CRC_START_POSITION);
+        while at < bytes.end {
+            let block = self.reader.bytes(at..self.bounds.bytes, 1)?;
+            let chunk = &block[..(bytes.end - at).min(block.len() as u64) as usize];
+            (crc, at) = (crc32c::crc32c_append(crc, chunk), at + chunk.len() as u64);
+        }
+        Ok(if crc == stored_crc { Ok(CheckedBatch { bytes, offsets, epoch }) } else { Err("CRC mismatch".to_owned()) })
+    }
+
+    /// Checks the fields that the CRC does not cover. Returns the reason if they are invalid.
+    fn check_header_fields(&self, batch: &CheckedBatch) -> Option<String> {
+        let Range { start, end } = batch.offsets;
+        if start < self.expected_offset || end <= start || end > self.bounds.offsets.end {
+            let (expected, limit) = (self.expected_offset, self.bounds.offsets.end);
+            return Some(format!("a batch has base offset {start}, but must lie between {expected} and {limit}"));
+        }
+        let recorded = self.epochs.epoch_for_offset(start).filter(|recorded| batch.epoch > *recorded)?;
+        Some(format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
+    }
+
+    /// If two batches overlap and the first follows a gap, the first may be the corrupt batch. The damage then starts
+    /// there.
+    fn suspect_previous(&mut self, batch: &CheckedBatch) {
+        let Some(previous) = self.previous.take() else { return };
+        if batch.offsets.start < self.expected_offset && previous.batch.offsets.start > previous.expected_offset {
+            (self.position, self.expected_offset) = (previous.batch.bytes.start, previous.expected_offset);
+        }
+    }
+
+    /// Advances past a batch. Returns the previous batch as damage if only that batch has too low an epoch. A longer
+    /// run of low epochs is legitimate: a broker writes it after its metadata was restored from an older copy.
+    fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
+        let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
+        let before = self.previous.take();
+        let low_epochs =
+            if is_low { before.as_ref().map_or(0, |before| before.low_epochs).saturating_add(1) } else { 0 };
+        let expected_offset = std::mem::replace(&mut self.expected_offset, batch.offsets.end);
+        self.position = batch.bytes.end;
+        self.previous = Some(PreviousBatch { batch, expected_offset, low_epochs });
+        let PreviousBatch { batch, expected_offset, .. } = before.filter(|before| before.low_epochs == 1 && !is_low)?;
+        let reason = format!("a batch has leader epoch {}, which is lower than those around it", batch.epoch);
+        Some(self.damage(batch.bytes, expected_offset..batch.offsets.end, reason))
+    }
+
+    /// Returns the damage from the current position to the next intact batch, where the scan continues.
+    fn skip_damage(&mut self, reason: String) -> Result<Damage, Interrupt> {
+        let unreadable = self.reader.unreadable.clone();
+        let (end, end_offset) = match self.find_intact(self.position + 1)? {
+            Some(batch) => (batch.bytes.start, batch.offsets.start),
+            None => (self.bounds.bytes, self.bounds.offsets.end),
+        };
+        let unreadable = unreadable.filter(|(range, _)| range.start < end && self.position < range.end);
+        let reason = unreadable.map_or(reason, |(_, problem)| problem);
+        let damage = self.damage(self.position..end, self.expected_offset..end_offset, reason);
+        (self.position, self.expected_offset, self.previous) = (end, end_offset, None);
+        Ok(damage)
+    }
+
+    /// Searches byte by byte, because the length of the damaged batch may be wrong too.
+    fn find_intact(&mut self, mut position: u64) -> Result<Option<CheckedBatch>, Interrupt> {
+        // The damaged batch had at least one offset.
+        let possible = self.expected_offset + 1..self.bounds.offsets.end;
+        let is_candidate = |header: &[u8]| {
+            header[MAGIC_POSITION] == MAGIC
+                && header.first_chunk().is_some_and(|base| possible.contains(&i64::from_be_bytes(*base)))
+        };
+        while position + HEADER_LEN as u64 <= self.bounds.bytes {
+            let block = self.reader.bytes(position..self.bounds.bytes, HEADER_LEN)?;
+            let Some(skipped) = block.windows(HEADER_LEN).position(is_candidate) else {
+                position += (block.len() - HEADER_LEN + 1) as u64;
+                continue;
+            };
+            position += skipped as u64;
+            if let Some(batch) = self.check(position)?.ok().filter(|batch| self.check_header_fields(batch).is_none()) {
+                return Ok(Some(batch));
+            }
+            position += 1;
+        }
+        Ok(None)
+    }
+
+    fn damage(&self, bytes: Range<u64>, offsets: Range<i64>, reason: String) -> Damage {
+        Damage { path: self.reader.path.to_owned(), bytes, offsets, reason }
+    }
+}

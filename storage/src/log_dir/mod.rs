@@ -1,0 +1,505 @@
+//! A log directory: its partitions, and the state that persists across restarts.
+
+mod boot_id;
+mod data_loss;
+mod incarnations;
+mod set_aside_logs;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use protocol::Uuid;
+use tracing::warn;
+
+use crate::clock::wall_ms;
+use crate::config::{LogConfig, SharedLimits};
+use crate::disk::Disk;
+use crate::disk::fail_stop::{FailStopDisk, LogDirState};
+use crate::error::StorageError;
+use crate::files::{self, read_file, remove_file, write_file};
+use crate::log::deferred_sync::UnsyncedDirs;
+use crate::log::pending_deletes::PendingDeletes;
+use crate::log::recovery::{self, Checkpointed};
+use crate::log::tail_cache::TailCache;
+use crate::log::{LogDirShared, PartitionLog};
+use crate::metadata_files::checkpoint::{Checkpoints, LogOffsets};
+use crate::metadata_files::inventory::{Inventory, InventoryEntry};
+use crate::metadata_files::partition_metadata;
+use crate::mutex::lock;
+use crate::segment::map_budget::MapBudget;
+use crate::topic_partition::TopicPartition;
+
+pub use set_aside_logs::DamagedCopy;
+
+const LOCK_FILE: &str = ".lock";
+pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
+const DELETE_SUFFIX: &str = "-delete";
+const STRAY_SUFFIX: &str = "-stray";
+/// Logged at each start while stray directories exist.
+const STRAYS_WARNING: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
+     need its records";
+/// The maximum file name length on common file systems.
+const NAME_MAX_BYTES: usize = 255;
+
+/// A partition directory that was found on disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionDir {
+    /// The partition, according to the directory's name.
+    pub partition: TopicPartition,
+    /// The topic ID, according to `partition.metadata`.
+    pub topic_id: Option<Uuid>,
+}
+
+/// An open log directory, locked against other processes.
+#[derive(Debug)]
+pub struct LogDir {
+    path: PathBuf,
+    shared: Arc<LogDirShared>,
+    clean: bool,
+    lost_page_cache: AtomicBool,
+    /// Logs that still need recovery: they were not opened since an unclean shutdown, or failed to open.
+    needs_recovery: Mutex<BTreeSet<TopicPartition>>,
+    /// Held while deleted directories are removed.
+    removing: Mutex<()>,
+    _lock: LockGuard,
+}
+
+struct LockGuard(Box<dyn Send + Sync>);
+
+impl fmt::Debug for LockGuard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let _ = &self.0;
+        f.write_str("LockGuard")
+    }
+}
+
+impl LogDir {
+    /// Opens and locks a log directory, creating it if necessary.
+    ///
+    /// # Errors
+    /// [`StorageError::Locked`] if another process holds the lock, or an I/O error.
+    pub fn open(disk: Arc<dyn Disk>, path: &Path, limits: SharedLimits) -> Result<LogDir, StorageError> {
+        // Use the unwatched disk, because the broker may not be permitted to fsync the parent directories.
+        files::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
+        let state = Arc::<LogDirState>::default();
+        let disk: Arc<dyn Disk> = Arc::new(FailStopDisk::new(disk, Arc::clone(&state)));
+        let lock_path = path.join(LOCK_FILE);
+        let lock = disk.lock(&lock_path).map_err(|error| match error.kind() {
+            std::io::ErrorKind::WouldBlock => StorageError::Locked { path: path.to_owned() },
+            _ => StorageError::io("lock", &lock_path)(error),
+        })?;
+        let marker = path.join(CLEAN_SHUTDOWN_FILE);
+        let clean = read_file(&*disk, &marker).map_err(StorageError::io("read", &marker))?.is_some();
+        let checkpoints = Checkpoints::open(&*disk, path)?;
+        let inventory = Inventory::open(&*disk, path)?;
+        if clean {
+            // Remove the marker durably before any write, so that it cannot survive a crash of this process.
+            remove_file(&*disk, &marker)?;
+        }
+        // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
+        // later.
+        disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
+        let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
+        let uncheckpointed_bytes = AtomicU64::new(0);
+        let (unsynced_dirs, pending_deletes) = (UnsyncedDirs::default(), PendingDeletes::default());
+        let shared = LogDirShared {
+            disk,
+            cache,
+            windows,
+            limits,
+            checkpoints,
+            inventory,
+            state,
+            unsynced_dirs,
+            pending_deletes,
+            uncheckpointed_bytes,
+        };
+        let shared = Arc::new(shared);
+        let dir = LogDir {
+            path: path.to_owned(),
+            shared,
+            clean,
+            lost_page_cache: AtomicBool::new(false),
+            needs_recovery: Mutex::default(),
+            removing: Mutex::new(()),
+            _lock: LockGuard(lock),
+        };
+        dir.remove_deleted()?;
+        dir.check_strays()?;
+        if !clean {
+            let found = dir.partitions()?;
+            let has_rebooted = boot_id::has_rebooted(&*dir.shared.disk, path, !found.is_empty())?;
+            dir.lost_page_cache.store(has_rebooted, Ordering::Release);
+            dir.needs_recovery().extend(found.into_iter().map(|found| found.partition));
+        }
+        Ok(dir)
+    }
+
+    /// Returns any one partition in a log directory without opening it. Returns `None` if the directory has no
+    /// partitions or does not exist.
+    pub fn any_partition(disk: &dyn Disk, path: &Path) -> Result<Option<TopicPartition>, StorageError> {
+        match disk.list(path) {
+            Ok(names) => {
+                Ok(names.into_iter().filter(|(_, is_dir)| *is_dir).find_map(|(name, _)| parse_dir_name(&name)))
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(StorageError::io("list", path)(error)),
+        }
+    }
+
+    /// Returns the directory's path.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether the last shutdown was clean, so that logs need no recovery.
+    pub fn was_clean(&self) -> bool {
+        self.clean
+    }
+
+    /// Whether acknowledged records may be lost, because the machine rebooted after an unclean shutdown and unflushed
+    /// data went with it. Stays true, across restarts too, until [`LogDir::record_boot_id`] is called.
+    pub fn lost_page_cache(&self) -> bool {
+        self.lost_page_cache.load(Ordering::Acquire)
+    }
+
+    /// Records the current boot ID. Call this after the cluster has been informed of [`LogDir::lost_page_cache`], and
+    /// before writing records that other nodes rely on. A single-node broker need not call it.
+    pub fn record_boot_id(&self) -> Result<(), StorageError> {
+        boot_id::record(&*self.shared.disk, &self.path)?;
+        self.lost_page_cache.store(false, Ordering::Release);
+        Ok(())
+    }
+
+    /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::record_incarnations`];
+    /// empty if none were stored. If the cluster knows a later incarnation, the directory is a stale copy that lacks
+    /// newer writes.
+    pub fn incarnations(&self) -> Result<Vec<Uuid>, StorageError> {
+        incarnations::read(&*self.shared.disk, &self.path)
+    }
+
+    /// Durably stores the incarnation IDs for [`LogDir::incarnations`].
+    pub fn record_incarnations(&self, incarnations: &[Uuid]) -> Result<(), StorageError> {
+        incarnations::write(&*self.shared.disk, &self.path, incarnations)
+    }
+
+    /// Returns the directory's state, which tells whether it accepts writes.
+    pub fn state(&self) -> &LogDirState {
+        &self.shared.state
+    }
+
+    /// Whether anything was flushed since [`LogDir::checkpoint`].
+    pub fn needs_checkpoint(&self) -> bool {
+        self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
+    }
+
+    /// Lists the partitions that have a directory.
+    pub fn partitions(&self) -> Result<Vec<PartitionDir>, StorageError> {
+        let disk = &*self.shared.disk;
+        let mut found = Vec::new();
+        for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
+            if let (true, Some(partition)) = (is_dir, parse_dir_name(&name)) {
+                let topic_id = self.stored_topic_id(&partition)?;
+                found.push(PartitionDir { partition, topic_id });
+            }
+        }
+        Ok(found)
+    }
+
+    /// Opens a partition's log, recovering it after an unclean shutdown. Opening an empty log creates no files. A
+    /// directory that belongs to another topic with the same name is moved aside first.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if durable data is damaged, or an I/O error.
+    pub fn open_log(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+    ) -> Result<PartitionLog, StorageError> {
+        let opened = self.open_and_recover(partition, topic_id, config);
+        let mut needs_recovery = self.needs_recovery();
+        match &opened {
+            Ok(_) => needs_recovery.remove(partition),
+            Err(_) => needs_recovery.insert(partition.clone()),
+        };
+        opened
+    }
+
+    fn open_and_recover(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+    ) -> Result<PartitionLog, StorageError> {
+        let disk = &*self.shared.disk;
+        let dir = self.path.join(partition.to_string());
+        let found = self.stored_topic_id(partition)?;
+        let clean = self.clean && !self.needs_recovery().contains(partition);
+        if found != Some(topic_id) {
+            // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
+            self.move_foreign_dir(partition, &dir, found.is_some())?;
+        } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
+            // Without a recovery point, the last run may have been killed before it flushed the file, or failed to.
+            partition_metadata::resync(disk, &dir)?;
+        }
+        let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
+        let recorded = self.shared.inventory.get(partition).filter(|entry| entry.topic_id == topic_id);
+        let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
+        let checkpointed = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
+        let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
+        if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
+            // The cleaner offset refers to lost records, and must not apply to new records that reuse their offsets.
+            self.shared.checkpoints.set_cleaned(disk, partition, 0)?;
+        }
+        if recovered.has_dir {
+            let entry = InventoryEntry { topic_id, epochs_checksum: recovered.epochs.checksum() };
+            self.shared.inventory.record(disk, partition, entry);
+        }
+        let shared = Arc::clone(&self.shared);
+        Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
+    }
+
+    /// Moves aside an existing directory that does not belong to this topic. If it has another topic ID, it is
+    /// deleted, because a name can be reused only after its topic was deleted. Records of an unknown topic are kept in
+    /// a stray directory.
+    fn move_foreign_dir(&self, partition: &TopicPartition, dir: &Path, has_topic_id: bool) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        match disk.list(dir) {
+            Ok(_) => {}
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                self.shared.checkpoints.remove(partition);
+                return Ok(());
+            }
+            Err(error) => return Err(StorageError::io("list", dir)(error)),
+        }
+        let suffix = if has_topic_id || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
+        let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
+        self.shared.inventory.mark_removed(disk, partition);
+        warn!(
+            log = %dir.display(), aside = %aside.display(),
+            "partition directory set aside: its topic id does not match the topic"
+        );
+        Ok(())
+    }
+
+    fn needs_recovery(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
+        lock(&self.needs_recovery)
+    }
+
+    /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
+    pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
+        if log.close_without_flush() && log.path().starts_with(&self.path) {
+            self.shared.inventory.mark_removed(&*self.shared.disk, log.partition());
+            drop(self.rename_aside(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
+        }
+        Ok(())
+    }
+
+    /// Renames a directory that belongs to no topic, keeping its records, and returns the new path. A directory
+    /// without records, as left by a power failure before a log's first flush, is deleted instead and `None` is
+    /// returned.
+    pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
+        let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
+        // If the inventory expects another topic's directory here, keep its entry: that directory is missing.
+        let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
+        if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
+            self.shared.inventory.mark_removed(&*self.shared.disk, partition);
+        }
+        let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
+        Ok(Some(self.rename_aside(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
+    }
+
+    /// Deletes stray directories without records, and logs a warning about the others.
+    fn check_strays(&self) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        let mut kept = Vec::new();
+        for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
+            if !is_dir || !is_aside_name(&name, STRAY_SUFFIX) {
+                continue;
+            }
+            let dir = self.path.join(&name);
+            if may_have_records(disk, &dir) {
+                kept.push(name);
+            } else if let Err(error) = disk.remove_dir(&dir) {
+                warn!(dir = %dir.display(), %error, "failed to remove an empty partition directory");
+            }
+        }
+        if let Some(first) = kept.first() {
+            let (dir, count) = (self.path.display(), kept.len());
+            warn!(%dir, count, first, "{STRAYS_WARNING}");
+        }
+        Ok(())
+    }
+
+    fn rename_aside(&self, partition: &TopicPartition, suffix: &str, delay: Duration) -> Result<PathBuf, StorageError> {
+        let disk = &*self.shared.disk;
+        let dir = self.path.join(partition.to_string());
+        let renamed = self.path.join(aside_name(partition, suffix));
+        if !delay.is_zero() {
+            // Register the delay before the rename, because `remove_pending` finds directories by their new name.
+            self.shared.pending_deletes.add_dir(renamed.clone(), delay);
+        }
+        disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
+        self.shared.checkpoints.remove(partition);
+        self.needs_recovery().remove(partition);
+        disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
+        Ok(renamed)
+    }
+
+    /// Removes deleted segments and logs whose `file.delete.delay.ms` has passed, including directories deleted before
+    /// a crash.
+    pub fn remove_deleted(&self) -> Result<(), StorageError> {
+        self.remove_pending(false)
+    }
+
+    /// Like [`LogDir::remove_deleted`], but ignores the delay in order to free disk space.
+    pub fn remove_all_deleted(&self) -> Result<(), StorageError> {
+        self.remove_pending(true)
+    }
+
+    /// Returns when the next pending deletion is due, if there is one.
+    pub fn next_removal(&self) -> Option<Instant> {
+        self.shared.pending_deletes.next_due()
+    }
+
+    fn remove_pending(&self, ignore_delay: bool) -> Result<(), StorageError> {
+        let _guard = lock(&self.removing);
+        let disk = &*self.shared.disk;
+        // A file that cannot be removed stays until the next start, and does not prevent the other removals.
+        let files = self.shared.pending_deletes.take_due(ignore_delay);
+        let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
+        let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
+        // Read the pending set after the listing, because a directory is registered before it is renamed.
+        let not_due = self.shared.pending_deletes.dirs();
+        for (name, is_dir) in names {
+            if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
+                let dir = self.path.join(name);
+                if !not_due.contains(&dir) {
+                    disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir))?;
+                }
+            }
+        }
+        removed.into_iter().collect()
+    }
+
+    /// Writes recovery points, log start offsets and restart points, so that recovery can skip durable data. Does not
+    /// flush any log.
+    ///
+    /// # Errors
+    /// [`StorageError::Offline`] if the directory rejects writes, or an I/O error.
+    pub fn checkpoint<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
+        self.shared.state.check()?;
+        self.shared.uncheckpointed_bytes.store(0, Ordering::Release);
+        let logs = logs.inspect(|log| {
+            if let Err(error) = log.update_restart_point() {
+                warn!(
+                    partition = %log.partition(), %error,
+                    "failed to write a recovery point; crash recovery will take longer"
+                );
+            }
+        });
+        self.write_checkpoints(logs)
+    }
+
+    fn write_checkpoints<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
+        let offsets = logs.filter(|log| !log.is_deleted()).map(|log| LogOffsets {
+            partition: log.partition(),
+            flushed_offset: log.flushed_offset(),
+            log_start_offset: log.log_start_offset(),
+            high_watermark: log.high_watermark(),
+        });
+        self.shared.checkpoints.update(&*self.shared.disk, offsets)?;
+        self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
+    }
+
+    /// Writes the checkpoints and the clean shutdown marker. The marker is omitted if any log is not closed or failed
+    /// to open, so that the next start recovers it.
+    pub fn close_clean<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
+        let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
+        self.shared.state.check()?;
+        self.write_checkpoints(logs.iter().copied())?;
+        let open = logs.iter().filter(|log| !log.is_closed_cleanly()).count();
+        let needs_recovery = self.needs_recovery().len();
+        if open + needs_recovery > 0 {
+            warn!(
+                dir = %self.path.display(), open, unchecked = needs_recovery,
+                "some logs were not closed cleanly; they will be recovered at the next start"
+            );
+            return Ok(());
+        }
+        let marker = self.path.join(CLEAN_SHUTDOWN_FILE);
+        let content = br#"{"version":0,"brokerEpoch":-1}"#;
+        write_file(&*self.shared.disk, &marker, content).map_err(StorageError::io("write", &marker))
+    }
+}
+
+/// Returns a name for a directory that is set aside. The name is unique, because a recreated topic can be deleted
+/// again before the first directory is removed. The topic is shortened to fit the file name limit.
+pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
+    let unique = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
+    let tail = format!("-{}.{unique:032x}{suffix}", partition.index);
+    let topic_max_bytes = NAME_MAX_BYTES.saturating_sub(tail.len());
+    let topic = &partition.topic[..partition.topic.floor_char_boundary(topic_max_bytes)];
+    format!("{topic}{tail}")
+}
+
+/// Matches `topic-3.<32 hex digits>` followed by `suffix`. Other directories that merely end in the suffix must not be
+/// removed.
+fn is_aside_name(name: &str, suffix: &str) -> bool {
+    let unique = name.strip_suffix(suffix).and_then(|name| name.rsplit_once('.'));
+    unique.is_some_and(|(_, unique)| unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// Whether a partition directory may contain records; true if it cannot be read. A crash during creation leaves no
+/// segments or only empty segments.
+fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
+    let is_non_empty =
+        |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
+    // After an interrupted compaction, a `.swap` file holds the records of all the segments that it replaces.
+    let is_data_file = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
+    match disk.list(dir) {
+        Ok(names) => names.iter().any(|(name, _)| is_data_file(name) && is_non_empty(name).unwrap_or(true)),
+        Err(_) => true,
+    }
+}
+
+/// Parses `topic-3` as partition 3 of `topic`. The topic may contain hyphens.
+pub(crate) fn parse_dir_name(name: &str) -> Option<TopicPartition> {
+    let (topic, index) = name.rsplit_once('-')?;
+    let index: i32 = index.parse().ok()?;
+    let partition = TopicPartition { topic: Arc::from(topic), index };
+    // Reject non-canonical names such as "orders-01".
+    (!topic.is_empty() && partition.to_string() == name).then_some(partition)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_canonical_directory_names_parse_as_partitions() {
+        for (name, expected) in [("orders-0", Some(("orders", 0))), ("a-b.c-12", Some(("a-b.c", 12)))] {
+            let found = parse_dir_name(name).map(|found| (found.topic.to_string(), found.index));
+            assert_eq!(found, expected.map(|(topic, index)| (topic.to_owned(), index)), "{name}");
+        }
+        for name in ["orders", "orders-01", "orders-+1", "orders-", "-1", "orders-99999999999"] {
+            assert_eq!(parse_dir_name(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn aside_name_of_the_longest_topic_fits_the_file_name_limit() {
+        let partition = TopicPartition { topic: "t".repeat(249).into(), index: 12 };
+        let name = aside_name(&partition, DELETE_SUFFIX);
+        assert_eq!(name.len(), NAME_MAX_BYTES);
+        assert!(is_aside_name(&name, DELETE_SUFFIX) && parse_dir_name(&name).is_none());
+        for (name, suffix) in [("holiday.photos-delete", DELETE_SUFFIX), ("x.y-stray", STRAY_SUFFIX)] {
+            assert!(!is_aside_name(name, suffix), "{name}");
+        }
+    }
+}

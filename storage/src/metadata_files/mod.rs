@@ -1,0 +1,8 @@
+//! The small files that describe logs, beside their segments: offset checkpoints and the inventory in a log directory,
+//! and leader epochs, the segment manifest and the topic ID in a partition directory.
+
+pub(crate) mod checkpoint;
+pub(crate) mod inventory;
+pub(crate) mod leader_epochs;
+pub(crate) mod manifest;
+pub(crate) mod partition_metadata;

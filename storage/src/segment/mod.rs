@@ -1,0 +1,518 @@
+//! A log segment: one `.log` file and its indexes.
+
+mod damage;
+mod file_names;
+pub(crate) mod index;
+mod indexing;
+pub(crate) mod intact_batches;
+mod locate;
+pub(crate) mod map_budget;
+mod read;
+mod restart_point;
+pub(crate) mod scan;
+mod truncation;
+pub(crate) mod txn_index;
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, RwLock};
+
+use protocol::records::Batch;
+use tracing::warn;
+
+use crate::StorageError;
+use crate::disk::zero_copy::MappingSlot;
+use crate::disk::{Disk, DiskFile};
+use crate::files::{read_exact, remove_file};
+use crate::mutex::lock;
+use index::{
+    IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
+};
+use txn_index::{AbortedTxn, TxnIndex};
+
+pub use damage::Damage;
+use file_names::with_suffix;
+pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_file_offset};
+use locate::ReadEnds;
+pub(crate) use read::ReadParams;
+pub(crate) use restart_point::RestartPoint;
+pub(crate) use truncation::TruncationPlan;
+
+/// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
+const RESERVE_MIN_BYTES: u64 = 64 * 1024;
+const RESERVE_MAX_BYTES: u64 = 4 << 20;
+/// Preallocation makes small flushes cheap. It is skipped for flushes larger than this: it gains nothing there, and
+/// the writer would wait for the file system's free block lists behind all pending writes.
+const RESERVED_FLUSH_MAX_BYTES: u64 = 1 << 20;
+
+/// The writeback chunk size, which bounds how long other disk operations are delayed.
+const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
+
+/// Marks a timestamp that has not been read from the file yet.
+const NOT_READ: i64 = i64::MIN;
+/// Marks an unknown position of the last batch.
+const NO_BATCH: u64 = u64::MAX;
+/// The position of the maximum timestamp in a batch header.
+const MAX_TIMESTAMP_POSITION: usize = 35;
+
+/// A log segment. It has one writer and any number of readers.
+#[derive(Debug)]
+pub(crate) struct Segment {
+    base_offset: i64,
+    path: PathBuf,
+    /// The published size. Everything below it is whole batches that are visible to readers.
+    size: AtomicU64,
+    /// The position of the last batch.
+    last_position: AtomicU64,
+    reserved: AtomicU64,
+    /// The size at the last flush. `last_flush_bytes` is how much that flush covered.
+    flushed_size: AtomicU64,
+    last_flush_bytes: AtomicU64,
+    max_timestamp: AtomicI64,
+    /// The last offset of the batch with the maximum timestamp.
+    offset_of_max_timestamp: AtomicI64,
+    /// The first batch's maximum timestamp: −1 if it has none, or [`NOT_READ`] until first needed.
+    first_timestamp: AtomicI64,
+    created_ms: i64,
+    last_append_ms: AtomicI64,
+    /// Whether the file has unflushed bytes.
+    dirty: AtomicBool,
+    /// Whether the file may have a partial batch after the published end that still must be truncated.
+    torn: AtomicBool,
+    /// Whether an index error has been logged, so that it is logged only once.
+    index_error_logged: AtomicBool,
+    /// Whether the files are held open because other files are taking their names.
+    pinned: AtomicBool,
+    /// The data file, kept open while the segment is written.
+    file: Mutex<Option<Arc<dyn DiskFile>>>,
+    indexes: Mutex<Indexes>,
+    /// The file's mapping for zero-copy sends.
+    send_mapping: MappingSlot,
+    /// The end positions of recent zero-copy reads, where those readers will continue.
+    read_ends: Mutex<ReadEnds>,
+    /// Held shared while searching the file for batches, and exclusively while truncating.
+    truncation_lock: RwLock<()>,
+    /// The end of the furthest range that was handed out as mapped file memory.
+    mapped_until: AtomicU64,
+    /// Damage found by the scrubber, in file order.
+    damage: Mutex<Vec<Damage>>,
+    truncations: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Indexes {
+    offset: IndexFile<OFFSET_ENTRY_BYTES>,
+    time: IndexFile<TIME_ENTRY_BYTES>,
+    aborted: TxnIndex,
+    bytes_since_entry: u64,
+}
+
+/// The properties of a batch that a segment needs for indexing and rolling.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BatchSummary {
+    /// The offset of the last record.
+    pub(crate) last_offset: i64,
+    /// The maximum timestamp.
+    pub(crate) max_timestamp: i64,
+    /// The size in bytes.
+    pub(crate) size: usize,
+}
+
+impl BatchSummary {
+    /// The batch must have its final offsets.
+    pub(crate) fn from_batch(batch: &Batch<'_>) -> BatchSummary {
+        // An empty batch, which compaction keeps for its producer state, has no timestamp.
+        let max_timestamp = if batch.record_count() > 0 { batch.max_timestamp() } else { -1 };
+        BatchSummary { last_offset: batch.last_offset(), max_timestamp, size: batch.size_bytes() }
+    }
+}
+
+impl Segment {
+    /// Creates a new segment's data file. The caller must fsync the directory. Index files are created only when they
+    /// have entries to write or the segment is sealed, because creating a file costs more than writing a record.
+    pub(crate) fn create(disk: &dyn Disk, dir: &Path, base_offset: i64, now_ms: i64) -> Result<Segment, StorageError> {
+        let segment = Segment::new(dir, base_offset, 0, now_ms);
+        segment.create_data(disk)?;
+        for path in segment.index_files() {
+            remove_file(disk, &path)?;
+        }
+        Ok(segment)
+    }
+
+    /// Creates a segment that is not part of the log yet, with `suffix` appended to its file names.
+    pub(crate) fn create_with_suffix(
+        disk: &dyn Disk,
+        dir: &Path,
+        base_offset: i64,
+        now_ms: i64,
+        suffix: &str,
+    ) -> Result<Segment, StorageError> {
+        let mut segment = Segment::new(dir, base_offset, 0, now_ms);
+        segment.path = with_suffix(&segment.path, suffix);
+        {
+            let indexes = &mut *lock(&segment.indexes);
+            indexes.offset.set_path(with_suffix(indexes.offset.path(), suffix));
+            indexes.time.set_path(with_suffix(indexes.time.path(), suffix));
+            indexes.aborted.set_path(with_suffix(indexes.aborted.path(), suffix));
+        }
+        segment.create_data(disk)?;
+        segment.reset_indexes(disk)?;
+        Ok(segment)
+    }
+
+    fn create_data(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let file = disk.open(&self.path, true).map_err(StorageError::io("create", &self.path))?;
+        // A failed attempt may have left data. Nothing beyond the log end was ever published, so it can be discarded.
+        file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
+        *lock(&self.file) = Some(file);
+        Ok(())
+    }
+
+    /// Creates the in-memory state of a segment, for recovery to fill in.
+    pub(crate) fn new(dir: &Path, base_offset: i64, size: u64, now_ms: i64) -> Segment {
+        let path = |suffix| dir.join(file_name(base_offset, suffix));
+        let indexes = Indexes {
+            offset: IndexFile::create(path(".index")),
+            time: IndexFile::create(path(".timeindex")),
+            aborted: TxnIndex::create(path(".txnindex")),
+            bytes_since_entry: 0,
+        };
+        Segment {
+            base_offset,
+            path: path(".log"),
+            size: AtomicU64::new(size),
+            last_position: AtomicU64::new(NO_BATCH),
+            reserved: AtomicU64::new(size),
+            flushed_size: AtomicU64::new(size),
+            last_flush_bytes: AtomicU64::new(0),
+            max_timestamp: AtomicI64::new(-1),
+            offset_of_max_timestamp: AtomicI64::new(base_offset),
+            first_timestamp: AtomicI64::new(NOT_READ),
+            created_ms: now_ms,
+            last_append_ms: AtomicI64::new(now_ms),
+            dirty: AtomicBool::new(false),
+            torn: AtomicBool::new(false),
+            index_error_logged: AtomicBool::new(false),
+            pinned: AtomicBool::new(false),
+            file: Mutex::new(None),
+            indexes: Mutex::new(indexes),
+            send_mapping: MappingSlot::default(),
+            read_ends: Mutex::default(),
+            truncation_lock: RwLock::default(),
+            mapped_until: AtomicU64::new(0),
+            damage: Mutex::default(),
+            truncations: AtomicU64::new(0),
+        }
+    }
+
+    /// Sets the last batch's position, for a segment that recovery did not scan in full.
+    pub(crate) fn set_last_position(&self, position: u64) {
+        self.last_position.store(position, Ordering::Release);
+    }
+
+    /// Makes the next append truncate the file at the published end first, for example to release space that was
+    /// preallocated before a crash.
+    pub(crate) fn mark_torn(&self) {
+        self.torn.store(true, Ordering::Release);
+    }
+
+    /// Fsyncs the data file unconditionally.
+    pub(crate) fn sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.file(disk)?.sync().map_err(StorageError::io("flush", &self.path))
+    }
+
+    pub(crate) fn base_offset(&self) -> i64 {
+        self.base_offset
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.size.load(Ordering::Acquire)
+    }
+
+    /// Returns the size of the larger of the offset and time indexes.
+    pub(crate) fn index_bytes(&self) -> u64 {
+        let indexes = lock(&self.indexes);
+        (indexes.offset.len() * OFFSET_ENTRY_BYTES).max(indexes.time.len() * TIME_ENTRY_BYTES) as u64
+    }
+
+    /// Returns the maximum record timestamp, or −1 if no record has a timestamp.
+    pub(crate) fn max_timestamp(&self) -> i64 {
+        self.max_timestamp.load(Ordering::Acquire)
+    }
+
+    /// Returns the time of the last write, by the broker's clock.
+    pub(crate) fn last_append_ms(&self) -> i64 {
+        self.last_append_ms.load(Ordering::Acquire)
+    }
+
+    /// Returns the maximum record timestamp, or the time of the last write if there is none.
+    pub(crate) fn newest_ms(&self) -> i64 {
+        let timestamp = self.max_timestamp();
+        if timestamp >= 0 { timestamp } else { self.last_append_ms() }
+    }
+
+    /// Sets the time of the last write.
+    pub(crate) fn touch(&self, ms: i64) {
+        self.last_append_ms.store(ms, Ordering::Release);
+    }
+
+    /// Returns the segment's age when a batch with `batch_timestamp` arrives. If the first batch has a timestamp, the
+    /// age is in record time, so that loading old data does not roll a segment per batch. Otherwise the broker's clock
+    /// is used.
+    pub(crate) fn age_ms(&self, disk: &dyn Disk, batch_timestamp: i64, now_ms: i64) -> Result<u64, StorageError> {
+        let first = self.first_timestamp(disk)?;
+        let age =
+            if first >= 0 { batch_timestamp.saturating_sub(first) } else { now_ms.saturating_sub(self.created_ms) };
+        Ok(u64::try_from(age).unwrap_or(0))
+    }
+
+    /// Returns the first batch's maximum timestamp, or −1 if there is none.
+    pub(crate) fn first_timestamp(&self, disk: &dyn Disk) -> Result<i64, StorageError> {
+        let cached = self.first_timestamp.load(Ordering::Acquire);
+        if cached != NOT_READ || self.size() < protocol::records::HEADER_LEN as u64 {
+            return Ok(if cached == NOT_READ { -1 } else { cached });
+        }
+        let mut timestamp = [0; 8];
+        read_exact(&*self.file(disk)?, &mut timestamp, MAX_TIMESTAMP_POSITION as u64)
+            .map_err(StorageError::io("read", &self.path))?;
+        let timestamp = i64::from_be_bytes(timestamp).max(-1);
+        self.first_timestamp.store(timestamp, Ordering::Release);
+        Ok(timestamp)
+    }
+
+    /// Whether `offset` fits into an index entry as an offset relative to the base offset.
+    pub(crate) fn can_hold(&self, offset: i64) -> bool {
+        offset.checked_sub(self.base_offset).is_some_and(|relative| i32::try_from(relative).is_ok())
+    }
+
+    /// Returns the data file, opening it if necessary.
+    pub(crate) fn file(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, StorageError> {
+        // Open under the lock, because after `pin` the name may refer to another file.
+        let open_file = lock(&self.file);
+        if let Some(file) = &*open_file {
+            return Ok(Arc::clone(file));
+        }
+        disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))
+    }
+
+    /// Whether the file is open.
+    pub(crate) fn is_open(&self) -> bool {
+        lock(&self.file).is_some()
+    }
+
+    /// Keeps the data file open for writing.
+    pub(crate) fn keep_open(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let mut open_file = lock(&self.file);
+        if open_file.is_none() {
+            *open_file = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
+        }
+        Ok(())
+    }
+
+    /// Appends and publishes a batch. On error, nothing is published and the partial write is truncated.
+    pub(crate) fn append(
+        &self,
+        disk: &dyn Disk,
+        bytes: &[u8],
+        summary: BatchSummary,
+        interval_bytes: u64,
+        preallocate_bytes: Option<u64>,
+    ) -> Result<(), StorageError> {
+        self.write(disk, bytes, preallocate_bytes)?;
+        self.publish(disk, summary, interval_bytes);
+        Ok(())
+    }
+
+    /// Writes batches at the end without publishing them; the caller then calls `publish` for each. On error, the partial
+    /// write is truncated.
+    pub(crate) fn write(
+        &self,
+        disk: &dyn Disk,
+        bytes: &[u8],
+        preallocate_bytes: Option<u64>,
+    ) -> Result<(), StorageError> {
+        let file = self.file(disk)?;
+        let position = self.size();
+        if self.torn.load(Ordering::Acquire) {
+            // Writing a shorter batch over a torn batch would leave the torn batch's tail in the file.
+            self.truncate_file_at(&*file, position)?;
+        }
+        self.reserve(&*file, position + bytes.len() as u64, preallocate_bytes)?;
+        if let Err(error) = file.write_at(bytes, position) {
+            self.torn.store(true, Ordering::Release);
+            // If this fails too, the next append retries it, and recovery truncates whatever remains.
+            if let Err(error) = self.truncate_file_at(&*file, position) {
+                warn!(%error, "failed to truncate a partially written batch");
+            }
+            return Err(StorageError::io("write", &self.path)(error));
+        }
+        self.dirty.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    fn truncate_file_at(&self, file: &dyn DiskFile, position: u64) -> Result<(), StorageError> {
+        file.truncate(position).map_err(StorageError::io("truncate", &self.path))?;
+        self.reserved.store(position, Ordering::Release);
+        self.torn.store(false, Ordering::Release);
+        Ok(())
+    }
+
+    /// Publishes the next written batch: updates the indexes, timestamps and size.
+    pub(crate) fn publish(&self, disk: &dyn Disk, summary: BatchSummary, interval_bytes: u64) {
+        let position = self.size();
+        if position == 0 {
+            self.first_timestamp.store(summary.max_timestamp.max(-1), Ordering::Release);
+        }
+        if summary.max_timestamp > self.max_timestamp() {
+            self.offset_of_max_timestamp.store(summary.last_offset, Ordering::Release);
+            self.max_timestamp.store(summary.max_timestamp, Ordering::Release);
+        }
+        let indexes = &mut *lock(&self.indexes);
+        if indexes.bytes_since_entry > interval_bytes {
+            let relative = self.relative(summary.last_offset);
+            indexes.offset.push(disk, offset_entry(relative, position as u32));
+            self.push_time(indexes, disk);
+            indexes.bytes_since_entry = 0;
+        }
+        indexes.bytes_since_entry += summary.size as u64;
+        self.last_position.store(position, Ordering::Release);
+        self.size.store(position + summary.size as u64, Ordering::Release);
+    }
+
+    /// Appends an aborted transaction to the transaction index. Its marker must be the latest in this segment.
+    pub(crate) fn add_aborted(&self, disk: &dyn Disk, txn: &AbortedTxn) {
+        lock(&self.indexes).aborted.push(disk, txn);
+    }
+
+    /// Calls `visit`, in marker order, with the aborted transactions whose markers are in this segment at or after
+    /// `offset`, until `visit` breaks.
+    pub(crate) fn for_each_aborted(
+        &self,
+        disk: &dyn Disk,
+        offset: i64,
+        visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, StorageError> {
+        lock(&self.indexes).aborted.for_each_from(disk, offset, visit)
+    }
+
+    /// Whether the segment has no abort marker at or after `offset`. Returns false if checking would block.
+    pub(crate) fn has_no_aborts_from(&self, offset: i64) -> bool {
+        self.indexes.try_lock().is_ok_and(|indexes| indexes.aborted.last_offset().is_none_or(|last| last < offset))
+    }
+
+    /// Adds an entry only if the maximum timestamp has grown, so the time index is monotonic regardless of record
+    /// timestamps.
+    fn push_time(&self, indexes: &mut Indexes, disk: &dyn Disk) {
+        let timestamp = self.max_timestamp();
+        let last = indexes.time.last().map(parse_time_entry);
+        if timestamp < 0 || last.is_some_and(|(last, _)| timestamp <= last) {
+            return;
+        }
+        let relative = self.relative(self.offset_of_max_timestamp.load(Ordering::Acquire));
+        indexes.time.push(disk, time_entry(timestamp, relative));
+    }
+
+    fn relative(&self, offset: i64) -> u32 {
+        u32::try_from(offset - self.base_offset).expect("a segment is rolled before an offset overflows")
+    }
+
+    fn reserve(&self, file: &dyn DiskFile, needed: u64, preallocate_bytes: Option<u64>) -> Result<(), StorageError> {
+        let reserved = self.reserved.load(Ordering::Acquire);
+        if needed <= reserved || preallocate_bytes.is_none() && self.flush_bytes() > RESERVED_FLUSH_MAX_BYTES {
+            return Ok(());
+        }
+        let step = (needed / 4).clamp(RESERVE_MIN_BYTES, RESERVE_MAX_BYTES);
+        let target = preallocate_bytes.unwrap_or(0).max(needed + step);
+        let from = reserved.max(self.size());
+        match file.reserve(from, target - from) {
+            Ok(()) => self.reserved.store(target, Ordering::Release),
+            // The batch itself may still fit.
+            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => {}
+            Err(error) => return Err(StorageError::io("reserve room in", &self.path)(error)),
+        }
+        Ok(())
+    }
+
+    /// Estimates the size of the next flush: the unflushed bytes, or the size of the last flush if that is larger.
+    fn flush_bytes(&self) -> u64 {
+        let unflushed = self.size().saturating_sub(self.flushed_size.load(Ordering::Relaxed));
+        unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Writes back one chunk of published data from `position`. Returns the start of the next chunk.
+    pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
+        let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
+        self.file(disk)?.write_back(position..end).map_err(StorageError::io("flush", &self.path))?;
+        Ok(end)
+    }
+
+    /// Makes all data that was published before the call durable.
+    pub(crate) fn flush(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if !self.dirty.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        // Open the file before clearing `dirty`, so that a failed open leaves the segment dirty.
+        let file = self.file(disk)?;
+        let size = self.size();
+        let before = self.flushed_size.swap(size, Ordering::Relaxed);
+        self.last_flush_bytes.store(size.saturating_sub(before), Ordering::Relaxed);
+        self.dirty.store(false, Ordering::Release);
+        file.sync().map_err(StorageError::io("flush", &self.path))
+    }
+
+    /// Ends appends: completes and fsyncs the indexes, and releases preallocated space. The data file stays open until
+    /// it is flushed.
+    pub(crate) fn seal(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        {
+            let indexes = &mut *lock(&self.indexes);
+            self.push_time(indexes, disk);
+            indexes.offset.write_and_sync(disk)?;
+            indexes.time.write_and_sync(disk)?;
+            indexes.aborted.write_and_sync(disk)?;
+        }
+        let size = self.size();
+        if self.reserved.load(Ordering::Acquire) > size || self.torn.load(Ordering::Acquire) {
+            self.truncate_file_at(&*self.file(disk)?, size)?;
+        }
+        Ok(())
+    }
+
+    /// Closes the data file unless it is pinned. Later reads reopen it each time.
+    pub(crate) fn close(&self) {
+        let mut open_file = lock(&self.file);
+        if !self.pinned.load(Ordering::Acquire) {
+            *open_file = None;
+        }
+    }
+
+    /// Durably truncates the file at the published size, dropping invalid bytes and preallocated space.
+    pub(crate) fn truncate_to_size(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let file = self.file(disk)?;
+        self.truncate_file_at(&*file, self.size())?;
+        file.sync().map_err(StorageError::io("flush", &self.path))
+    }
+
+    /// Returns a position at or before the batch that contains `offset`, assuming that the index is correct.
+    pub(crate) fn position_before(&self, disk: &dyn Disk, offset: i64) -> Result<u64, StorageError> {
+        let Ok(relative) = u32::try_from(offset - self.base_offset) else { return Ok(0) };
+        let entry = lock(&self.indexes).offset.last_where(disk, |entry| parse_offset_entry(entry).0 <= relative)?;
+        let position = entry.map_or(0, |entry| u64::from(parse_offset_entry(&entry).1));
+        Ok(if position < self.size() { position } else { 0 })
+    }
+
+    /// Returns the last indexed offset that precedes every record with `timestamp` or later.
+    pub(crate) fn offset_before_time(&self, disk: &dyn Disk, timestamp: i64) -> Result<i64, StorageError> {
+        let entry = lock(&self.indexes).time.last_where(disk, |entry| parse_time_entry(entry).0 < timestamp)?;
+        Ok(entry.map_or(self.base_offset, |entry| self.base_offset + i64::from(parse_time_entry(&entry).1)))
+    }
+
+    /// Returns the maximum timestamp and the last offset of its batch.
+    pub(crate) fn max_timestamp_and_offset(&self) -> (i64, i64) {
+        (self.max_timestamp(), self.offset_of_max_timestamp.load(Ordering::Acquire))
+    }
+}

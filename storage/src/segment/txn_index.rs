@@ -1,0 +1,329 @@
+//! A segment's index of aborted transactions (`.txnindex`), in Kafka's format.
+//!
+//! An entry belongs to the segment that contains the marker. Like the other indexes, this index is derived from the
+//! log, and is written, completed and rebuilt with them. A segment without aborted transactions has no such file.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use super::index::{IndexFile, IndexMark};
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::files::remove_file;
+
+/// Bytes of an entry: version, producer id, first offset, last offset, last stable offset.
+pub(crate) const TXN_ENTRY_BYTES: usize = 34;
+const VERSION: [u8; 2] = [0, 0];
+
+/// An aborted transaction, in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AbortedTxn {
+    pub(crate) producer_id: i64,
+    /// The offset of the first record.
+    pub(crate) first_offset: i64,
+    /// The offset of the marker.
+    pub(crate) last_offset: i64,
+    /// The last stable offset after the marker. Every aborted transaction that starts below it is already in the
+    /// index.
+    pub(crate) last_stable_offset: i64,
+}
+
+impl AbortedTxn {
+    fn entry(&self) -> [u8; TXN_ENTRY_BYTES] {
+        let mut entry = [0; TXN_ENTRY_BYTES];
+        let fields = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
+        entry[..2].copy_from_slice(&VERSION);
+        entry[2..].copy_from_slice(fields.map(i64::to_be_bytes).as_flattened());
+        entry
+    }
+
+    fn parse(entry: &[u8; TXN_ENTRY_BYTES]) -> AbortedTxn {
+        let fields = entry[2..].as_chunks::<8>().0;
+        let field = |index: usize| i64::from_be_bytes(fields[index]);
+        AbortedTxn {
+            producer_id: field(0),
+            first_offset: field(1),
+            last_offset: field(2),
+            last_stable_offset: field(3),
+        }
+    }
+
+    fn is_plausible(&self) -> bool {
+        self.producer_id >= 0
+            && (0..self.last_offset).contains(&self.first_offset)
+            && (0..=self.last_offset + 1).contains(&self.last_stable_offset)
+    }
+}
+
+/// Returns the offset of an entry's marker.
+fn last_offset(entry: &[u8; TXN_ENTRY_BYTES]) -> i64 {
+    AbortedTxn::parse(entry).last_offset
+}
+
+fn is_plausible(entry: &[u8; TXN_ENTRY_BYTES]) -> bool {
+    entry[..2] == VERSION && AbortedTxn::parse(entry).is_plausible()
+}
+
+/// The index of one segment.
+#[derive(Debug)]
+pub(crate) struct TxnIndex {
+    file: IndexFile<TXN_ENTRY_BYTES>,
+    /// Whether the file's name is durable.
+    is_name_durable: bool,
+}
+
+impl TxnIndex {
+    /// Creates an empty index without a file.
+    pub(crate) fn create(path: PathBuf) -> TxnIndex {
+        TxnIndex { file: IndexFile::create(path), is_name_durable: false }
+    }
+
+    /// Returns the offset of the last marker.
+    pub(crate) fn last_offset(&self) -> Option<i64> {
+        self.file.last().map(last_offset)
+    }
+
+    /// Opens the index. Returns `None` if it is invalid for a segment whose markers lie within `offsets`.
+    pub(crate) fn open(
+        disk: &dyn Disk,
+        path: PathBuf,
+        offsets: std::ops::Range<i64>,
+    ) -> Result<Option<TxnIndex>, StorageError> {
+        if !exists(disk, &path)? {
+            return Ok(Some(TxnIndex::create(path)));
+        }
+        let Some(file) = IndexFile::open(disk, path)? else { return Ok(None) };
+        let mut before = offsets.start - 1;
+        let found = file.for_each_from(
+            disk,
+            |_| false,
+            |entry| {
+                let is_next = is_plausible(entry) && (before + 1..offsets.end).contains(&last_offset(entry));
+                before = last_offset(entry);
+                if is_next { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            },
+        )?;
+        Ok(found.is_continue().then_some(TxnIndex { file, is_name_durable: true }))
+    }
+
+    /// Opens the index up to `mark`, if the file has those entries.
+    pub(crate) fn open_to_mark(
+        disk: &dyn Disk,
+        path: PathBuf,
+        mark: &IndexMark<TXN_ENTRY_BYTES>,
+    ) -> Result<Option<TxnIndex>, StorageError> {
+        let is_ordered = |before: &[u8; TXN_ENTRY_BYTES], next: &[u8; TXN_ENTRY_BYTES]| {
+            is_plausible(next) && last_offset(before) < last_offset(next)
+        };
+        let file = IndexFile::open_to_mark(disk, path, mark, is_ordered)?;
+        // The previous process may have been killed before it fsynced the directory.
+        Ok(file.map(|file| TxnIndex { file, is_name_durable: false }))
+    }
+
+    /// Returns the index's current end as a mark.
+    pub(crate) fn mark(&self) -> IndexMark<TXN_ENTRY_BYTES> {
+        self.file.mark()
+    }
+
+    /// Appends a transaction. Its marker must come after all indexed markers.
+    pub(crate) fn push(&mut self, disk: &dyn Disk, txn: &AbortedTxn) {
+        self.file.push(disk, txn.entry());
+    }
+
+    /// Calls `visit`, in marker order, with the transactions whose markers are at or after `offset`, until `visit`
+    /// breaks.
+    pub(crate) fn for_each_from(
+        &self,
+        disk: &dyn Disk,
+        offset: i64,
+        mut visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
+    ) -> Result<ControlFlow<()>, StorageError> {
+        self.file.for_each_from(disk, |entry| last_offset(entry) < offset, |entry| visit(AbortedTxn::parse(entry)))
+    }
+
+    /// Writes the buffered entries.
+    pub(crate) fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.file.write_pending(disk)
+    }
+
+    /// Makes the entries and the file's name durable.
+    pub(crate) fn write_and_sync(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.file.len() == 0 {
+            return Ok(());
+        }
+        self.file.write_and_sync(disk)?;
+        if let (false, Some(dir)) = (self.is_name_durable, self.file.path().parent()) {
+            disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
+            self.is_name_durable = true;
+        }
+        Ok(())
+    }
+
+    /// Starts an in-place rebuild, which compares existing entries with the new entries.
+    pub(crate) fn start_rebuild_in_place(&mut self) {
+        self.file.start_rebuild_in_place();
+    }
+
+    /// Truncates stale entries from the file after a rebuild.
+    pub(crate) fn truncate_stale_tail(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.file.len() > 0 || exists(disk, self.file.path())? {
+            self.file.truncate_stale_tail(disk)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Empties the index and removes its file.
+    pub(crate) fn reset(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.discard(disk)?;
+        *self = TxnIndex::create(self.file.path().to_owned());
+        Ok(())
+    }
+
+    /// Starts a rebuild in a temporary file.
+    pub(crate) fn start_rebuild_in_temp_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        *self = TxnIndex::create(IndexFile::<TXN_ENTRY_BYTES>::rebuild_path(self.file.path()));
+        self.reset(disk)
+    }
+
+    /// Durably renames the rebuilt index into place. This must precede the other indexes, because their presence makes
+    /// recovery trust this index.
+    pub(crate) fn finish_rebuild(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let final_path = self.file.path().with_extension("");
+        if self.file.len() > 0 {
+            self.file.finish_rebuild(disk)?;
+        } else if exists(disk, &final_path)? {
+            disk.remove_file(&final_path).map_err(StorageError::io("remove", &final_path))?;
+            self.file.set_path(final_path);
+        } else {
+            self.file.set_path(final_path);
+            return Ok(());
+        }
+        self.is_name_durable = true;
+        let Some(dir) = self.file.path().parent() else { return Ok(()) };
+        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
+    }
+
+    /// Returns the number of transactions with a marker before `offset`, and the last of them.
+    pub(crate) fn count_below(
+        &self,
+        disk: &dyn Disk,
+        offset: i64,
+    ) -> Result<(usize, Option<[u8; TXN_ENTRY_BYTES]>), StorageError> {
+        self.file.count_where(disk, |entry| last_offset(entry) < offset)
+    }
+
+    /// Keeps only the first `count` entries. See [`IndexFile::truncate_in_memory`].
+    pub(crate) fn truncate_in_memory(&mut self, count: usize, last: Option<[u8; TXN_ENTRY_BYTES]>) {
+        self.file.truncate_in_memory(count, last);
+    }
+
+    /// Durably truncates the file to the index's length.
+    pub(crate) fn truncate_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.file.truncate_file(disk)
+    }
+
+    /// Keeps the file open, so that lookups still work after another file takes its name.
+    pub(crate) fn pin(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.file.is_on_disk() { self.file.pin(disk) } else { Ok(()) }
+    }
+
+    /// Reverts to opening the file for each lookup.
+    pub(crate) fn unpin(&mut self) {
+        self.file.unpin();
+    }
+
+    /// Renames the file, or only changes the path if the file does not exist.
+    pub(crate) fn rename(&mut self, disk: &dyn Disk, to: PathBuf) -> Result<(), StorageError> {
+        if self.file.is_on_disk() {
+            return self.file.rename(disk, to);
+        }
+        self.file.set_path(to);
+        Ok(())
+    }
+
+    /// Sets the path of an index whose file does not exist yet.
+    pub(crate) fn set_path(&mut self, path: PathBuf) {
+        self.file.set_path(path);
+    }
+
+    /// Removes the file of a segment that never became part of the log.
+    pub(crate) fn discard(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        remove_file(disk, self.file.path())
+    }
+
+    /// Returns the path. The file may not exist.
+    pub(crate) fn path(&self) -> &Path {
+        self.file.path()
+    }
+}
+
+fn exists(disk: &dyn Disk, path: &Path) -> Result<bool, StorageError> {
+    match disk.open(path, false) {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(StorageError::io("open", path)(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::OsDisk;
+
+    fn txn(number: i64) -> AbortedTxn {
+        let last_offset = number * 10 + 5;
+        AbortedTxn {
+            producer_id: number,
+            first_offset: last_offset - 5,
+            last_offset,
+            last_stable_offset: last_offset + 1,
+        }
+    }
+
+    #[test]
+    fn entry_layout_matches_kafka() {
+        let entry = AbortedTxn { producer_id: 1, first_offset: 2, last_offset: 3, last_stable_offset: 4 }.entry();
+        let mut expected = vec![0; 2];
+        (1..5i64).for_each(|field| expected.extend_from_slice(&field.to_be_bytes()));
+        assert_eq!(entry[..], expected);
+    }
+
+    #[test]
+    fn lookups_match_a_linear_scan_and_invalid_files_are_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("0.txnindex");
+        let mut index = TxnIndex::create(path.clone());
+        index.write_and_sync(&OsDisk).unwrap();
+        assert!(!path.exists(), "a log without aborted transactions has no file");
+        (0..3_000).for_each(|number| index.push(&OsDisk, &txn(number)));
+        let from = |index: &TxnIndex, offset| {
+            let mut found = Vec::new();
+            let visit = |txn: AbortedTxn| {
+                found.push(txn.producer_id);
+                ControlFlow::Continue(())
+            };
+            assert!(index.for_each_from(&OsDisk, offset, visit).unwrap().is_continue());
+            found
+        };
+        for number in [0, 1, 100, 2_000, 2_998, 2_999] {
+            assert_eq!(from(&index, number * 10 + 5), (number..3_000).collect::<Vec<_>>());
+            assert_eq!(from(&index, number * 10 + 6), (number + 1..3_000).collect::<Vec<_>>());
+        }
+        index.write_and_sync(&OsDisk).unwrap();
+        let opened = TxnIndex::open(&OsDisk, path.clone(), 0..40_000).unwrap().unwrap();
+        assert_eq!(from(&opened, 25_001), (2_500..3_000).collect::<Vec<_>>());
+
+        assert!(TxnIndex::open(&OsDisk, path.clone(), 0..20_000).unwrap().is_none(), "an index of another segment");
+        assert!(TxnIndex::open(&OsDisk, path.clone(), 10..40_000).unwrap().is_none(), "an index of an earlier segment");
+        let intact = std::fs::read(&path).unwrap();
+        for damage in [1, 34 * 2_000 + 10, 34 * 1_500 + 20, 34 * 700 + 2] {
+            let mut damaged = intact.clone();
+            damaged[damage] = 0x80;
+            std::fs::write(&path, &damaged).unwrap();
+            assert!(TxnIndex::open(&OsDisk, path.clone(), 0..40_000).unwrap().is_none(), "byte {damage}");
+        }
+        std::fs::write(&path, &intact[..intact.len() - 1]).unwrap();
+        assert!(TxnIndex::open(&OsDisk, path, 0..40_000).unwrap().is_none());
+    }
+}
