@@ -14,6 +14,13 @@ use crate::producers::{SequenceCheck, TransactionCheck};
 use crate::segment::{BatchSummary, Segment};
 use crate::validate::{self, AppendOrigin};
 
+/// The writes that precede a batch but are not in the segment yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PendingWrites {
+    pub(crate) data_bytes: u64,
+    pub(crate) index_bytes: u64,
+}
+
 impl PartitionLog {
     /// Validates one batch, assigns its offsets and writes it. The batch is readable on return, and durable after the
     /// next [`PartitionLog::flush`].
@@ -126,20 +133,20 @@ impl PartitionLog {
         patch::set_base_offset(&mut batch, base_offset);
         patch::set_partition_leader_epoch(&mut batch, leader_epoch);
         let parsed = Batch::parse(&batch)?;
-        let extent = BatchSummary::from_batch(&parsed);
-        let segment = self.segment_for(writer, extent, &config, now_ms)?;
+        let summary = BatchSummary::from_batch(&parsed);
+        let segment = self.segment_for(writer, summary, &config, now_ms)?;
         // The epoch is persisted by the flush that makes the batch durable. Until then, recovery derives it from the
         // batches.
         lock(&self.epochs).assign(leader_epoch, base_offset);
         let disk = &*self.shared.disk;
         let preallocate_bytes = config.preallocate.then_some(segment_bytes(&config));
-        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;
+        segment.append(disk, &batch, summary, config.index_interval_bytes, preallocate_bytes)?;
         segment.touch(now_ms);
         self.update_producer_state(writer, &segment, &parsed, now_ms);
         let log_append_time_ms =
             (parsed.timestamp_type() == TimestampType::LogAppendTime).then(|| parsed.max_timestamp());
-        self.publish(batch, extent);
-        Ok(LogAppendInfo { base_offset, last_offset: extent.last_offset, log_append_time_ms, duplicate: false })
+        self.publish(batch, summary);
+        Ok(LogAppendInfo { base_offset, last_offset: summary.last_offset, log_append_time_ms, duplicate: false })
     }
 
     /// Updates producer and transaction state. Must run before the offsets are published, so that a reader of the
@@ -159,9 +166,9 @@ impl PartitionLog {
             .on_append(writer.producers.first_open_txn_offset(), completed.map(|completed| completed.txn));
     }
 
-    fn publish(&self, batch: BytesMut, extent: BatchSummary) {
-        let (base_offset, next_offset) = (self.log_end_offset(), extent.last_offset + 1);
-        self.appended_bytes.fetch_add(extent.size as u64, Ordering::AcqRel);
+    fn publish(&self, batch: BytesMut, summary: BatchSummary) {
+        let (base_offset, next_offset) = (self.log_end_offset(), summary.last_offset + 1);
+        self.appended_bytes.fetch_add(summary.size as u64, Ordering::AcqRel);
         self.shared.cache.push(&self.tail, base_offset, next_offset, batch.freeze());
         self.log_end_offset.store(next_offset, Ordering::Release);
     }
@@ -169,13 +176,13 @@ impl PartitionLog {
     pub(crate) fn segment_for(
         &self,
         writer: &mut WriterState,
-        extent: BatchSummary,
+        summary: BatchSummary,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<Arc<Segment>, StorageError> {
         let segments = self.segments();
         if let Some(active) = segments.last()
-            && (active.size() == 0 || !self.should_roll(active, extent, (0, 0), config, now_ms)?)
+            && (active.size() == 0 || !self.should_roll(active, summary, PendingWrites::default(), config, now_ms)?)
         {
             active.keep_open(&*self.shared.disk)?;
             return Ok(Arc::clone(active));
@@ -183,21 +190,20 @@ impl PartitionLog {
         self.roll(writer, now_ms)
     }
 
-    /// Whether the active segment must roll, by size or age, before it takes this batch. `ahead_bytes` and
-    /// `ahead_index_bytes` are pending writes that precede the batch.
+    /// Whether the active segment must roll, by size or age, before it takes this batch.
     pub(crate) fn should_roll(
         &self,
         active: &Segment,
-        extent: BatchSummary,
-        (ahead_bytes, ahead_index_bytes): (u64, u64),
+        summary: BatchSummary,
+        pending: PendingWrites,
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<bool, StorageError> {
         let disk = &*self.shared.disk;
-        Ok(active.size() + ahead_bytes + extent.size as u64 > segment_bytes(config)
-            || !active.can_hold(extent.last_offset)
-            || active.index_bytes() + ahead_index_bytes >= config.segment_index_bytes
-            || active.age_ms(disk, extent.max_timestamp, now_ms)? > self.segment_ms(config, active.base_offset()))
+        Ok(active.size() + pending.data_bytes + summary.size as u64 > segment_bytes(config)
+            || !active.can_hold(summary.last_offset)
+            || active.index_bytes() + pending.index_bytes >= config.segment_index_bytes
+            || active.age_ms(disk, summary.max_timestamp, now_ms)? > self.segment_ms(config, active.base_offset()))
     }
 
     /// Returns the maximum age of the active segment.

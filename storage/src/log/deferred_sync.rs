@@ -64,8 +64,8 @@ impl UnsyncedDirs {
 }
 
 impl PartitionLog {
-    /// Makes the log's file names and leader epochs durable. The caller must hold `flushing` and must already have
-    /// read the end offset that it will flush.
+    /// Makes the log's file names and leader epochs durable. The caller must hold `flush_lock` and must already
+    /// have read the end offset that it will flush.
     pub(crate) fn sync_names_and_epochs(&self) -> Result<(), StorageError> {
         let saved_checksum = self.save_epochs()?;
         let level = self.unsynced_names.0.swap(0, Ordering::AcqRel);

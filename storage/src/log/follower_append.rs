@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use protocol::records::{Batch, batches};
 
-use super::append::segment_bytes;
+use super::append::{PendingWrites, segment_bytes};
 use super::{PartitionLog, WriterState};
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
@@ -115,7 +115,7 @@ impl PartitionLog {
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<Arc<Segment>, StorageError> {
-        let (base, extent) = (next.base_offset(), BatchSummary::from_batch(next));
+        let (base, summary) = (next.base_offset(), BatchSummary::from_batch(next));
         if base < self.log_end_offset() {
             // A segment cannot contain offsets below its base offset.
             self.remove_all_segments(writer, self.log_start_offset())?;
@@ -123,13 +123,13 @@ impl PartitionLog {
         }
         let active = self.segments().last().cloned();
         match active {
-            Some(active) if !active.can_hold(extent.last_offset) => {
+            Some(active) if !active.can_hold(summary.last_offset) => {
                 // The gap is too large for a relative offset in the index. No replica has records in the gap, so skip
                 // to the batch.
                 self.log_end_offset.store(base, Ordering::Release);
                 self.roll_at(writer, base, now_ms)
             }
-            _ => self.segment_for(writer, extent, config, now_ms),
+            _ => self.segment_for(writer, summary, config, now_ms),
         }
     }
 
@@ -147,7 +147,7 @@ impl PartitionLog {
         }
         let (mut count, mut bytes) = (1, next[0].size_bytes() as u64);
         for batch in &next[1..] {
-            let pending = (bytes, count as u64 * TIME_ENTRY_BYTES as u64);
+            let pending = PendingWrites { data_bytes: bytes, index_bytes: count as u64 * TIME_ENTRY_BYTES as u64 };
             if self.should_roll(segment, BatchSummary::from_batch(batch), pending, config, now_ms)? {
                 break;
             }

@@ -62,7 +62,7 @@ use writer_role::WriterRole;
 pub(crate) struct LogDirShared {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) cache: TailCache,
-    pub(crate) windows: MapBudget,
+    pub(crate) map_budget: MapBudget,
     pub(crate) limits: SharedLimits,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) inventory: Inventory,

@@ -156,7 +156,7 @@ impl PartitionLog {
             if segment.base_offset() >= request.upper_bound {
                 break;
             }
-            let bytes = segment.read(&*self.shared.disk, &self.shared.windows, request)?;
+            let bytes = segment.read(&*self.shared.disk, &self.shared.map_budget, request)?;
             // An empty result normally means a compaction gap, and the next segment has the following records.
             let bounded = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
             if !bytes.is_empty() || bounded {

@@ -103,13 +103,13 @@ impl LogDir {
         // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
         // later.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
-        let (cache, windows) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
+        let (cache, map_budget) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
         let uncheckpointed_bytes = AtomicU64::new(0);
         let (unsynced_dirs, pending_deletes) = (UnsyncedDirs::default(), PendingDeletes::default());
         let shared = LogDirShared {
             disk,
             cache,
-            windows,
+            map_budget,
             limits,
             checkpoints,
             inventory,

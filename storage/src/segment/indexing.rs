@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Segment;
-use super::index::{IndexFile, parse_offset_entry, parse_time_entry};
+use super::index::{IndexFile, OFFSET_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
 use super::txn_index::TxnIndex;
 use crate::disk::Disk;
 use crate::mutex::lock;
@@ -20,7 +20,7 @@ impl Segment {
         let aborted = TxnIndex::open(disk, indexes.aborted.path().to_owned(), offsets)?;
         let (Some(offset), Some(time), Some(aborted)) = (offset, time, aborted) else { return Ok(false) };
         let size = self.size();
-        if offset.last().is_some_and(|last| !is_plausible(parse_offset_entry(last), offset.len(), size)) {
+        if offset.last().is_some_and(|last| !is_plausible(last, offset.len(), size)) {
             return Ok(false);
         }
         if let Some(last) = time.last() {
@@ -106,7 +106,8 @@ impl Segment {
 
 /// Whether the last of `count` offset index entries is plausible: its position is within the segment and leaves space
 /// for one batch per earlier entry.
-fn is_plausible((relative, position): (u32, u32), count: usize, size: u64) -> bool {
+fn is_plausible(entry: &[u8; OFFSET_ENTRY_BYTES], count: usize, size: u64) -> bool {
+    let (relative, position) = parse_offset_entry(entry);
     let position = u64::from(position);
     let min_position = (count - 1) * protocol::records::HEADER_LEN;
     position < size && position >= min_position as u64 && i32::try_from(relative).is_ok()

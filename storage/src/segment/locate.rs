@@ -100,7 +100,7 @@ impl Segment {
         }
         let limit = first.position.saturating_add(request.max_bytes as u64).min(headers.size);
         let entry = lock(&self.indexes).offset.last_where(disk, self.is_before(limit, request.upper_bound))?;
-        let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, (limit, request.upper_bound))? else {
+        let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound)? else {
             return Ok(None);
         };
         lock(&self.read_ends).record(next_offset, end);
@@ -133,7 +133,7 @@ impl Segment {
         let (fraction, is_before) = (limit as f64 / headers.size as f64, self.is_before(limit, request.upper_bound));
         let read_index = |block: &mut [u8], position| mapping.read_index_nowait(block, position);
         let entry = self.indexes.try_lock().ok()?.offset.last_where_near(fraction, read_index, is_before)?;
-        let (end, next_offset) = self.find_end(&mut headers, &first, entry, (limit, request.upper_bound)).ok()??;
+        let (end, next_offset) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound).ok()??;
         self.read_ends.try_lock().ok()?.record(next_offset, end);
         Some((start..end, next_offset))
     }
@@ -170,7 +170,8 @@ impl Segment {
         headers: &mut HeaderReader<'_>,
         first: &BatchLocation,
         entry: Option<[u8; OFFSET_ENTRY_BYTES]>,
-        (limit, below): (u64, i64),
+        limit: u64,
+        below: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {
         let (mut end, mut next_offset) = (first.position + first.size_bytes, first.last_offset + 1);
         if let Some((relative, position)) = entry.as_ref().map(parse_offset_entry)
@@ -184,7 +185,7 @@ impl Segment {
                 _ => return Ok(None),
             }
         }
-        headers.walk((end, next_offset), limit, below)
+        headers.walk(end, next_offset, limit, below)
     }
 
     /// Returns a predicate for index entries whose batch starts at or before position `limit` and ends below offset
@@ -223,7 +224,8 @@ impl<'a> HeaderReader<'a> {
     /// offset `below`. Returns `None` on an invalid batch or after too many headers.
     fn walk(
         &mut self,
-        (mut end, mut next_offset): (u64, i64),
+        mut end: u64,
+        mut next_offset: i64,
         limit: u64,
         below: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {

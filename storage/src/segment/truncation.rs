@@ -109,12 +109,12 @@ impl Segment {
                 is_reached = true;
                 return Err("the index does not point to the start of a batch".to_owned());
             }
-            let extent = BatchSummary::from_batch(batch);
-            if extent.max_timestamp > plan.max_timestamp {
-                (plan.max_timestamp, plan.offset_of_max_timestamp) = (extent.max_timestamp, extent.last_offset);
+            let summary = BatchSummary::from_batch(batch);
+            if summary.max_timestamp > plan.max_timestamp {
+                (plan.max_timestamp, plan.offset_of_max_timestamp) = (summary.max_timestamp, summary.last_offset);
             }
             (plan.last_position, plan.end_offset) = (position, batch.next_offset());
-            plan.bytes_since_entry += extent.size as u64;
+            plan.bytes_since_entry += summary.size as u64;
             Ok(())
         })?;
         plan.position = scan_end.position;

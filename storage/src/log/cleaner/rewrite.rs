@@ -177,8 +177,8 @@ impl Rewriter<'_> {
             }
             BatchRetention::Drop => RewriteOutcome::Changed,
             BatchRetention::Replace(new) => {
-                let extent = Batch::parse(&new).map(|new| BatchSummary::from_batch(&new));
-                output.push(&new, extent.expect("a rebuilt batch is valid"))?;
+                let summary = Batch::parse(&new).map(|new| BatchSummary::from_batch(&new));
+                output.push(&new, summary.expect("a rebuilt batch is valid"))?;
                 bytes += new.len();
                 RewriteOutcome::Changed
             }
@@ -310,15 +310,15 @@ struct SegmentWriter<'a> {
 }
 
 impl SegmentWriter<'_> {
-    fn push(&mut self, batch: &[u8], extent: BatchSummary) -> Result<(), StorageError> {
+    fn push(&mut self, batch: &[u8], summary: BatchSummary) -> Result<(), StorageError> {
         let position = self.written + self.buffer.len() as u64;
         // Recompression can grow a batch, but only corrupt data can overflow the segment.
-        if position + batch.len() as u64 > i32::MAX as u64 || !self.target.can_hold(extent.last_offset) {
+        if position + batch.len() as u64 > i32::MAX as u64 || !self.target.can_hold(summary.last_offset) {
             let reason = "its batches exceed the segment size after recompression".to_owned();
             return Err(StorageError::Corrupt { path: self.target.path().to_owned(), position, reason });
         }
         self.buffer.extend_from_slice(batch);
-        self.target.publish(self.disk, extent, self.interval);
+        self.target.publish(self.disk, summary, self.interval);
         if self.buffer.len() >= WRITE_BUFFER_BYTES { self.write() } else { Ok(()) }
     }
 

@@ -326,7 +326,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "offsets-overflow-the-index",
         file: "storage/src/log/append.rs",
-        find: "            || !active.can_hold(extent.last_offset)\n",
+        find: "            || !active.can_hold(summary.last_offset)\n",
         replace: "",
         package: "storage",
         target: "logs",
@@ -446,8 +446,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "refused-batch-counts-as-written",
         file: "storage/src/log/append.rs",
-        find: "        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;\n",
-        replace: "        writer.producers.apply(&parsed, now_ms);\n        segment.append(disk, &batch, extent, config.index_interval_bytes, preallocate_bytes)?;\n",
+        find: "        segment.append(disk, &batch, summary, config.index_interval_bytes, preallocate_bytes)?;\n",
+        replace: "        writer.producers.apply(&parsed, now_ms);\n        segment.append(disk, &batch, summary, config.index_interval_bytes, preallocate_bytes)?;\n",
         package: "storage",
         target: "logs",
         test: "disk_errors::retry_after_a_failed_write_is_not_a_duplicate",
