@@ -4,11 +4,9 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use broker::config::{ConfigInput, ConfigSource};
@@ -23,6 +21,7 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::records::BatchBuilder;
 use protocol::wire::{Decoder, Records};
 use security::{CertificateAuthority, ClientTls, TlsSettings};
+use test_support::allocator::{CountingAllocator, Scope};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
@@ -48,48 +47,7 @@ const TOPIC: &str = "measured";
 const CREATE_TOPICS_VERSION: i16 = 7;
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator(AtomicU64::new(0));
-/// Bytes currently allocated.
-static ALLOCATED_BYTES: AtomicI64 = AtomicI64::new(0);
-
-/// Wraps the system allocator and counts allocations, including reallocations.
-struct CountingAllocator(AtomicU64);
-
-fn record_alloc(bytes: usize) {
-    ALLOCATED_BYTES.fetch_add(bytes as i64, Ordering::Relaxed);
-}
-
-fn record_dealloc(bytes: usize) {
-    ALLOCATED_BYTES.fetch_sub(bytes as i64, Ordering::Relaxed);
-}
-
-// Every call is forwarded unchanged to the system allocator.
-#[allow(unsafe_code)]
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        record_alloc(layout.size());
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        record_alloc(layout.size());
-        unsafe { System.alloc_zeroed(layout) }
-    }
-
-    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        record_alloc(size);
-        record_dealloc(layout.size());
-        unsafe { System.realloc(block, layout, size) }
-    }
-
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        record_dealloc(layout.size());
-        unsafe { System.dealloc(block, layout) }
-    }
-}
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Process);
 
 /// A single test, so that no other test allocates concurrently.
 #[test]
@@ -194,9 +152,9 @@ fn idle_tls_connection_bytes(address: SocketAddr, ca_pem: &str) -> i64 {
     // The first connections create shared state, which must not be counted.
     let first: Vec<TcpStream> = (0..10).map(|_| connect()).collect();
     let mut sockets = Vec::with_capacity(IDLE_CONNECTIONS as usize);
-    let before = ALLOCATED_BYTES.load(Ordering::Relaxed);
+    let before = ALLOCATOR.live_bytes();
     sockets.extend((0..IDLE_CONNECTIONS).map(|_| connect()));
-    let bytes = ALLOCATED_BYTES.load(Ordering::Relaxed) - before;
+    let bytes = (ALLOCATOR.live_bytes() - before) as i64;
     drop((first, sockets));
     bytes / IDLE_CONNECTIONS
 }
@@ -253,11 +211,11 @@ impl Client {
             .for_each(|request| assert_eq!(self.round_trip(request), size, "all responses have the same size"));
         let mut counts = [0.0; ROUNDS];
         for (count, round) in counts.iter_mut().zip(measured.chunks_exact(REQUESTS)) {
-            let before = ALLOCATOR.0.load(Ordering::Relaxed);
+            let before = ALLOCATOR.allocations();
             for request in round {
                 assert_eq!(self.round_trip(request), size, "all responses have the same size");
             }
-            *count = (ALLOCATOR.0.load(Ordering::Relaxed) - before) as f64 / REQUESTS as f64;
+            *count = (ALLOCATOR.allocations() - before) as f64 / REQUESTS as f64;
         }
         counts.into_iter().fold(f64::INFINITY, f64::min)
     }

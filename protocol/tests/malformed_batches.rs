@@ -4,72 +4,20 @@
 //! not counted, but its output buffer is.
 
 #![allow(clippy::unwrap_used, reason = "a failed setup should fail the test")]
-#![allow(unsafe_code, reason = "counting allocations takes an allocator")]
 
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 use std::io::Write;
 
 use protocol::records::{
     Batch, BatchBuilder, BatchError, Codec, CodecError, HEADER_LEN, Header, batches, compress, decompress, patch,
     walk_records,
 };
-
-struct CountingAllocator;
-
-thread_local! {
-    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
-    static PEAK: Cell<usize> = const { Cell::new(0) };
-}
-
-fn add(bytes: usize) {
-    let allocated = ALLOCATED.get() + bytes;
-    ALLOCATED.set(allocated);
-    PEAK.set(PEAK.get().max(allocated));
-}
-
-// Saturate, because a thread may free memory that another thread allocated.
-fn remove(bytes: usize) {
-    ALLOCATED.set(ALLOCATED.get().saturating_sub(bytes));
-}
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        add(layout.size());
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        add(layout.size());
-        unsafe { System.alloc_zeroed(layout) }
-    }
-
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        remove(layout.size());
-        add(size);
-        unsafe { System.realloc(pointer, layout, size) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        remove(layout.size());
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
+use test_support::allocator::{CountingAllocator, Scope};
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread);
 
 /// The memory that a decoder may use besides its output, mostly gzip's window and tables.
 const SCRATCH_BYTES: usize = 96 * 1024;
-
-/// Runs `work` and returns its peak memory use with its result.
-fn peak_memory<T>(work: impl FnOnce() -> T) -> (usize, T) {
-    let before = ALLOCATED.get();
-    PEAK.set(before);
-    let result = work();
-    (PEAK.get() - before, result)
-}
 
 const LIMIT_BYTES: usize = 256 * 1024;
 
@@ -80,7 +28,7 @@ fn run_all_operations(bytes: &[u8]) {
         let text_bytes = format!("{batch:?}").len();
         assert!(text_bytes < 500);
         batch.is_crc_valid();
-        let (peak, _) = peak_memory(|| walk_records(&batch, LIMIT_BYTES, |_| {}));
+        let (peak, _) = ALLOCATOR.peak_bytes(|| walk_records(&batch, LIMIT_BYTES, |_| {}));
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "validation held {peak} bytes");
         let (_, _) = (batch.control_type(), batch.end_txn_marker());
         let Ok(records) = batch.records(LIMIT_BYTES) else { continue };
@@ -157,7 +105,7 @@ fn mutated_compressed_streams_do_not_panic_or_overallocate() {
             let at = random.usize(..end);
             packed[at] = random.u8(..);
         }
-        let (peak, result) = peak_memory(|| decompress(codec, &packed, LIMIT_BYTES));
+        let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, &packed, LIMIT_BYTES));
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "seed {seed}: {codec:?} held {peak} bytes");
         if let Ok(out) = result {
             assert!(out.len() <= LIMIT_BYTES, "seed {seed}");
@@ -176,14 +124,14 @@ fn decompression_bombs_stop_at_the_limit() {
     bombs.push((Codec::Snappy, snap::raw::Encoder::new().compress_vec(&zeros).unwrap()));
     bombs.push((Codec::Zstd, streamed.finish().unwrap()));
     for (codec, bomb) in bombs {
-        let (peak, result) = peak_memory(|| decompress(codec, &bomb, LIMIT_BYTES));
+        let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, &bomb, LIMIT_BYTES));
         assert_eq!(result, Err(CodecError::TooLarge { max_bytes: LIMIT_BYTES }), "{codec:?}");
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
         // The same payload inside a batch.
         let mut batch = BatchBuilder::new(0).codec(codec, None);
         batch.append(0, None, Some(&zeros[..BOMB_BYTES / 8]), &[]);
         let batch = batch.build();
-        let (peak, result) = peak_memory(|| walk_records(&Batch::parse(&batch).unwrap(), LIMIT_BYTES, |_| {}));
+        let (peak, result) = ALLOCATOR.peak_bytes(|| walk_records(&Batch::parse(&batch).unwrap(), LIMIT_BYTES, |_| {}));
         assert_eq!(result, Err(BatchError::Compression(CodecError::TooLarge { max_bytes: LIMIT_BYTES })), "{codec:?}");
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
     }
@@ -202,7 +150,7 @@ fn declared_sizes_are_not_preallocated() {
     };
     let snappy_of_1_gib = [0x80, 0x80, 0x80, 0x80, 0x04, 0x00, b'x'];
     let check = |codec: Codec, bytes: &[u8]| {
-        let (peak, result) = peak_memory(|| decompress(codec, bytes, 1 << 30));
+        let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, bytes, 1 << 30));
         assert!(peak <= SCRATCH_BYTES, "{codec:?} held {peak} bytes for {bytes:02x?}, then gave {result:?}");
         result
     };
@@ -217,7 +165,7 @@ fn declared_sizes_are_not_preallocated() {
     builder.append(0, None, None, &[]);
     let mut bytes = builder.build();
     bytes[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
-    let (peak, result) = peak_memory(|| walk_records(&Batch::parse(&bytes).unwrap(), 1 << 30, |_| {}));
+    let (peak, result) = ALLOCATOR.peak_bytes(|| walk_records(&Batch::parse(&bytes).unwrap(), 1 << 30, |_| {}));
     assert!(matches!(result, Err(BatchError::InvalidRecord { index: 1, .. })), "{result:?}");
     assert_eq!(peak, 0);
 }
@@ -227,7 +175,8 @@ fn walking_an_uncompressed_batch_allocates_nothing() {
     let mut random = fastrand::Rng::with_seed(1);
     let bytes = sample(Codec::None, &mut random);
     let mut count = 0;
-    let (peak, summary) = peak_memory(|| walk_records(&Batch::parse(&bytes).unwrap(), LIMIT_BYTES, |_| count += 1));
+    let (peak, summary) =
+        ALLOCATOR.peak_bytes(|| walk_records(&Batch::parse(&bytes).unwrap(), LIMIT_BYTES, |_| count += 1));
     assert_eq!(peak, 0);
     assert!(summary.is_ok() && count > 0);
 }
@@ -250,7 +199,7 @@ fn walk_records_memory_is_independent_of_batch_size() {
         let bytes = builder.build();
         let batch = Batch::parse(&bytes).unwrap();
         let mut seen = 0;
-        let (peak, summary) = peak_memory(|| walk_records(&batch, 1 << 30, |_| seen += 1));
+        let (peak, summary) = ALLOCATOR.peak_bytes(|| walk_records(&batch, 1 << 30, |_| seen += 1));
         assert_eq!(seen, count);
         assert!(summary.is_ok_and(|summary| summary.is_in_order && summary.uncompressed_bytes > RECORDS_BYTES));
         assert!(peak <= PIECES_BYTES, "{:?} held {peak} bytes", batch.codec());

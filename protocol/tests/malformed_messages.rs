@@ -3,10 +3,6 @@
 //!
 //! This test's allocator counts the bytes that each thread holds.
 
-#![allow(unsafe_code, reason = "counting allocations takes an allocator")]
-
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -15,51 +11,10 @@ use protocol::fill::{FillMessage, Source, Visitor, visit_all};
 use protocol::frame::RequestHeader;
 use protocol::messages;
 use protocol::wire::{Decoder, Encoder, FREE_MEMORY_BYTES, MEMORY_PER_BYTE};
-
-struct CountingAllocator;
-
-thread_local! {
-    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
-    static PEAK: Cell<usize> = const { Cell::new(0) };
-}
-
-fn add(bytes: usize) {
-    let allocated = ALLOCATED.get() + bytes;
-    ALLOCATED.set(allocated);
-    PEAK.set(PEAK.get().max(allocated));
-}
-
-// Saturate, because a thread may free memory that another thread allocated.
-fn remove(bytes: usize) {
-    ALLOCATED.set(ALLOCATED.get().saturating_sub(bytes));
-}
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        add(layout.size());
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        add(layout.size());
-        unsafe { System.alloc_zeroed(layout) }
-    }
-
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        remove(layout.size());
-        add(size);
-        unsafe { System.realloc(pointer, layout, size) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        remove(layout.size());
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
+use test_support::allocator::{CountingAllocator, Scope};
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread);
 
 /// The fixed overhead of sharing a frame's buffer.
 const SHARING_BYTES: usize = 256;
@@ -72,10 +27,7 @@ fn memory_limit(frame: &[u8]) -> usize {
 /// Decodes the bytes and asserts the memory bound. Returns whether decoding succeeded.
 fn decodes_within_limit<M: Message>(bytes: Bytes, version: i16, describe: &dyn Fn() -> String) -> bool {
     let memory_limit = memory_limit(&bytes);
-    let before = ALLOCATED.get();
-    PEAK.set(before);
-    let read = M::decode(&mut Decoder::new(bytes), version);
-    let peak = PEAK.get() - before;
+    let (peak, read) = ALLOCATOR.peak_bytes(|| M::decode(&mut Decoder::new(bytes), version));
     assert!(peak <= memory_limit, "{} v{version}: {} held {peak} of {memory_limit} bytes", M::INFO.name, describe());
     read.is_ok()
 }
@@ -252,12 +204,11 @@ fn mutated_headers_do_not_panic_or_overallocate() {
                 for value in 0..=u8::MAX {
                     let mut mutated = header.clone();
                     mutated[position] = value;
-                    let before = ALLOCATED.get();
-                    PEAK.set(before);
-                    if let Ok((read, _)) = RequestHeader::decode(mutated.into()) {
+                    let (peak, decoded) = ALLOCATOR.peak_bytes(|| RequestHeader::decode(mutated.into()));
+                    if let Ok((read, _)) = decoded {
                         assert!(read.client_id.is_none_or(|id| id.len() <= 3 * header.len()));
                     }
-                    assert!(PEAK.get() - before <= 1024, "{} v{version}: {value:#x} at {position}", api.name);
+                    assert!(peak <= 1024, "{} v{version}: {value:#x} at {position}", api.name);
                 }
             }
         }

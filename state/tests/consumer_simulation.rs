@@ -9,20 +9,17 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "seeds/mod.rs"]
-mod seeds;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
-use seeds::Simulation;
 use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
 use state::group::{
     ConsumerGroupState, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupConfig, GroupCoordinator,
     GroupRecord, GroupRequest, GroupResponse, TopicMatcher, Topics,
 };
 use state::machine::{Machine, Now, Output, ReplyTo};
+use test_support::seeds::Simulation;
 
 const SIMULATION: Simulation = Simulation { env_prefix: "CONSUMER_SIM", test: "consumer_simulation", runs: 2_000 };
 const TOPICS: [&str; 3] = ["a1", "a2", "b"];

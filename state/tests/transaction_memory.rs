@@ -2,15 +2,12 @@
 //!
 //! The test's allocator counts live bytes, including the system allocator's per-allocation overhead.
 
-#![allow(unsafe_code, reason = "counting allocations takes an allocator")]
-
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use protocol::ErrorCode;
 use state::machine::{Machine, Now, Output, ReplyTo};
 use state::transaction::*;
+use test_support::allocator::{CountingAllocator, Scope};
 
 const IDS: i64 = 100_000;
 const MAX_BYTES: usize = 30_000_000;
@@ -18,35 +15,12 @@ const MAX_BYTES: usize = 30_000_000;
 const HEADER_BYTES: usize = 8;
 const ALIGNMENT_BYTES: usize = 16;
 
-struct CountingAllocator;
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Process).with_block_bytes(block_bytes);
 
-static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
-
-fn cost(bytes: usize) -> usize {
+fn block_bytes(bytes: usize) -> usize {
     (bytes + HEADER_BYTES).next_multiple_of(ALIGNMENT_BYTES)
 }
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATED.fetch_add(cost(layout.size()), Ordering::Relaxed);
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        ALLOCATED.fetch_add(cost(size), Ordering::Relaxed);
-        ALLOCATED.fetch_sub(cost(layout.size()), Ordering::Relaxed);
-        unsafe { System.realloc(pointer, layout, size) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        ALLOCATED.fetch_sub(cost(layout.size()), Ordering::Relaxed);
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
-
-#[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn apply_output(machine: &mut TransactionCoordinator, out: &Output<TransactionCoordinator>) {
     out.records.iter().for_each(|record| machine.apply(record));
@@ -104,11 +78,11 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
 #[test]
 fn idle_transactional_ids_take_at_most_300_bytes_each() {
     let now = Now { monotonic_ms: 1_000, wall_ms: 1_700_000_000_000 };
-    let before = ALLOCATED.load(Ordering::Relaxed);
+    let before = ALLOCATOR.live_bytes();
     let mut machine = TransactionCoordinator::new(TransactionConfig::default(), 0, 1);
     machine.on_loaded(now);
     (0..IDS).for_each(|number| transact(&mut machine, now, number));
-    let allocated = ALLOCATED.load(Ordering::Relaxed) - before;
+    let allocated = usize::try_from(ALLOCATOR.live_bytes() - before).expect("the coordinator holds memory");
     let idle = TransactionCounts { transactional_ids: IDS as usize, ongoing: 0, prepared: 0 };
     assert_eq!(machine.counts(), idle, "every transaction has completed");
     println!("{IDS} ids take {allocated} bytes, {} each", allocated / IDS as usize);

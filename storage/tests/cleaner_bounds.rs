@@ -8,7 +8,6 @@ mod compaction_model;
 #[path = "logs/fixture/mod.rs"]
 mod fixture;
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
@@ -16,54 +15,15 @@ use compaction_model::{NoLimit, read};
 use fixture::{FaultyDisk, append, open_one, tempdir};
 use protocol::records::BatchBuilder;
 use storage::{LogConfig, PartitionLog, Throttler};
+use test_support::allocator::{CountingAllocator, Scope};
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
 /// The memory that a pass needs besides the map: a read block and a write buffer.
-const BUFFERS_BYTES: isize = 3 << 20;
-
-struct CountingAllocator;
-
-thread_local! {
-    /// This thread's live allocated bytes, and their peak.
-    static LIVE: Cell<isize> = const { Cell::new(0) };
-    static PEAK: Cell<isize> = const { Cell::new(0) };
-}
-
-fn count(bytes: isize) {
-    // The thread-locals are unavailable while a thread exits.
-    let _ = LIVE.try_with(|live| {
-        live.set(live.get() + bytes);
-        PEAK.with(|peak| peak.set(peak.get().max(live.get())));
-    });
-}
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-#[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as isize);
-        // SAFETY: the caller keeps the allocator's contract.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(-(layout.size() as isize));
-        // SAFETY: as above.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
+const BUFFERS_BYTES: usize = 3 << 20;
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
-
-/// Returns the peak additional memory allocated during `work`.
-fn peak_memory<T>(work: impl FnOnce() -> T) -> (T, isize) {
-    let before = LIVE.get();
-    PEAK.set(before);
-    let result = work();
-    (result, PEAK.get() - before)
-}
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_realloc_as_copy();
 
 fn config() -> LogConfig {
     LogConfig {
@@ -102,13 +62,13 @@ fn keys_beyond_the_offset_map_take_several_passes_in_bounded_memory() {
     let (_dir, log) = open_one(&disk, path.path(), config());
     (1..=2).for_each(|round| write_round(&log, round));
     roll(&log);
-    assert!(log.size_bytes() as isize > 2 * BUFFERS_BYTES, "the log must not fit into the buffers");
+    assert!(log.size_bytes() as usize > 2 * BUFFERS_BYTES, "the log must not fit into the buffers");
 
     let map_bytes = 128 << 10;
     let (mut passes, mut end) = (0, 0);
     loop {
-        let (stats, peak) = peak_memory(|| log.compact(1_000, map_bytes, &NoLimit).unwrap());
-        assert!(peak <= map_bytes as isize + BUFFERS_BYTES, "a pass took {peak} bytes");
+        let (peak, stats) = ALLOCATOR.peak_bytes(|| log.compact(1_000, map_bytes, &NoLimit).unwrap());
+        assert!(peak <= map_bytes + BUFFERS_BYTES, "a pass took {peak} bytes");
         let Some(stats) = stats else { break };
         assert!(stats.keys * 24 <= map_bytes && stats.end_offset > end, "{stats:?} after {end}");
         (passes, end) = (passes + 1, stats.end_offset);

@@ -5,56 +5,28 @@
 #[path = "logs/fixture/mod.rs"]
 mod fixture;
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicIsize, Ordering};
 
 use bytes::Bytes;
 use fixture::{FaultyDisk, append, config, partition, plain_batch, tempdir, topic_id};
 use protocol::records::BatchBuilder;
 use storage::{LogDir, PartitionLog, SharedLimits};
+use test_support::allocator::{CountingAllocator, Scope};
 
 const LOGS: i32 = 1_000;
 /// The limit for one log that is empty or idle.
 const LOG_MAX_BYTES: isize = 4 << 10;
 /// The limit during recovery, regardless of the log's size.
-const RECOVERY_MAX_BYTES: isize = 2 << 20;
-
-struct CountingAllocator;
-
-static LIVE: AtomicIsize = AtomicIsize::new(0);
-/// The peak of `LIVE` since the last reset.
-static PEAK: AtomicIsize = AtomicIsize::new(0);
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-#[allow(unsafe_code, reason = "an allocator is unsafe by nature")]
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let live = LIVE.fetch_add(layout.size() as isize, Ordering::Relaxed) + layout.size() as isize;
-        PEAK.fetch_max(live, Ordering::Relaxed);
-        // SAFETY: the caller keeps the allocator's contract.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        LIVE.fetch_sub(layout.size() as isize, Ordering::Relaxed);
-        // SAFETY: as above.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
+const RECOVERY_MAX_BYTES: usize = 2 << 20;
 
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
-
-fn live_bytes() -> isize {
-    LIVE.load(Ordering::Relaxed)
-}
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Process).with_realloc_as_copy();
 
 fn open_all(dir: &LogDir) -> (Vec<PartitionLog>, isize) {
-    let before = live_bytes();
+    let before = ALLOCATOR.live_bytes();
     let logs: Vec<PartitionLog> =
         (0..LOGS).map(|index| dir.open_log(&partition(index), topic_id(1), config()).unwrap()).collect();
-    let each = (live_bytes() - before) / LOGS as isize;
+    let each = (ALLOCATOR.live_bytes() - before) / LOGS as isize;
     (logs, each)
 }
 
@@ -103,10 +75,7 @@ fn check_recovery_memory() {
     }
     let end = log.log_end_offset();
     drop((dir, log));
-    let before = live_bytes();
-    PEAK.store(before, Ordering::Relaxed);
-    let (_dir, log) = open();
-    let peak = PEAK.load(Ordering::Relaxed) - before;
+    let (peak, (_dir, log)) = ALLOCATOR.peak_bytes(open);
     assert_eq!(log.log_end_offset(), end);
     println!("recovery of {LOG_BYTES} bytes: {peak} bytes");
     assert!(peak < RECOVERY_MAX_BYTES, "recovery takes {peak} bytes");
@@ -116,7 +85,7 @@ fn check_recovery_memory() {
 fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
     const FRAME_BYTES: usize = 1 << 20;
     for batch_bytes in [100, 70_000] {
-        let before = live_bytes();
+        let before = ALLOCATOR.live_bytes();
         let mut batch = BatchBuilder::new(0);
         batch.append(0, None, Some(&vec![1; batch_bytes]), &[]);
         let batch = batch.build();
@@ -128,7 +97,7 @@ fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
             // The cache only retains batches of logs that are being read.
             log.read(log.log_end_offset(), 1, i64::MAX, true).unwrap();
         }
-        let grown = live_bytes() - before;
+        let grown = ALLOCATOR.live_bytes() - before;
         println!("batches of {batch_bytes} bytes: {grown} bytes more");
         assert!(grown < 2 * limit as isize, "{grown} bytes retained for a cache of {limit}");
     }

@@ -13,6 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use client::{Cluster, Consumer, Isolation, OutgoingRecord, TopicPartition, TransactionalProducer};
 use fastrand::Rng;
 use protocol::records::Codec;
+use test_support::seeds::env_number;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -34,11 +35,6 @@ const SETTINGS: &[&str] =
     &["min.insync.replicas=2", "transaction.state.log.num.partitions=3", "leader.imbalance.check.interval.seconds=1"];
 /// Placeholder until the last number has been written.
 const UNKNOWN: u64 = u64::MAX;
-
-/// Parses a numeric environment variable.
-pub(crate) fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_faults_lose_no_acknowledged_data() {

@@ -36,6 +36,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use test_support::seeds::env_number;
+
 use seed_run::{RunStats, SeedRun};
 
 /// Number of kills in the default run.
@@ -45,10 +47,6 @@ const CYCLES_PER_SEED: u64 = 12;
 /// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
 const PARALLEL_SEEDS: usize = 8;
 const FIRST_SEED: u64 = 1;
-
-fn env_number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
-}
 
 #[test]
 fn repeated_kills_lose_no_acknowledged_data() {

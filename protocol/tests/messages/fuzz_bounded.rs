@@ -6,6 +6,8 @@
 use std::env;
 use std::ops::Range;
 
+use test_support::seeds::env_number;
+
 #[allow(unreachable_pub, reason = "it is a library elsewhere")]
 #[path = "../../../tests/fuzz/src/lib.rs"]
 mod checks;
@@ -35,7 +37,7 @@ impl Drop for Case {
 }
 
 fn seeds(all: Range<u64>) -> Range<u64> {
-    match env::var("OTTLA_SEED").ok().map(|seed| seed.parse().expect("OTTLA_SEED is a number")) {
+    match env_number("OTTLA_SEED") {
         Some(seed) => seed..seed + 1,
         None => all,
     }

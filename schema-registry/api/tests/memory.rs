@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../../formats/tests/support/heap.rs"]
-mod heap;
-
-use heap::{freed_bytes, peak_bytes};
 use registry::{CompatibilityLevel, MemoryLimits, Outcome, Registry, Request, Response, SchemaId, Settings};
 use schemas::document::Quoted;
+use test_support::allocator::{CountingAllocator, Scope};
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);
 
 const MIB: usize = 1 << 20;
 
@@ -103,7 +103,7 @@ fn memory_estimate_is_a_close_upper_bound() {
                 }
             }
             let estimate = registry.retained_bytes() + registry.cached_bytes();
-            let real = freed_bytes(registry);
+            let real = ALLOCATOR.freed_bytes(registry);
             assert!(
                 (real..2 * real + 32 * 1024).contains(&estimate),
                 "{kind}, {count}: {real} estimated as {estimate}"
@@ -175,8 +175,9 @@ fn the_largest_ordinary_schemas_are_registered_and_compared() {
     for ((kind, old), (_, new)) in large_schemas(20_000).into_iter().zip(large_schemas(19_996)) {
         let (mut registry, length) = (empty(), old.len());
         let (old, new) = (body(kind, &old, ""), body(kind, &new, ""));
-        let (first, ()) = peak_bytes(|| send(&mut registry, "POST /subjects/s/versions", &old));
-        let (second, ()) = peak_bytes(|| send(&mut registry, "POST /subjects/s/versions?normalize=true", &new));
+        let (first, ()) = ALLOCATOR.peak_bytes(|| send(&mut registry, "POST /subjects/s/versions", &old));
+        let (second, ()) =
+            ALLOCATOR.peak_bytes(|| send(&mut registry, "POST /subjects/s/versions?normalize=true", &new));
         println!("{kind}, {length} bytes: {} MiB, then {} MiB", first / MIB, second / MIB);
         assert!(first.max(second) < 40 * MIB, "{kind}: {first}, {second}");
     }
@@ -194,7 +195,7 @@ fn the_cache_of_parsed_schemas_is_bounded_by_bytes() {
         );
         assert!(registry.schema(SchemaId::Number(at + 1)).unwrap().decode(&[], at.to_string().as_bytes()).is_ok());
     }
-    assert!(freed_bytes(registry) < 8 * MIB);
+    assert!(ALLOCATOR.freed_bytes(registry) < 8 * MIB);
 }
 
 #[test]
@@ -206,7 +207,7 @@ fn dense_request_body_is_rejected_before_using_much_memory() {
         ("POST /subjects/s/versions", titled(0, &format!(r#","metadata":{}"#, metadata(13_000)))),
         ("PUT /config/s", format!(r#"{{"defaultMetadata":{}}}"#, metadata(13_000))),
     ] {
-        let (peak, response) = peak_bytes(|| send_with_limits(&mut empty(), line, &body, MemoryLimits::NONE));
+        let (peak, response) = ALLOCATOR.peak_bytes(|| send_with_limits(&mut empty(), line, &body, MemoryLimits::NONE));
         assert!(
             matches!(response.status, 400 | 422) && peak < 20 * MIB,
             "{line}: {peak} bytes, {:.200}",

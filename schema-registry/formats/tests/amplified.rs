@@ -5,12 +5,13 @@
 
 #[path = "../../../tests/fuzz/src/generated.rs"]
 mod generated;
-#[path = "support/heap.rs"]
-mod heap;
 
 use generated::{GENERATORS, Generator};
-use heap::{freed_bytes, peak_bytes};
 use schemas::{Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
+use test_support::allocator::{CountingAllocator, Scope};
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);
 
 const MIB: usize = 1 << 20;
 /// The stack size of broker threads in a release build, whose frames are smaller than this test's.
@@ -26,7 +27,7 @@ fn allowed_bytes(input_bytes: usize) -> usize {
 /// Runs every operation on an input, and returns the highest peak with its operation.
 fn exercise(generator: &Generator, text: &str, payload: &[u8]) -> (usize, &'static str) {
     let parse = |text: &str, strictness| Schema::parse(generator.kind, text, &[], strictness);
-    let (bytes, _) = peak_bytes(|| parse(text, Strictness::New).is_ok());
+    let (bytes, _) = ALLOCATOR.peak_bytes(|| parse(text, Strictness::New).is_ok());
     let mut peaks = vec![(bytes, "parse")];
     // Imported and previously stored schemas have not passed the checks for new schemas.
     if let Ok(schema) = parse(text, Strictness::Stored) {
@@ -46,9 +47,9 @@ fn exercise(generator: &Generator, text: &str, payload: &[u8]) -> (usize, &'stat
             ("decode", &|| drop(schema.decode(&[0], payload))),
             ("encode", &|| drop(schema.encode(&[0], &json))),
         ];
-        peaks.extend(operations.map(|(name, operation)| (peak_bytes(operation).0, name)));
+        peaks.extend(operations.map(|(name, operation)| (ALLOCATOR.peak_bytes(operation).0, name)));
         drop(other);
-        let retained = freed_bytes(schema);
+        let retained = ALLOCATOR.freed_bytes(schema);
         assert!(estimate >= retained, "{}: {retained} bytes were estimated as {estimate}", generator.name);
     }
     peaks.into_iter().max().unwrap_or_default()
@@ -111,7 +112,7 @@ fn encoding_with_thousands_of_patterns_uses_bounded_memory() {
         (0..3000).map(|at| format!(r#""^p{at}_[a-z]{{1,60}}$":{{"type":"integer"}}"#)).collect();
     let text = format!(r#"{{"patternProperties":{{{}}}}}"#, patterns.join(","));
     let schema = Schema::parse(SchemaKind::Json, &text, &[], Strictness::New).unwrap();
-    let (peak, written) = peak_bytes(|| schema.encode(&[], r#"{"p2999_a":1}"#));
+    let (peak, written) = ALLOCATOR.peak_bytes(|| schema.encode(&[], r#"{"p2999_a":1}"#));
     assert_eq!(written.unwrap(), br#"{"p2999_a":1}"#);
     assert!(peak < 6 * MIB, "{peak}");
     assert!(schema.encode(&[], r#"{"p2999_a":"x"}"#).unwrap_err().0.contains("expected a number"));

@@ -1,13 +1,9 @@
 //! Accidentally or maliciously corrupted stores must not cause a panic, or use memory out of proportion to their size.
 //! The allocator counts each thread's memory.
 
-#![allow(unsafe_code, reason = "counting allocations takes an allocator")]
-
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
 use fastrand::Rng;
 use security::{CertificateInfo, KeystoreInfo, Secret};
+use test_support::allocator::{CountingAllocator, Scope};
 
 use super::file;
 
@@ -17,36 +13,15 @@ const FREE_MEMORY_BYTES: usize = 256 << 10;
 /// The number of mutations per store, some read with a password and some without.
 const MUTATIONS: usize = 300;
 
-struct CountingAllocator;
-
-thread_local! {
-    static ALLOCATED_BYTES: Cell<usize> = const { Cell::new(0) };
-    static PEAK: Cell<usize> = const { Cell::new(0) };
-}
-
-// SAFETY: every call is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATED_BYTES.set(ALLOCATED_BYTES.get() + layout.size());
-        PEAK.set(PEAK.get().max(ALLOCATED_BYTES.get()));
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().saturating_sub(layout.size()));
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
-
 #[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
+static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_realloc_as_copy();
 
 fn check(bytes: &[u8], password: Option<&Secret>, describe: &dyn Fn() -> String) {
-    let before = ALLOCATED_BYTES.get();
-    PEAK.set(before);
-    let _ = KeystoreInfo::read(bytes, password);
-    let _ = CertificateInfo::read(bytes);
-    let (peak, allowed) = (PEAK.get() - before, FREE_MEMORY_BYTES + MEMORY_PER_BYTE * bytes.len());
+    let (peak, ()) = ALLOCATOR.peak_bytes(|| {
+        let _ = KeystoreInfo::read(bytes, password);
+        let _ = CertificateInfo::read(bytes);
+    });
+    let allowed = FREE_MEMORY_BYTES + MEMORY_PER_BYTE * bytes.len();
     assert!(peak <= allowed, "{} held {peak} of {allowed} bytes", describe());
 }
 

@@ -10,11 +10,10 @@
 
 mod checker;
 mod client;
-#[path = "../seeds/mod.rs"]
-mod seeds;
 mod world;
 
-use seeds::Simulation;
+use test_support::seeds::Simulation;
+
 use world::{Outcome, World};
 
 const SIMULATION: Simulation = Simulation { env_prefix: "GROUP_SIM", test: "group_simulation", runs: 5_000 };

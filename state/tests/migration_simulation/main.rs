@@ -12,11 +12,10 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod client;
-#[path = "../seeds/mod.rs"]
-mod seeds;
 mod world;
 
-use seeds::Simulation;
+use test_support::seeds::Simulation;
+
 use world::{Outcome, World};
 
 const SIMULATION: Simulation = Simulation { env_prefix: "MIGRATION_SIM", test: "migration_simulation", runs: 2_000 };

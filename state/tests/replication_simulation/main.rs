@@ -19,11 +19,10 @@ mod faults;
 mod log;
 mod process;
 mod reports;
-#[path = "../seeds/mod.rs"]
-mod seeds;
 mod world;
 
-use seeds::Simulation;
+use test_support::seeds::Simulation;
+
 use world::{Outcome, Setup, World};
 
 const SIMULATION: Simulation =

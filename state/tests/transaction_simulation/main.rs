@@ -13,11 +13,10 @@
 mod checker;
 mod client;
 mod partition;
-#[path = "../seeds/mod.rs"]
-mod seeds;
 mod world;
 
-use seeds::Simulation;
+use test_support::seeds::Simulation;
+
 use world::{Outcome, World};
 
 const SIMULATION: Simulation =

@@ -18,6 +18,7 @@ use simdisk::{SimDisk, run_seeds};
 use storage::{
     AppendOrigin, CompactionBacklog, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler,
 };
+use test_support::seeds::env_number;
 
 const SEEDS: u64 = 60;
 const STEPS: usize = 120;
@@ -54,10 +55,10 @@ struct Scenario {
 
 #[test]
 fn latest_record_of_each_key_survives_compaction() {
-    if let Some(seed) = crate::fixture::env_number("OTTLA_SEED") {
+    if let Some(seed) = env_number("OTTLA_SEED") {
         return Scenario::new(seed).run();
     }
-    for seed in 0..crate::fixture::env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
+    for seed in 0..env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
         let attempt = std::panic::AssertUnwindSafe(|| Scenario::new(seed).run());
         if let Err(panic) = std::panic::catch_unwind(attempt) {
             eprintln!("seed {seed} failed; OTTLA_SEED={seed} runs it alone");

@@ -12,16 +12,17 @@ use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec, TimestampType, patch};
 use storage::{AppendError, AppendOrigin, LogConfig, LogDir, PartitionLog, ReadError, SharedLimits};
+use test_support::seeds::env_number;
 
 const SEEDS: u64 = 300;
 const STEPS: usize = 90;
 
 #[test]
 fn random_operations_match_the_in_memory_model() {
-    if let Some(seed) = crate::fixture::env_number("OTTLA_SEED") {
+    if let Some(seed) = env_number("OTTLA_SEED") {
         return Scenario::new(seed).run();
     }
-    for seed in 0..crate::fixture::env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
+    for seed in 0..env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
         let attempt = std::panic::AssertUnwindSafe(|| Scenario::new(seed).run());
         if let Err(panic) = std::panic::catch_unwind(attempt) {
             eprintln!("seed {seed} failed; OTTLA_SEED={seed} runs it alone");

@@ -6,12 +6,13 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::fixture::{append, config, env_number, partition, plain_batch, tempdir, topic_id};
+use crate::fixture::{append, config, partition, plain_batch, tempdir, topic_id};
 use protocol::records::batches;
 use rustix::io::{ReadWriteFlags, preadv2};
 use storage::{
     AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, TransactionCheck, TxnMarker, file_location,
 };
+use test_support::seeds::env_number;
 
 const BATCHES: usize = 400;
 

@@ -17,12 +17,12 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use protocol::ErrorCode;
+use test_support::seeds::env_number;
 use tokio::task::JoinSet;
 
 use self::inject::FaultInjector;
 use self::plan::Step;
 use crate::broker_process::OTTLA;
-use crate::chaos::env_number;
 use crate::supervisor::Supervisor;
 use crate::workload::{self, IDLE_TOPIC, Workload, changes};
 

@@ -22,7 +22,9 @@ mod stats;
 use std::sync::Mutex;
 use std::time::Instant;
 
-use crate::{FIRST_SEED, env_number, run_seeds_in_parallel};
+use test_support::seeds::env_number;
+
+use crate::{FIRST_SEED, run_seeds_in_parallel};
 use stats::RunStats;
 
 /// Number of kills in the default run.

@@ -145,6 +145,12 @@ const TABLE: &[Row] = &[
         ],
         forbidden: &[],
     },
+    Row {
+        name: "test-support",
+        dir: "tests/support",
+        may_import: &["protocol", "storage", "security", "client", "schemas", "registry"],
+        forbidden: &[],
+    },
     Row { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 

@@ -1,16 +1,21 @@
-//! Runs a simulation from many seeds on two threads.
+//! Selects the seeds of randomized tests from the environment, and runs the `state` simulations over them.
 
 use std::fmt::Debug;
 
 const THREADS: u64 = 2;
 
+/// Parses a numeric environment variable, if it is set.
+pub fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
+}
+
 /// Names a simulation's environment variables and test target.
-pub(crate) struct Simulation {
+pub struct Simulation {
     /// `{env_prefix}_SEED` selects one schedule and `{env_prefix}_RUNS` sets the number of schedules.
-    pub(crate) env_prefix: &'static str,
-    pub(crate) test: &'static str,
+    pub env_prefix: &'static str,
+    pub test: &'static str,
     /// The default number of schedules.
-    pub(crate) runs: u64,
+    pub runs: u64,
 }
 
 /// Prints the command that reproduces a failure if dropped during a panic.
@@ -27,7 +32,7 @@ impl Drop for ReproduceHint<'_> {
 
 impl Simulation {
     /// Returns one outcome per schedule. If a single seed is selected, prints its outcome and returns none.
-    pub(crate) fn outcomes<O: Debug + Send>(&self, run: impl Fn(u64) -> O + Sync) -> Vec<O> {
+    pub fn outcomes<O: Debug + Send>(&self, run: impl Fn(u64) -> O + Sync) -> Vec<O> {
         let run = |seed| {
             let _hint = ReproduceHint(self, seed);
             run(seed)
@@ -49,7 +54,6 @@ impl Simulation {
     }
 
     fn env_number(&self, suffix: &str) -> Option<u64> {
-        let name = format!("{}_{suffix}", self.env_prefix);
-        std::env::var(&name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number: {text}")))
+        env_number(&format!("{}_{suffix}", self.env_prefix))
     }
 }

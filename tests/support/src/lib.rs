@@ -1,0 +1,11 @@
+//! Code that several test, benchmark and fuzz targets share.
+//!
+//! Without features this crate has no dependencies. A feature adds only the crates that its modules need, so testing
+//! one low-level crate does not build the client or tokio.
+//!
+//! Unit tests must not use the modules that depend on their own crate: they would get a second copy of its types.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+pub mod allocator;
+pub mod seeds;
