@@ -3,19 +3,14 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-#[path = "logs/compaction_model/mod.rs"]
-mod compaction_model;
-#[path = "logs/fixture/mod.rs"]
-mod fixture;
-
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use compaction_model::{NoLimit, read};
-use fixture::{FaultyDisk, append, open_one, tempdir};
 use protocol::records::BatchBuilder;
 use storage::{LogConfig, PartitionLog, Throttler};
 use test_support::allocator::{CountingAllocator, Scope};
+use test_support::compaction_model::{NoLimit, read};
+use test_support::log_fixture::{FaultyDisk, append, open_one, tempdir};
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
@@ -32,7 +27,7 @@ fn config() -> LogConfig {
         segment_bytes: 1 << 20,
         min_cleanable_dirty_ppm: 0,
         max_message_bytes: 1 << 20,
-        ..fixture::config()
+        ..test_support::log_fixture::config()
     }
 }
 

@@ -2,16 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
-#[path = "logs/fixture/mod.rs"]
-mod fixture;
-
 use std::sync::Arc;
 
 use bytes::Bytes;
-use fixture::{FaultyDisk, append, config, partition, plain_batch, tempdir, topic_id};
 use protocol::records::BatchBuilder;
 use storage::{LogDir, PartitionLog, SharedLimits};
 use test_support::allocator::{CountingAllocator, Scope};
+use test_support::log_fixture::{FaultyDisk, append, config, partition, plain_batch, tempdir, topic_id};
 
 const LOGS: i32 = 1_000;
 /// The limit for one log that is empty or idle.

@@ -1,9 +1,9 @@
 //! A batch header that misdescribes its records is corrected, or the batch is rejected.
 
-use crate::fixture::{FaultyDisk, append, config, open_one, read_all, tempdir};
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::records::{Batch, BatchBuilder, Codec, TimestampType, batches, compress, patch, walk_records};
 use storage::{AppendError, LogConfig, PartitionLog};
+use test_support::log_fixture::{FaultyDisk, append, config, open_one, read_all, tempdir};
 
 const HEADER_LEN: usize = 61;
 

@@ -10,14 +10,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::compaction_model::{Model, NoLimit, chunks, read};
-use crate::fixture::{Fault, FaultyDisk, Operation, files, open_one, partition, tempdir, topic_id};
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec, batches};
 use simdisk::{SimDisk, run_seeds};
 use storage::{
     AppendOrigin, CompactionBacklog, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler,
 };
+use test_support::compaction_model::{Model, NoLimit, chunks, read};
+use test_support::log_fixture::{Fault, FaultyDisk, Operation, files, open_one, partition, tempdir, topic_id};
 use test_support::seeds::env_number;
 
 const SEEDS: u64 = 60;
@@ -33,7 +33,7 @@ fn config() -> LogConfig {
         index_interval_bytes: 200,
         min_cleanable_dirty_ppm: 0,
         delete_retention_ms: RETENTION_MS as u64,
-        ..crate::fixture::config()
+        ..test_support::log_fixture::config()
     }
 }
 
@@ -317,7 +317,7 @@ fn cleaner_offset_is_checkpointed_and_removed_with_the_topic() {
 }
 
 fn open_with_topic_id(disk: &FaultyDisk, path: &Path, topic: u8, config: LogConfig) -> (LogDir, PartitionLog) {
-    let dir = crate::fixture::open_dir(disk, path);
+    let dir = test_support::log_fixture::open_dir(disk, path);
     let log = dir.open_log(&partition(0), topic_id(topic), config).unwrap();
     (dir, log)
 }

@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier};
 use std::thread;
 
-use crate::fixture::{FaultyDisk, append, config, idempotent_batch, partition, plain_batch, tempdir, topic_id};
 use fastrand::Rng;
 use protocol::records::batches;
 use storage::{LogConfig, LogDir, PartitionLog, ReadError, SharedLimits};
+use test_support::log_fixture::{
+    FaultyDisk, append, config, idempotent_batch, partition, plain_batch, tempdir, topic_id,
+};
 
 const BATCHES: usize = 4_000;
 

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use protocol::records::batches;
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
-
-use crate::fixture::{
+use test_support::log_fixture::{
     FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
 };
 

@@ -2,12 +2,12 @@
 
 use std::io::ErrorKind;
 
-use crate::fixture::{
+use protocol::records::batches;
+use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, files};
+use test_support::log_fixture::{
     Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_one, partition, plain_batch,
     read_all, tempdir, topic_id,
 };
-use protocol::records::batches;
-use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, files};
 
 const OPERATIONS: [Operation; 9] = [
     Operation::Open,
@@ -224,7 +224,7 @@ fn short_write_is_truncated() {
         }
         let rejected = append(&log, plain_batch(1, 0, &[7; 500]));
         assert!(matches!(rejected, Err(AppendError::Storage(StorageError::Io { .. }))), "{rejected:?}");
-        let file = crate::fixture::files(path.path(), ".log").remove(0);
+        let file = test_support::log_fixture::files(path.path(), ".log").remove(0);
         let is_torn = file.metadata().unwrap().len() > log.size_bytes();
         assert_eq!(is_torn, truncate_fails);
         append(&log, plain_batch(1, 0, b"after")).unwrap();

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use simdisk::{SimDisk, run_seeds};
 use storage::{Disk, LogConfig, LogDir, PartitionLog, SharedLimits, files};
-
-use crate::fixture::{append, config, partition, plain_batch, read_all, topic_id};
+use test_support::log_fixture::{append, config, partition, plain_batch, read_all, topic_id};
 
 fn open(disk: &SimDisk) -> (LogDir, PartitionLog) {
     let limits = SharedLimits { restart_interval_bytes: 500, ..SharedLimits::default() };

@@ -12,9 +12,9 @@ use storage::{
     AppendError, AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, TransactionCheck,
     TxnMarker, VerificationRequest,
 };
+use test_support::compaction_model::NoLimit;
+use test_support::log_fixture::{append, config, partition, plain_batch, read_all, topic_id};
 
-use crate::compaction_model::NoLimit;
-use crate::fixture::{append, config, partition, plain_batch, read_all, topic_id};
 use crate::txn_model::ExpectedProducer;
 
 const SEEDS: u64 = 60;

@@ -9,12 +9,12 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::fixture::{config, partition, read_all, topic_id};
 use crate::txn_model::ExpectedProducer;
 use fastrand::Rng;
 use protocol::records::{Batch, BatchBuilder, EndTxnMarker, MarkerPosition, batches, control_batch};
 use simdisk::{SimDisk, run_seeds};
 use storage::{LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
+use test_support::log_fixture::{config, partition, read_all, topic_id};
 
 const SEEDS: u64 = 700;
 const FAILURES: u64 = 5;

@@ -10,10 +10,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::compaction_model::NoLimit;
-use crate::fixture::{FaultyDisk, config, files, idempotent_batch, open_one, read_all, tempdir};
 use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker};
+use test_support::compaction_model::NoLimit;
+use test_support::log_fixture::{FaultyDisk, config, files, idempotent_batch, open_one, read_all, tempdir};
 
 /// The last release before the dump tool changed its package, and the newest release.
 const DUMPS: [(&str, &str); 2] =
@@ -208,7 +208,7 @@ fn kafka_reads_what_we_compacted() {
         (before, after) = (before + done.before_bytes, after + done.after_bytes);
     }
     assert!(after * 3 < before * 2);
-    let ours = crate::compaction_model::chunks(&log).concat();
+    let ours = test_support::compaction_model::chunks(&log).concat();
     assert!(batches(&ours).any(|batch| batch.unwrap().has_delete_horizon()));
     assert!(batches(&ours).any(|batch| batch.unwrap().record_count() == 0), "a producer's last batch is empty");
     log.close().unwrap();

@@ -6,14 +6,14 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::compaction_model::{NoLimit, chunks, read};
-use crate::fixture::{
-    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, tempdir, topic_id,
-};
 use bytes::{Bytes, BytesMut};
 use protocol::records::{BatchBuilder, batches, patch};
 use storage::{
     AppendError, AppendOrigin, ClosedSegment, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, Throttler,
+};
+use test_support::compaction_model::{NoLimit, chunks, read};
+use test_support::log_fixture::{
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, tempdir, topic_id,
 };
 
 const MAP_BYTES: usize = 1 << 20;

@@ -4,13 +4,11 @@
 
 mod batch_headers;
 mod compaction;
-mod compaction_model;
 mod concurrent;
 mod crash_states;
 mod data_loss;
 mod disk_errors;
 mod failed_fsync;
-mod fixture;
 mod follower_append;
 mod follower_power_loss;
 mod kafka_tools;

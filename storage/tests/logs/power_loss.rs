@@ -6,11 +6,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::fixture::{idempotent_batch, partition, plain_batch, topic_id};
 use fastrand::Rng;
 use protocol::records::{Batch, batches};
 use simdisk::{SimDisk, run_seeds};
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
+use test_support::log_fixture::{idempotent_batch, partition, plain_batch, topic_id};
 
 const SEEDS: u64 = 1_800;
 const PROCESS_RUNS: usize = 5;
@@ -43,7 +43,7 @@ fn written_checkpoint_survives_power_loss() {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
-            let log = dir.open_log(&partition(0), topic_id(1), crate::fixture::config()).unwrap();
+            let log = dir.open_log(&partition(0), topic_id(1), test_support::log_fixture::config()).unwrap();
             (dir, log)
         };
         for start in [2, 4] {
@@ -68,7 +68,11 @@ fn segment_recovered_after_a_kill_survives_power_loss() {
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
             let log = dir
-                .open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 150, ..crate::fixture::config() })
+                .open_log(
+                    &partition(0),
+                    topic_id(1),
+                    LogConfig { segment_bytes: 150, ..test_support::log_fixture::config() },
+                )
                 .unwrap();
             (dir, log)
         };
@@ -104,8 +108,9 @@ fn first_flush_makes_the_directory_files_and_epochs_durable() {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
-            let logs =
-                [0, 1].map(|index| dir.open_log(&partition(index), topic_id(1), crate::fixture::config()).unwrap());
+            let logs = [0, 1].map(|index| {
+                dir.open_log(&partition(index), topic_id(1), test_support::log_fixture::config()).unwrap()
+            });
             (dir, logs)
         };
         let append = |log: &PartitionLog| log.append_as_leader(plain_batch(1, 7, b"v"), EPOCH, AppendOrigin::Client, 7);
@@ -166,7 +171,7 @@ impl Scenario {
             segment_bytes: [300, 1_000, 1 << 20][rng.usize(..3)],
             index_interval_bytes: [0, 200][rng.usize(..2)],
             retention_bytes: [None, Some(2_000)][rng.usize(..2)],
-            ..crate::fixture::config()
+            ..test_support::log_fixture::config()
         };
         let (disk, written) = (SimDisk::default(), Vec::new());
         Scenario { rng, disk, config, written, flushed: 0, deleted: 0, sequence: 0, epoch: 0, topic: 1 }
@@ -279,7 +284,7 @@ impl Scenario {
                 all.extend_from_slice(b.as_bytes());
                 all
             });
-        let found = crate::fixture::read_all(&log, start);
+        let found = test_support::log_fixture::read_all(&log, start);
         assert!(found == expected, "from {start} to {end} the log differs from the written records");
         for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted) {
             assert_eq!(log.epoch_for_offset(batch.base_offset()), Some(batch.partition_leader_epoch()));

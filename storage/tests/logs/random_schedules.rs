@@ -6,12 +6,12 @@
 use std::fs;
 use std::path::Path;
 
-use crate::fixture::{FaultyDisk, TOPIC, partition, topic_id};
 use crate::log_model::{ExpectedAppend, Model, StoredBatch};
 use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec, TimestampType, patch};
 use storage::{AppendError, AppendOrigin, LogConfig, LogDir, PartitionLog, ReadError, SharedLimits};
+use test_support::log_fixture::{FaultyDisk, TOPIC, partition, topic_id};
 use test_support::seeds::env_number;
 
 const SEEDS: u64 = 300;
@@ -54,7 +54,7 @@ impl Scenario {
             restart_interval_bytes: [0, 1 << 20][rng.usize(..2)],
             ..SharedLimits::default()
         };
-        let (path, disk) = (crate::fixture::tempdir(), FaultyDisk::default());
+        let (path, disk) = (test_support::log_fixture::tempdir(), FaultyDisk::default());
         Scenario { rng, path, disk, limits, config, open: None, model: Model::default(), now_ms: 1_000_000, epoch: 0 }
     }
 
@@ -195,7 +195,10 @@ impl Scenario {
     fn read_everything(&mut self) {
         let start = self.model.start;
         let expected: Vec<u8> = self.model.batches_from(start).flat_map(|batch| batch.bytes.clone()).collect();
-        assert!(crate::fixture::read_all(self.log(), start) == expected, "the log differs from the written records");
+        assert!(
+            test_support::log_fixture::read_all(self.log(), start) == expected,
+            "the log differs from the written records"
+        );
         let known_from = start.max(self.model.epochs_from);
         for batch in self.model.batches_from(known_from) {
             let offset = batch.base.max(known_from);
@@ -267,7 +270,7 @@ impl Scenario {
         drop(self.open.take());
         self.model.crashed(first);
         let dir = self.path.path().join(format!("{TOPIC}-0"));
-        if dir.exists() && !crate::fixture::files(self.path.path(), ".log").is_empty() {
+        if dir.exists() && !test_support::log_fixture::files(self.path.path(), ".log").is_empty() {
             self.damage(&dir);
         }
         self.reopen();
@@ -277,13 +280,13 @@ impl Scenario {
         self.read_everything();
         if dir.exists() {
             for leftover in [".deleted", ".tmp", ".cleaned"] {
-                assert!(crate::fixture::files(self.path.path(), leftover).is_empty());
+                assert!(test_support::log_fixture::files(self.path.path(), leftover).is_empty());
             }
         }
     }
 
     fn damage(&mut self, dir: &Path) {
-        let active = crate::fixture::files(self.path.path(), ".log").pop().unwrap();
+        let active = test_support::log_fixture::files(self.path.path(), ".log").pop().unwrap();
         let mut tail = match self.rng.u32(..4) {
             0 => Vec::new(),
             1 => vec![0; self.rng.usize(1..9_000)],
@@ -295,7 +298,7 @@ impl Scenario {
         fs::write(&active, content).unwrap();
         self.damage_index(&active.with_extension("index"));
         self.damage_index(&active.with_extension("timeindex"));
-        if let Some(older) = self.rng.choice(crate::fixture::files(self.path.path(), ".index")) {
+        if let Some(older) = self.rng.choice(test_support::log_fixture::files(self.path.path(), ".index")) {
             self.damage_index(&older);
         }
         if self.rng.u32(..4) == 0 {
@@ -341,6 +344,6 @@ fn random_config(rng: &mut Rng) -> LogConfig {
         delete: rng.u32(..8) != 0,
         preallocate: rng.u32(..8) == 0,
         timestamp_type: if rng.u32(..4) == 0 { TimestampType::LogAppendTime } else { TimestampType::CreateTime },
-        ..crate::fixture::config()
+        ..test_support::log_fixture::config()
     }
 }

@@ -5,15 +5,15 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::fixture::{
-    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
-    topic_id,
-};
 use protocol::Uuid;
 use protocol::records::{Batch, BatchBuilder, TimestampType, batches};
 use storage::{
     AppendError, AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, ReadError, SharedLimits, StorageError,
     TopicPartition,
+};
+use test_support::log_fixture::{
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
+    topic_id,
 };
 
 fn small_segments() -> LogConfig {

@@ -4,12 +4,12 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::fixture::{
+use protocol::records::BatchBuilder;
+use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
+use test_support::log_fixture::{
     FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
     topic_id,
 };
-use protocol::records::BatchBuilder;
-use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
 
 const KIB: usize = 1 << 10;
 const BATCHES: i64 = 400;

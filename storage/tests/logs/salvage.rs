@@ -8,19 +8,11 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use simdisk::run_seeds;
 use storage::salvage::{self, PartitionPlan};
-use storage::{LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler};
-
-use crate::fixture::{
+use storage::{LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
+use test_support::compaction_model::NoLimit;
+use test_support::log_fixture::{
     FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
 };
-
-struct Unthrottled;
-
-impl Throttler for Unthrottled {
-    fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
-        true
-    }
-}
 
 fn small_segments(compact: bool) -> LogConfig {
     LogConfig { segment_bytes: 600, index_interval_bytes: 100, compact, ..config() }
@@ -39,7 +31,7 @@ impl LiveDir {
             let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
             match self.rng.u8(..12) {
                 0 => drop(self.log.advance_log_start_offset((start + self.rng.i64(0..9)).min(end), 1_000).unwrap()),
-                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &Unthrottled).unwrap()),
+                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &NoLimit).unwrap()),
                 1..4 => {
                     self.log.flush().unwrap();
                     self.log.set_high_watermark(end);

@@ -11,8 +11,7 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use simdisk::run_seeds;
 use storage::{AppendError, AppendOrigin, Damage, LogConfig, LogDir, PartitionLog, ReadError, StorageError, Throttler};
-
-use crate::fixture::{FaultyDisk, append, config, files, open_one, plain_batch, read_all, tempdir};
+use test_support::log_fixture::{FaultyDisk, append, config, files, open_one, plain_batch, read_all, tempdir};
 
 /// Runs between the scrubber's reads.
 struct BetweenReads<F>(RefCell<F>);

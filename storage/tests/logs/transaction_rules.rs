@@ -2,13 +2,15 @@
 
 use std::fs;
 
-use crate::compaction_model::NoLimit;
-use crate::fixture::{FaultyDisk, append, config, files, open_one, partition, plain_batch, tempdir, topic_id};
 use crate::txn_model::{batch, read_committed};
 use protocol::records::{Batch, BatchBuilder, batches};
 use storage::{
     AppendError, AppendOrigin, LogAppendInfo, LogConfig, PartitionLog, TransactionCheck, TxnMarker, Verification,
     VerificationRequest,
+};
+use test_support::compaction_model::NoLimit;
+use test_support::log_fixture::{
+    FaultyDisk, append, config, files, open_one, partition, plain_batch, tempdir, topic_id,
 };
 
 const NOW_MS: i64 = 1_000;
@@ -55,7 +57,7 @@ fn aborted_txns(log: &PartitionLog, from: i64, upper: i64) -> Vec<(i64, i64)> {
 
 /// Returns each batch's base offset, whether it is a marker, and its delete horizon.
 fn batch_summaries(log: &PartitionLog) -> Vec<(i64, bool, Option<i64>)> {
-    let bytes = crate::compaction_model::chunks(log).concat();
+    let bytes = test_support::compaction_model::chunks(log).concat();
     let show = |batch: Batch<'_>| (batch.base_offset(), batch.is_control(), batch.delete_horizon_ms());
     batches(&bytes).map(|batch| show(batch.unwrap())).collect()
 }

@@ -9,8 +9,6 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::compaction_model::NoLimit;
-use crate::fixture::{partition, topic_id};
 use crate::txn_model::{BatchContent, Event, ExpectedProducer, Pair, ReplayedState, batch, events, read_committed};
 use fastrand::Rng;
 use simdisk::{SimDisk, run_seeds};
@@ -18,6 +16,8 @@ use storage::{
     AppendError, AppendOrigin, Disk, LogAppendInfo, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError,
     TransactionCheck, TxnMarker, Verification, VerificationRequest,
 };
+use test_support::compaction_model::NoLimit;
+use test_support::log_fixture::{partition, topic_id};
 
 const SEEDS: u64 = 600;
 const PROCESS_RUNS: usize = 5;
@@ -66,7 +66,7 @@ impl Scenario {
             delete: false,
             min_cleanable_dirty_ppm: 0,
             delete_retention_ms: 300,
-            ..crate::fixture::config()
+            ..test_support::log_fixture::config()
         };
         let limits = SharedLimits {
             tail_cache_bytes: [0, 1 << 20][rng.usize(..2)],

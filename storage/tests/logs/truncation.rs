@@ -10,10 +10,9 @@ use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use storage::{LogConfig, LogDir, OsDisk, PartitionLog, ReadBatches, ReadError, SharedLimits, file_location};
+use test_support::compaction_model::{NoLimit, chunks};
+use test_support::log_fixture::{config, partition, tempdir, topic_id};
 use test_support::seeds::env_number;
-
-use crate::compaction_model::{NoLimit, chunks};
-use crate::fixture::{config, partition, tempdir, topic_id};
 
 const NOW_MS: i64 = 1_000;
 const ROUNDS: usize = 300;

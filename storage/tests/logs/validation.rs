@@ -1,9 +1,9 @@
 //! Which batches a log accepts, and in which form it stores them.
 
-use crate::fixture::{FaultyDisk, append, config, open_one, plain_batch, read_all, tempdir};
 use bytes::{Bytes, BytesMut};
 use protocol::records::{BatchBuilder, Codec, TimestampType, batches, patch};
 use storage::{AppendError, AppendOrigin, LogConfig, PartitionLog, RecordError};
+use test_support::log_fixture::{FaultyDisk, append, config, open_one, plain_batch, read_all, tempdir};
 
 fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
     let (disk, path) = (FaultyDisk::default(), tempdir());

@@ -6,12 +6,12 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::fixture::{append, config, partition, plain_batch, tempdir, topic_id};
 use protocol::records::batches;
 use rustix::io::{ReadWriteFlags, preadv2};
 use storage::{
     AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, TransactionCheck, TxnMarker, file_location,
 };
+use test_support::log_fixture::{append, config, partition, plain_batch, tempdir, topic_id};
 use test_support::seeds::env_number;
 
 const BATCHES: usize = 400;
@@ -152,7 +152,7 @@ fn copied_read_ends_before_a_corrupt_header() {
         append(&log, plain_batch(1, 0, &[b'x'; 200])).unwrap();
     }
     let whole_bytes = log.size_bytes() / 50 * 10;
-    let file = fs::File::options().write(true).open(&crate::fixture::files(path.path(), ".log")[0]).unwrap();
+    let file = fs::File::options().write(true).open(&test_support::log_fixture::files(path.path(), ".log")[0]).unwrap();
     file.write_all_at(&[0xff; 20], whole_bytes).unwrap();
     assert_eq!(log.read_zero_copy(0, 100_000, i64::MAX, true).unwrap().records.len() as u64, whole_bytes);
     assert!(log.try_read(0, 100_000, i64::MAX, true).is_none());
@@ -207,7 +207,7 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
         log.close().unwrap();
         dir.close_clean(std::iter::once(&log)).unwrap();
         drop((dir, log));
-        let index = &crate::fixture::files(path.path(), ".index")[0];
+        let index = &test_support::log_fixture::files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
         // Spare the last entry, because opening the log would detect its corruption.
         for _ in 0..3 {

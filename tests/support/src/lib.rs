@@ -8,4 +8,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 pub mod allocator;
+#[cfg(feature = "storage")]
+pub mod compaction_model;
+#[cfg(feature = "storage")]
+pub mod log_fixture;
 pub mod seeds;

@@ -8,9 +8,8 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec};
 use simdisk::SimDisk;
 use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
-
-use crate::compaction_model::{NoLimit, chunks};
-use crate::fixture::{self, partition, topic_id};
+use test_support::compaction_model::{NoLimit, chunks};
+use test_support::log_fixture::{self, partition, topic_id};
 
 const FAILURES: usize = 5;
 const STEPS: usize = 80;
@@ -42,7 +41,7 @@ pub(crate) fn capture_states(seed: u64, to: &Path) -> Vec<CapturedState> {
         compact: !seed.is_multiple_of(3),
         min_cleanable_dirty_ppm: 0,
         delete_retention_ms: 500,
-        ..fixture::config()
+        ..log_fixture::config()
     };
     let mut scenario = Scenario { rng, disk: SimDisk::default(), config, now_ms: 1_700_000_000_000, epoch: 0 };
     let mut states = Vec::new();

@@ -1,7 +1,5 @@
 //! A model of the records that a compacted log must keep and must drop.
 
-#![allow(dead_code, reason = "each test file is a crate of its own and uses a part")]
-
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -10,7 +8,7 @@ use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, PartitionLog, Throttler};
 
 /// Unthrottled compaction.
-pub(crate) struct NoLimit;
+pub struct NoLimit;
 
 impl Throttler for NoLimit {
     fn throttle(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
@@ -20,39 +18,32 @@ impl Throttler for NoLimit {
 
 /// A record as it was appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct WrittenRecord {
-    pub(crate) key: Option<Vec<u8>>,
-    pub(crate) value: Option<Vec<u8>>,
-    pub(crate) timestamp: i64,
+pub struct WrittenRecord {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    pub timestamp: i64,
     /// The last offset of its batch.
-    pub(crate) batch_end: i64,
-    pub(crate) codec: Codec,
-    pub(crate) producer: (i64, i16),
-    pub(crate) epoch: i32,
+    pub batch_end: i64,
+    pub codec: Codec,
+    pub producer: (i64, i16),
+    pub epoch: i32,
 }
 
 /// Every appended record by offset, and the changes that compaction may have made.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Model {
-    pub(crate) written: BTreeMap<i64, WrittenRecord>,
+pub struct Model {
+    pub written: BTreeMap<i64, WrittenRecord>,
     /// For each tombstone, the time of the first pass that may have set its delete horizon.
     horizon_set_ms: BTreeMap<i64, i64>,
     /// Tombstones that may be gone.
     removable: BTreeMap<i64, bool>,
     /// All offsets below this one were compacted.
-    pub(crate) end: i64,
+    pub end: i64,
 }
 
 impl Model {
     /// Appends random records under random keys; `producer` is id, epoch and first sequence.
-    pub(crate) fn append(
-        &mut self,
-        rng: &mut Rng,
-        log: &PartitionLog,
-        keys: u32,
-        producer: (i64, i16, i32),
-        now_ms: i64,
-    ) {
+    pub fn append(&mut self, rng: &mut Rng, log: &PartitionLog, keys: u32, producer: (i64, i16, i32), now_ms: i64) {
         let codec = Codec::ALL[rng.usize(..Codec::ALL.len())];
         let mut builder = BatchBuilder::new(0).codec(codec, None);
         if producer.0 >= 0 {
@@ -76,7 +67,7 @@ impl Model {
     }
 
     /// Records the start of a pass that may reach up to `end`.
-    pub(crate) fn may_compact(&mut self, end: i64, now_ms: i64, retention_ms: i64) {
+    pub fn may_compact(&mut self, end: i64, now_ms: i64, retention_ms: i64) {
         for (offset, record) in &self.written {
             if record.value.is_none() && *offset < end {
                 match self.horizon_set_ms.get(offset) {
@@ -92,7 +83,7 @@ impl Model {
     }
 
     /// The end of the log was lost.
-    pub(crate) fn truncate(&mut self, end: i64) {
+    pub fn truncate(&mut self, end: i64) {
         self.written.split_off(&end);
         self.horizon_set_ms.split_off(&end);
         self.removable.split_off(&end);
@@ -100,7 +91,7 @@ impl Model {
 
     /// Compares the log with the model. Set `is_exact` if every pass so far succeeded; superseded records must then be
     /// gone too.
-    pub(crate) fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, WrittenRecord> {
+    pub fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, WrittenRecord> {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert_eq!(
             self.written.keys().next_back().map_or(start, |last| last + 1).max(start),
@@ -156,7 +147,7 @@ fn check_times(log: &PartitionLog, found: &BTreeMap<i64, WrittenRecord>) {
 }
 
 /// All records in a log, by offset, from its start on.
-pub(crate) fn read(log: &PartitionLog) -> BTreeMap<i64, WrittenRecord> {
+pub fn read(log: &PartitionLog) -> BTreeMap<i64, WrittenRecord> {
     let start = log.log_start_offset();
     let mut found = BTreeMap::new();
     for bytes in chunks(log) {
@@ -183,7 +174,7 @@ pub(crate) fn read(log: &PartitionLog) -> BTreeMap<i64, WrittenRecord> {
 }
 
 /// Returns all batches from the log start offset on, in read-sized chunks. Skips a compaction gap at the end.
-pub(crate) fn chunks(log: &PartitionLog) -> Vec<Bytes> {
+pub fn chunks(log: &PartitionLog) -> Vec<Bytes> {
     let (mut offset, mut all) = (log.log_start_offset(), Vec::new());
     while offset < log.log_end_offset() {
         let read = log.read(offset, 5_000, i64::MAX, true).unwrap();
