@@ -1,14 +1,12 @@
 //! Runs the SASL fuzz target's checks a bounded number of times, on random mutations of valid messages and settings.
 
-#[allow(unreachable_pub, reason = "the fuzzer's seeds are written elsewhere")]
-#[path = "../../tests/fuzz/src/login.rs"]
-mod login;
+use test_support::fuzz::sasl;
 
 #[test]
 fn mutated_sasl_messages_and_settings_never_panic() {
     const EDGES: &[u8] = b"\0\x01 \"'\\/*=,;{}$.\n\x80\xff";
-    let seeds = login::seeds();
-    let good = seeds.iter().filter(|seed| login::check(seed)).count();
+    let seeds = sasl::seeds();
+    let good = seeds.iter().filter(|seed| sasl::check(seed)).count();
     assert_eq!(good, 6, "the other seeds have no valid password");
     for seed in 0..100_000 {
         let mut random = fastrand::Rng::with_seed(seed);
@@ -22,7 +20,7 @@ fn mutated_sasl_messages_and_settings_never_panic() {
                 _ => drop(bytes.splice(1..index, bytes[index..].to_vec())),
             }
         }
-        let result = std::panic::catch_unwind(|| login::check(&bytes));
+        let result = std::panic::catch_unwind(|| sasl::check(&bytes));
         assert!(result.is_ok(), "seed {seed}: {:?}", String::from_utf8_lossy(&bytes));
     }
 }

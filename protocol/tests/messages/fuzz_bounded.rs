@@ -6,13 +6,9 @@
 use std::env;
 use std::ops::Range;
 
+use test_support::fuzz::protocol as checks;
+use test_support::golden::corpus;
 use test_support::seeds::env_number;
-
-#[allow(unreachable_pub, reason = "it is a library elsewhere")]
-#[path = "../../../tests/fuzz/src/lib.rs"]
-mod checks;
-
-use crate::golden::corpus;
 
 /// The seeds of each run. Together they take a few seconds.
 const FRAMES: Range<u64> = 0..300_000;

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::golden::Golden;
 use bytes::Bytes;
 use protocol::frame::{self, RequestHeader};
 use protocol::messages;
 use protocol::wire::{DecodeError, Decoder, Encoder};
+use test_support::golden::Golden;
 
 type Recode = fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>;
 

@@ -5,7 +5,6 @@
 
 mod error_codes;
 mod fuzz_bounded;
-mod golden;
 mod golden_batches;
 mod golden_frames;
 mod golden_messages;

@@ -3,12 +3,9 @@
 //! `INPUT_MAX_BYTES=1048576` runs the shapes up to the maximum schema size, and `--nocapture` shows the memory use of
 //! each.
 
-#[path = "../../../tests/fuzz/src/generated.rs"]
-mod generated;
-
-use generated::{GENERATORS, Generator};
 use schemas::{Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
 use test_support::allocator::{CountingAllocator, Scope};
+use test_support::fuzz::schema_generators::{GENERATORS, Generator};
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);

@@ -1,7 +1,6 @@
 //! Runs the fuzz target on a bounded number of random mutations of the golden files.
 
-#[path = "../../../tests/fuzz/src/schemas.rs"]
-mod inputs;
+use test_support::fuzz::schemas as inputs;
 
 /// Takes one or two seconds in total.
 const COUNT: u64 = 8000;

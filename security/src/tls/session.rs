@@ -2,7 +2,7 @@
 //! encrypted once, a record at a time.
 //!
 //! rustls provides the keys and the ciphers. Its own record layer copies each record several times and allocates for
-//! each; ARCHITECTURE.md has the measurement. `tests/fuzz/src/tls_records.rs` compares the two implementations.
+//! each; ARCHITECTURE.md has the measurement. `tests/support/src/fuzz/tls_records.rs` compares the two implementations.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;

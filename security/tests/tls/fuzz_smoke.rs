@@ -1,13 +1,7 @@
 //! The checks of the TLS fuzz targets, on their seeds and on seeded mutations of them.
 
-#[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
-#[path = "../../../tests/fuzz/src/certificate_chain.rs"]
-mod certificate_chain;
-#[allow(unreachable_pub, reason = "the fuzzer's crate has it too")]
-#[path = "../../../tests/fuzz/src/tls_records.rs"]
-mod tls_records;
-
 use fastrand::Rng;
+use test_support::fuzz::{certificate_chain, tls_records};
 
 const ROUNDS: u64 = 3_000;
 

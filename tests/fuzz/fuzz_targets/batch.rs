@@ -3,7 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use test_support::fuzz::protocol;
 
 fuzz_target!(|bytes: &[u8]| {
-    fuzz::check_batches(bytes);
+    protocol::check_batches(bytes);
 });

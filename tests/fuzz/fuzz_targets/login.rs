@@ -3,11 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-
-#[allow(dead_code)]
-#[path = "../src/login.rs"]
-mod login;
+use test_support::fuzz::sasl;
 
 fuzz_target!(|bytes: &[u8]| {
-    login::check(bytes);
+    sasl::check(bytes);
 });

@@ -3,7 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use test_support::fuzz::protocol;
 
 fuzz_target!(|frame: &[u8]| {
-    fuzz::check_request(frame);
+    protocol::check_request(frame);
 });

@@ -3,11 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-
-#[allow(dead_code)]
-#[path = "../src/schemas.rs"]
-mod inputs;
+use test_support::fuzz::schemas;
 
 fuzz_target!(|bytes: &[u8]| {
-    inputs::check(bytes);
+    schemas::check(bytes);
 });

@@ -3,10 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-
-#[allow(dead_code)]
-#[path = "../src/tls_records.rs"]
-mod tls_records;
+use test_support::fuzz::tls_records;
 
 fuzz_target!(|bytes: &[u8]| {
     tls_records::check(bytes);

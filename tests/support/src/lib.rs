@@ -10,6 +10,9 @@
 pub mod allocator;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
+pub mod fuzz;
+#[cfg(feature = "fuzz-protocol")]
+pub mod golden;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
 pub mod seeds;

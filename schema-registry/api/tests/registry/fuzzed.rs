@@ -1,7 +1,6 @@
 //! Runs the fuzz target on a bounded number of randomly mutated records and requests.
 
-#[path = "../../../../tests/fuzz/src/registry.rs"]
-mod inputs;
+use test_support::fuzz::registry as inputs;
 
 const COUNT: u64 = 1000;
 const BYTES: &[u8] = b"{}[]\"\\:,0-1 \n\t/?&=%.an\x80";

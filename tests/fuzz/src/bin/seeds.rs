@@ -4,9 +4,8 @@
 use std::path::Path;
 use std::{fs, io};
 
-#[allow(dead_code)]
-#[path = "../../../../protocol/tests/messages/golden/mod.rs"]
-mod golden;
+use test_support::fuzz::{certificate_chain, registry, sasl, schemas, tls_records};
+use test_support::golden::corpus;
 
 #[allow(dead_code)]
 #[path = "../../../../broker/src/http/framing.rs"]
@@ -16,28 +15,6 @@ mod framing;
 #[path = "../http.rs"]
 mod http;
 
-#[allow(dead_code)]
-#[path = "../login.rs"]
-mod login;
-
-#[allow(dead_code)]
-#[path = "../registry.rs"]
-mod registry_inputs;
-
-#[allow(dead_code)]
-#[path = "../schemas.rs"]
-mod schemas_inputs;
-
-#[allow(dead_code)]
-#[path = "../certificate_chain.rs"]
-mod certificate_chain;
-
-#[allow(dead_code)]
-#[path = "../tls_records.rs"]
-mod tls_records;
-
-use golden::corpus;
-
 fn main() -> io::Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     write_all(&root.join("request"), corpus::requests())?;
@@ -45,9 +22,9 @@ fn main() -> io::Result<()> {
     write_all(&root.join("batch"), corpus::batches())?;
     write_all(&root.join("message_set"), corpus::message_sets())?;
     write_all(&root.join("http"), http::seeds())?;
-    write_all(&root.join("login"), login::seeds())?;
-    write_all(&root.join("registry"), registry_inputs::seeds())?;
-    write_all(&root.join("schemas"), schemas_inputs::seeds())?;
+    write_all(&root.join("login"), sasl::seeds())?;
+    write_all(&root.join("registry"), registry::seeds())?;
+    write_all(&root.join("schemas"), schemas::seeds())?;
     write_all(&root.join("certificate_chain"), certificate_chain::seeds())?;
     write_all(&root.join("tls_records"), tls_records::seeds())?;
     write_all(&root.join("store"), keystores()?)

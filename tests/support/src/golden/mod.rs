@@ -1,6 +1,6 @@
-//! Parses the golden frame files.
+//! Parses the golden frame files, which Kafka's own classes wrote.
 
-pub(crate) mod corpus;
+pub mod corpus;
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,21 +9,24 @@ use bytes::Bytes;
 use protocol::api::ApiInfo;
 use protocol::messages;
 
-const FILES: [&str; 2] = [include_str!("frames-4.3.1.txt"), include_str!("frames-3.9.1.txt")];
+const FILES: [&str; 2] = [
+    include_str!("../../../../protocol/tests/messages/golden/frames-4.3.1.txt"),
+    include_str!("../../../../protocol/tests/messages/golden/frames-3.9.1.txt"),
+];
 
 /// One line: bytes that Kafka's classes wrote, the same in all of `versions`.
-pub(crate) struct Golden {
-    pub(crate) key: i16,
-    pub(crate) versions: RangeInclusive<i16>,
+pub struct Golden {
+    pub key: i16,
+    pub versions: RangeInclusive<i16>,
     /// `request`, `response`, `request_header` or `response_header`.
-    pub(crate) kind: &'static str,
+    pub kind: &'static str,
     /// `full`, `null` or `default`.
-    pub(crate) value: &'static str,
-    pub(crate) bytes: Bytes,
+    pub value: &'static str,
+    pub bytes: Bytes,
 }
 
 impl Golden {
-    pub(crate) fn all() -> impl Iterator<Item = Golden> {
+    pub fn all() -> impl Iterator<Item = Golden> {
         FILES.iter().flat_map(|file| file.lines()).map(Golden::read)
     }
 
@@ -35,7 +38,7 @@ impl Golden {
         Golden { key: number(key), versions: number(first)..=number(last), kind, value, bytes: from_hex(hex) }
     }
 
-    pub(crate) fn api(&self) -> &'static ApiInfo {
+    pub fn api(&self) -> &'static ApiInfo {
         messages::ALL.iter().find(|api| api.key == self.key).unwrap_or_else(|| panic!("no API {}", self.key))
     }
 }

@@ -1,17 +1,16 @@
 //! Invariants of schema parsing, comparison and payload decoding for arbitrary input.
 
-#[path = "generated.rs"]
-mod generated;
-
 use schemas::document::Value;
 use schemas::{Schema, SchemaKind, Strictness};
 
+use super::schema_generators;
+
 /// Separates the parts of an input. This byte never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
-/// Starts an input that names one of [`generated::GENERATORS`] in one byte, and its size in two.
+/// Starts an input that names one of [`schema_generators::GENERATORS`] in one byte, and its size in two.
 const GENERATED: u8 = b'G';
-const JSON: &str = include_str!("../../../schema-registry/formats/tests/golden/json_schema.jsonl");
-const PROTOBUF: &str = include_str!("../../../schema-registry/formats/tests/protobuf/golden.jsonl");
+const JSON: &str = include_str!("../../../../schema-registry/formats/tests/golden/json_schema.jsonl");
+const PROTOBUF: &str = include_str!("../../../../schema-registry/formats/tests/protobuf/golden.jsonl");
 const AVRO: [&str; 7] = [
     r#"{"type":"record","name":"Order","namespace":"com.acme","fields":[{"name":"id","type":"long"},
         {"name":"next","type":["null","Order"],"default":null},{"name":"n","type":"int","default":-1,"aliases":["m"]}]}"#,
@@ -24,7 +23,7 @@ const AVRO: [&str; 7] = [
 ];
 
 /// The seed corpus: a letter for the schema type, two schemas and a payload.
-pub(super) fn seeds() -> Vec<Vec<u8>> {
+pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (letter, lines) in [(b'J', JSON), (b'P', PROTOBUF)] {
         for line in lines.lines() {
@@ -45,9 +44,9 @@ fn input(letter: u8, texts: &[&str]) -> Vec<u8> {
 
 /// Parses both schemas, compares them in both directions and decodes the payload with the first. Returns whether the
 /// first is valid.
-pub(super) fn check(bytes: &[u8]) -> bool {
+pub fn check(bytes: &[u8]) -> bool {
     if let [GENERATED, generator, high, low] = *bytes {
-        let generator = &generated::GENERATORS[usize::from(generator) % generated::GENERATORS.len()];
+        let generator = &schema_generators::GENERATORS[usize::from(generator) % schema_generators::GENERATORS.len()];
         return check_generated(generator, usize::from(u16::from_be_bytes([high, low])) % 2000 + 1);
     }
     let Some((letter, rest)) = bytes.split_first() else { return false };
@@ -81,7 +80,7 @@ pub(super) fn check(bytes: &[u8]) -> bool {
 }
 
 /// Checks only that each operation terminates without panicking.
-fn check_generated(generator: &generated::Generator, size: usize) -> bool {
+fn check_generated(generator: &schema_generators::Generator, size: usize) -> bool {
     let parse = |text: &str| Schema::parse(generator.kind, text, &[], Strictness::New);
     let (text, payload) = ((generator.schema)(size), (generator.payload)(size));
     let Ok(schema) = parse(&text) else { return false };

@@ -3,14 +3,14 @@
 use registry::{Outcome, Registry, Request, Response, Settings};
 use schemas::document::Value;
 
-const TOPIC: &str = include_str!("../../../schema-registry/api/tests/registry/topic.txt");
-const CONVERSATION: &str = include_str!("../../../schema-registry/api/tests/registry/conversation.txt");
+const TOPIC: &str = include_str!("../../../../schema-registry/api/tests/registry/topic.txt");
+const CONVERSATION: &str = include_str!("../../../../schema-registry/api/tests/registry/conversation.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// Number of records and of requests in each seed.
 const LINES_PER_SEED: usize = 24;
 
 /// The seed corpus. Each line is either a record (key, tab, value) or a request with its body.
-pub(super) fn seeds() -> Vec<Vec<u8>> {
+pub fn seeds() -> Vec<Vec<u8>> {
     let records: Vec<&str> = TOPIC.lines().collect();
     let is_request = |line: &&str| line.split_once(' ').is_some_and(|(method, _)| METHODS.contains(&method));
     let requests: Vec<&str> = CONVERSATION.lines().filter(is_request).collect();
@@ -19,7 +19,7 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
 }
 
 /// Applies the records and handles the requests, applying their writes. Returns the number of 200 responses.
-pub(super) fn check(bytes: &[u8]) -> usize {
+pub fn check(bytes: &[u8]) -> usize {
     let compatibility = "backward".parse().expect("a compatibility level");
     let mut registry = Registry::new(Settings { cluster_id: "fuzz".to_owned(), compatibility });
     let mut count = 0;

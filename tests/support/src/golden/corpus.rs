@@ -2,16 +2,16 @@
 
 use super::{Golden, from_hex};
 
-const BATCHES: &str = include_str!("../golden_batches/batches.txt");
-const MESSAGES: &str = include_str!("../golden_messages/messages.txt");
+const BATCHES: &str = include_str!("../../../../protocol/tests/messages/golden_batches/batches.txt");
+const MESSAGES: &str = include_str!("../../../../protocol/tests/messages/golden_messages/messages.txt");
 
 /// Returns a frame, without its length prefix, for every version of every request.
-pub(crate) fn requests() -> Vec<Vec<u8>> {
+pub fn requests() -> Vec<Vec<u8>> {
     framed("request", "request_header", |_, _| Vec::new())
 }
 
 /// Returns a frame for every version of every response, prefixed with the API key and version.
-pub(crate) fn responses() -> Vec<Vec<u8>> {
+pub fn responses() -> Vec<Vec<u8>> {
     framed("response", "response_header", |key, version| [key.to_be_bytes(), version.to_be_bytes()].concat())
 }
 
@@ -31,7 +31,7 @@ fn framed(kind: &str, header_kind: &str, prefix: fn(i16, i16) -> Vec<u8>) -> Vec
 }
 
 /// Returns every batch, and the concatenation of all batches.
-pub(crate) fn batches() -> Vec<Vec<u8>> {
+pub fn batches() -> Vec<Vec<u8>> {
     let mut inputs: Vec<Vec<u8>> = Vec::new();
     for line in BATCHES.lines() {
         match line.split_once(' ') {
@@ -45,7 +45,7 @@ pub(crate) fn batches() -> Vec<Vec<u8>> {
 }
 
 /// Returns every legacy message set that a producer may send.
-pub(crate) fn message_sets() -> Vec<Vec<u8>> {
+pub fn message_sets() -> Vec<Vec<u8>> {
     let may_send = |golden: &&str| !golden.contains("log_append_time") && !golden.contains("stamped");
     let golden = MESSAGES.split("\n\n").filter(may_send);
     golden.filter_map(|golden| golden.trim().rsplit_once("bytes ")).map(|(_, hex)| from_hex(hex).to_vec()).collect()

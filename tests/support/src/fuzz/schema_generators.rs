@@ -4,12 +4,12 @@
 use schemas::SchemaKind;
 
 /// A family of inputs that grows with `n`.
-pub(crate) struct Generator {
-    pub(crate) name: &'static str,
-    pub(crate) kind: SchemaKind,
-    pub(crate) schema: fn(usize) -> String,
+pub struct Generator {
+    pub name: &'static str,
+    pub kind: SchemaKind,
+    pub schema: fn(usize) -> String,
     /// Generates a payload to decode, and also to encode if it is JSON.
-    pub(crate) payload: fn(usize) -> Vec<u8>,
+    pub payload: fn(usize) -> Vec<u8>,
 }
 
 const DRAFT_2020_12: &str = r#""$schema":"https://json-schema.org/draft/2020-12/schema""#;
@@ -111,7 +111,7 @@ const fn protobuf(name: &'static str, schema: fn(usize) -> String, payload: fn(u
     Generator { name, kind: SchemaKind::Protobuf, schema, payload }
 }
 
-pub(crate) const GENERATORS: &[Generator] = &[
+pub const GENERATORS: &[Generator] = &[
     protobuf("nested groups", |n| format!("message A{{{}}}", nested("optional group G=1{", "", "}", n)), twos),
     protobuf("groups in oneofs", |n| format!("message A{{{}}}", nested("oneof o{group G=1{", "", "}}", n)), twos),
     protobuf("groups in extensions", |n| nested("extend A{optional group A=1{", "", "}}", n), twos),
