@@ -3,21 +3,18 @@
 //! Sixteen producers send at full speed, each with several requests in flight. Rounds of acks=1 (page cache) and
 //! acks=all (flushed to disk) alternate on one broker. `-- WORDS` selects workloads by name.
 
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/broker_process.rs"]
-mod broker_process;
 #[allow(dead_code, reason = "other measurements use the rest of it")]
 mod lines;
 
 use std::time::{Duration, Instant};
 
-use broker_process::BrokerProcess;
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer};
 use lines::NameFilter;
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::records::{BatchBuilder, Codec};
+use test_support::broker_process::BrokerProcess;
 
 const PRODUCERS: usize = 16;
 /// In-flight requests per producer: the `max.in.flight.requests.per.connection` of most clients.

@@ -2,22 +2,17 @@
 //!
 //! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name.
 
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/broker_process.rs"]
-mod broker_process;
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/http_client.rs"]
-mod http_client;
 mod lines;
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use broker_process::BrokerProcess;
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer};
 use lines::{NameFilter, ms, report};
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::records::Codec;
+use test_support::broker_process::BrokerProcess;
+use test_support::http_client;
 
 const MIB: f64 = (1 << 20) as f64;
 const ROUNDS: usize = 11;

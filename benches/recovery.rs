@@ -3,9 +3,6 @@
 //! The data is written through the broker beforehand. Each output line is a measurement and its target. `-- WORDS`
 //! selects benchmarks by name.
 
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/broker_process.rs"]
-mod broker_process;
 #[allow(dead_code, reason = "other measurements use the rest of it")]
 mod lines;
 
@@ -13,12 +10,12 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use broker_process::BrokerProcess;
 use client::{Acks, Cluster, OutgoingRecord, Producer};
 use lines::{NameFilter, ms};
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::CreatableTopic;
 use protocol::records::Codec;
+use test_support::broker_process::BrokerProcess;
 
 const MIB: f64 = (1 << 20) as f64;
 const TOPIC: &str = "measured";

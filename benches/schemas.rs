@@ -3,9 +3,6 @@
 //! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name. Set
 //! `KARAPACE=127.0.0.1:8081` to send the same requests to that registry for comparison.
 
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/broker_process.rs"]
-mod broker_process;
 mod lines;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -13,7 +10,9 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use broker_process::{BrokerProcess, DEADLINE, OTTLA};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+
 use lines::{NameFilter, ms, report};
 
 const MB: f64 = 1e6;
@@ -157,7 +156,7 @@ fn first_registration() -> Vec<u8> {
 
 /// Produces directly to `_schemas`, as when the topic is migrated from another registry.
 fn fill(broker: &BrokerProcess) {
-    let mut tool = Command::new(OTTLA);
+    let mut tool = Command::new(ottla_path());
     tool.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);
     tool.args(["--reader-property", "parse.key=true"]);
     let mut tool = tool.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the producer starts");

@@ -3,18 +3,14 @@
 //! Idempotent producers write to a compacted topic (with more updates than keys, so the cleaner stays busy) and to a
 //! topic with retention. A consumer group reads both. RSS is sampled after a one-minute warm-up.
 
-#[allow(dead_code, reason = "tests use the rest of it")]
-#[path = "../tests/system/broker_process.rs"]
-mod broker_process;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use broker_process::BrokerProcess;
 use client::{Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer};
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use protocol::records::Codec;
+use test_support::broker_process::BrokerProcess;
 
 const PARTITIONS: i32 = 4;
 const KEYS: u64 = 50_000;

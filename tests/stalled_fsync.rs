@@ -4,13 +4,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "system/broker_process.rs"]
-mod broker_process;
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "crash/fault_injection.rs"]
-mod fault_injection;
-
 use std::time::{Duration, Instant};
 
 use client::{
@@ -21,10 +14,9 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic};
 use protocol::messages::metadata::MetadataRequestTopic;
 use protocol::messages::{ApiVersionsRequest, DeleteTopicsRequest, FetchRequest, HeartbeatRequest, MetadataRequest};
 use protocol::records::Codec;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::{InjectedFault, create_topic_with_configs, record};
 use tokio::task::JoinSet;
-
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::{InjectedFault, create_topic_with_configs, record};
 
 const STALL: Duration = Duration::from_secs(2);
 const MEASURE_DURATION: Duration = Duration::from_secs(7);

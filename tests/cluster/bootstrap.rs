@@ -14,8 +14,8 @@ use protocol::messages::{
     MetadataRequest,
 };
 use protocol::records::Codec;
+use test_support::partition_reader::read_partition;
 
-use crate::partition_reader::read_partition;
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

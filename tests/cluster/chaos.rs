@@ -13,13 +13,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use client::{Cluster, Consumer, Isolation, OutgoingRecord, TopicPartition, TransactionalProducer};
 use fastrand::Rng;
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
+use test_support::fault_injection::InjectedFault;
 use test_support::seeds::env_number;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::broker_failover::{PARTITIONS, TOPIC as LOAD_TOPIC, start_load};
-use crate::broker_process::DEADLINE;
-use crate::fault_injection::InjectedFault;
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::{TestCluster, create_topic};
 

@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use test_support::command::ottla_path;
 
-use crate::broker_process::OTTLA;
 use crate::probes::until_readyz;
 use crate::test_cluster::{TestCluster, create_topic};
 
@@ -18,7 +18,7 @@ struct CommandOutput {
 }
 
 fn run_with_stdin(nodes: &TestCluster, line: &str, input: &str) -> CommandOutput {
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     command.args(line.split(' ')).args(["-b", &nodes.bootstrap]).env("OTTLA_REGISTRY_URL", "none");
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();

@@ -6,11 +6,11 @@ use client::{Cluster, OutgoingRecord, TopicPartition, TransactionalProducer, fet
 use protocol::ErrorCode;
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use test_support::broker_process::DEADLINE;
+use test_support::http_client::get;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::DEADLINE;
 use crate::coordinator_failover::{committed, producer};
-use crate::http_client::get;
 use crate::process_roles::until_doctor_reports;
 use crate::schema_registry::register;
 use crate::test_cluster::{TestCluster, create_topic};

@@ -1,6 +1,7 @@
 //! The console of any broker can read and write data on the other brokers.
 
-use crate::http_client::{HttpResponse, send};
+use test_support::http_client::{HttpResponse, send};
+
 use crate::test_cluster::{TestCluster, create_topic};
 
 /// Calls the console API as a local browser would.

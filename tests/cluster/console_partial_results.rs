@@ -4,10 +4,10 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
+use test_support::broker_process::DEADLINE;
+use test_support::http_client::{HttpResponse, send};
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::broker_process::DEADLINE;
-use crate::http_client::{HttpResponse, send};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

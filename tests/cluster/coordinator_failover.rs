@@ -11,9 +11,9 @@ use client::{
 };
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::DEADLINE;
 use crate::load::Load;
 use crate::test_cluster::{TestCluster, create_topic};
 

@@ -1,7 +1,8 @@
 //! A leader's disk fails: other brokers take over with little impact on clients.
 
+use test_support::fault_injection::InjectedFault;
+
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::fault_injection::InjectedFault;
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::{PartitionView, TestCluster};
 

@@ -8,9 +8,10 @@ use client::{Acks, Connection, OutgoingRecord, Producer, TopicMetadata};
 use protocol::ErrorCode;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
+use test_support::command::ottla_path;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::{DEADLINE, OTTLA};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "near";
@@ -19,7 +20,7 @@ const SELECTOR: &str = "replica.selector.class=org.apache.kafka.common.replica.R
 const PROMPT_RESPONSE_MAX: Duration = Duration::from_secs(10);
 
 fn broker_command_with_rack(id: i32) -> Command {
-    let mut program = Command::new(OTTLA);
+    let mut program = Command::new(ottla_path());
     program.args(["--set", &format!("broker.rack={}", rack(id))]);
     program
 }

@@ -4,10 +4,11 @@ use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
+use test_support::command::ottla_path;
 use tokio::time::Instant;
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
-use crate::broker_process::{DEADLINE, OTTLA};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const SMALL_DISK_NODE: i32 = 2;
@@ -22,11 +23,11 @@ mkdir -p "$dir" && mount -t tmpfs -o size="$size" small "$dir" && exec "$@""#;
 /// Needs unshare (util-linux) and user namespaces.
 fn broker_command(id: i32) -> Command {
     if id != SMALL_DISK_NODE {
-        return Command::new(OTTLA);
+        return Command::new(ottla_path());
     }
     let mut broker_command = Command::new("unshare");
     broker_command.args(["--user", "--map-root-user", "--mount", "sh", "-c", SMALL_DISK_SCRIPT, "sh"]);
-    broker_command.args([&DISK_BYTES.to_string(), OTTLA]);
+    broker_command.args([&DISK_BYTES.to_string(), ottla_path()]);
     broker_command
 }
 

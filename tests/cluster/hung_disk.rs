@@ -1,10 +1,10 @@
 //! Disks that stop responding without an error, and disks that are only slow.
 
 use protocol::ErrorCode;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::{InjectedFault, create_topic_with_configs};
 
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::{InjectedFault, create_topic_with_configs};
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::probes::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, metric, until_readyz};
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};

@@ -6,11 +6,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{Cluster, OutgoingRecord, Producer};
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
-
-use crate::broker_process::DEADLINE;
 
 /// Delay between a producer's batches: short enough for continuous traffic, long enough for a busy machine.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use client::Cluster;
+use test_support::partition_reader::{PartitionContents, read_partition};
 
 use crate::load::ProducerOutcome;
-use crate::partition_reader::{PartitionContents, read_partition};
 use crate::test_cluster::TestCluster;
 
 /// Checks that each acknowledged record is in its partition exactly once and in order.

@@ -7,8 +7,8 @@ use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestedEntityData, RequestedEntryData,
 };
 use protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::probes::eventually;
 use crate::test_cluster::{TestCluster, create_topic};
 

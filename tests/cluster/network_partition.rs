@@ -4,8 +4,9 @@
 use std::process::Command;
 use std::time::Duration;
 
+use test_support::command::ottla_path;
+
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::broker_process::OTTLA;
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
@@ -74,7 +75,7 @@ fn set_outbound_peer_traffic(id: i32, is_enabled: bool) {
 
 fn broker_command(id: i32) -> Command {
     let mut broker_command = Command::new("ip");
-    broker_command.args(["netns", "exec", &format!("broker{id}"), OTTLA]);
+    broker_command.args(["netns", "exec", &format!("broker{id}"), ottla_path()]);
     broker_command
 }
 

@@ -7,9 +7,10 @@ use client::Connection;
 use fastrand::Rng;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use security::CertificateAuthority;
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
+use test_support::supervisor::{Node, Supervisor};
 
-use crate::broker_process::{BrokerProcess, OTTLA};
-use crate::supervisor::{Node, Supervisor};
 use crate::workload::{SETTINGS, Workload};
 
 pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
@@ -35,13 +36,14 @@ async fn until_ready(nodes: &mut Supervisor, id: i32) {
 
 /// Whether the doctor fails, and its report.
 fn doctor(node: &Node) -> (bool, String) {
-    let output = Command::new(OTTLA).args(["doctor", "--read-only", "-b", &node.client_address()]).output().unwrap();
+    let output =
+        Command::new(ottla_path()).args(["doctor", "--read-only", "-b", &node.client_address()]).output().unwrap();
     (!output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
 /// A node on other addresses that has the settings of `member`, and so its list of voters.
 fn start_unknown_node(member: &Node, settings: &[&str]) -> Supervisor {
-    let mut unknown_node = Supervisor::new(1, Path::new(OTTLA), &[]);
+    let mut unknown_node = Supervisor::new(1, Path::new(ottla_path()), &[]);
     let own = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
     unknown_node.node(1).settings = own.map(str::to_owned).collect();
     unknown_node.start_all();
@@ -56,7 +58,7 @@ pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
     for id in [3, 2, 1] {
         nodes.node(id).stop();
         workload.await_progress(&mut nodes).await;
-        nodes.node(id).program = OTTLA.into();
+        nodes.node(id).program = ottla_path().into();
         nodes.node(id).settings.push(SECRET.to_owned());
         nodes.node(id).start();
         nodes.until_healthy().await;
@@ -78,7 +80,7 @@ pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_secret_only_the_configured_nodes_are_admitted() {
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &SETTINGS);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
     nodes.start_all();
     nodes.until_healthy().await;
     until_logged(&mut nodes, 1, &["WARN", "only by address", "ottla.cluster.secret"]).await;
@@ -105,7 +107,7 @@ async fn without_a_secret_only_the_configured_nodes_are_admitted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn existing_broker_stays_admitted_when_security_is_enabled() {
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[]);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[]);
     nodes.start_all();
     nodes.until_healthy().await;
     let mut broker = start_unknown_node(nodes.node(1), &["node.id=4", "process.roles=broker"]);
@@ -125,7 +127,7 @@ async fn existing_broker_stays_admitted_when_security_is_enabled() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_secret_is_added_by_a_rolling_restart_and_then_required() {
-    let mut nodes = add_secret_under_load(Supervisor::new(3, Path::new(OTTLA), &SETTINGS)).await;
+    let mut nodes = add_secret_under_load(Supervisor::new(3, Path::new(ottla_path()), &SETTINGS)).await;
     // After a restart the others still know that node 3 has had the secret.
     nodes.node(3).settings.pop();
     nodes.start_all();
@@ -151,12 +153,12 @@ async fn a_secret_replaces_the_controller_listeners_credentials_by_a_rolling_res
         "listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
          username=\"node\" password=\"p\" user_node=\"p\";",
     ];
-    add_secret_under_load(Supervisor::new(3, Path::new(OTTLA), &[&SETTINGS[..], &sasl].concat())).await;
+    add_secret_under_load(Supervisor::new(3, Path::new(ottla_path()), &[&SETTINGS[..], &sasl].concat())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn during_a_rollout_the_secret_is_waived_only_at_a_members_address() {
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[]);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[]);
     nodes.start_all();
     nodes.until_healthy().await;
     nodes.node(1).stop();
@@ -173,7 +175,7 @@ async fn during_a_rollout_the_secret_is_waived_only_at_a_members_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_requires_its_secret_from_the_start() {
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[SECRET]);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[SECRET]);
     nodes.node(3).settings.pop();
     nodes.start_all();
     until_logged(&mut nodes, 1, &[REJECTED, BY_SECRET]).await;
@@ -195,7 +197,7 @@ fn use_tls(node: &mut Node, issuer: &CertificateAuthority, trusted: &Certificate
 async fn rejected_node_certificate_is_logged_with_reason() {
     let (trusted_ca, other) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
-    let mut nodes = Supervisor::new(2, Path::new(OTTLA), &[]);
+    let mut nodes = Supervisor::new(2, Path::new(ottla_path()), &[]);
     for (id, issuer) in [(1, &trusted_ca), (2, &other)] {
         let host = nodes.node(id).host.clone();
         use_tls(nodes.node(id), issuer, &trusted_ca, &host);
@@ -211,8 +213,8 @@ async fn rejected_node_certificate_is_logged_with_reason() {
 async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
     let (trusted_ca, other) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &["listener.name.controller.ssl.client.auth=none"]);
-    let mut unknown_node = Supervisor::new(1, Path::new(OTTLA), &[]);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &["listener.name.controller.ssl.client.auth=none"]);
+    let mut unknown_node = Supervisor::new(1, Path::new(ottla_path()), &[]);
     unknown_node.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
     use_tls(unknown_node.node(1), &other, &trusted_ca, "outsider");
     for node in nodes.nodes.values_mut() {
@@ -228,7 +230,8 @@ async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tls_mismatch_between_nodes_is_logged_on_both() {
-    let (ca, mut nodes) = (CertificateAuthority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(OTTLA), &[]));
+    let (ca, mut nodes) =
+        (CertificateAuthority::create("ours", 2).unwrap(), Supervisor::new(2, Path::new(ottla_path()), &[]));
     use_tls(nodes.node(2), &ca, &ca, "node");
     nodes.start_all();
     until_logged(&mut nodes, 1, &[REJECTED, "the same security protocol", "peer=127."]).await;

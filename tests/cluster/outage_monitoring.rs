@@ -2,10 +2,11 @@
 
 use std::process::Command;
 
+use test_support::broker_process::DEADLINE;
+use test_support::command::ottla_path;
+use test_support::http_client::get;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::broker_process::{DEADLINE, OTTLA};
-use crate::http_client::get;
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "watched";
@@ -51,7 +52,8 @@ async fn until_counter_reaches(nodes: &TestCluster, name: &str, minimum: f64) {
 
 /// Runs a tool against broker 1 and returns its output.
 fn run_tool(nodes: &TestCluster, args: &[&str]) -> String {
-    let output = Command::new(OTTLA).args(args).args(["-b", &format!("{}:9092", nodes.host(1))]).output().unwrap();
+    let output =
+        Command::new(ottla_path()).args(args).args(["-b", &format!("{}:9092", nodes.host(1))]).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 

@@ -8,10 +8,9 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{FetchRequest, ProduceRequest};
 use protocol::records::{BatchBuilder, batches};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::get;
 use tokio::time::{Instant, sleep};
-
-use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::http_client::get;
 
 pub(crate) const ACKS_ALL: i16 = -1;
 pub(crate) const ACKS_LEADER: i16 = 1;

@@ -8,12 +8,13 @@ use client::{Acks, OutgoingRecord, Producer};
 use protocol::messages::DescribeClusterRequest;
 use protocol::records::Codec;
 use serde_json::Value;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+use test_support::http_client::get;
+use test_support::partition_reader::read_partition;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::http_client::get;
 use crate::load::Load;
-use crate::partition_reader::read_partition;
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "orders";
@@ -59,7 +60,7 @@ impl Layout<'_> {
 /// Runs a tool against one broker and returns its JSON output.
 pub(crate) fn run_tool(nodes: &TestCluster, broker: i32, args: &[&str]) -> Value {
     let address = format!("{}:9092", nodes.host(broker));
-    let output = Command::new(OTTLA).args(args).args(["-o", "json", "-b", &address]).output().unwrap();
+    let output = Command::new(ottla_path()).args(args).args(["-o", "json", "-b", &address]).output().unwrap();
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 

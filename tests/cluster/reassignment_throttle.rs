@@ -7,16 +7,17 @@ use std::time::Duration;
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::records::Codec;
 use tempfile::NamedTempFile;
+use test_support::broker_process::DEADLINE;
+use test_support::command::ottla_path;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::{DEADLINE, OTTLA};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "slow";
 
 /// Runs `kafka-reassign-partitions`, asserts success and returns its output.
 fn reassign(nodes: &TestCluster, plan: &NamedTempFile, args: &[&str]) -> String {
-    let mut tool = Command::new(OTTLA);
+    let mut tool = Command::new(ottla_path());
     tool.args(["kafka-reassign-partitions", "--bootstrap-server", &format!("{}:9092", nodes.host(1))]);
     let output = tool.arg("--reassignment-json-file").arg(plan.path()).args(args).output().unwrap();
     let (out, err) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());

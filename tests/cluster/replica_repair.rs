@@ -9,13 +9,13 @@ use client::{Acks, Producer};
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
 use protocol::records::Codec;
+use test_support::broker_process::DEADLINE;
+use test_support::fault_injection::record;
+use test_support::http_client::get;
+use test_support::partition_reader::read_partition;
 use tokio::time::{Instant, sleep};
 
-use crate::broker_process::DEADLINE;
-use crate::fault_injection::record;
-use crate::http_client::get;
 use crate::log_checks::check_replicas;
-use crate::partition_reader::read_partition;
 use crate::test_cluster::TestCluster;
 
 const TOPIC: &str = "kept";
@@ -205,7 +205,7 @@ async fn a_sole_replica_without_its_directory_waits_for_the_operator() {
     fs::remove_dir_all(partition_dir(&nodes, 1)).unwrap();
     nodes.restart_all();
     nodes.up[&1].await_line(&["ERROR", "the directory is missing", "kept-0.accept-loss"]);
-    assert!(crate::fault_injection::send_once(&nodes.client().await, TOPIC, b"refused").await.is_err());
+    assert!(test_support::fault_injection::send_once(&nodes.client().await, TOPIC, b"refused").await.is_err());
     nodes.stop(1);
     fs::write(nodes.data_dirs()[&1].join("kept-0.accept-loss"), "").unwrap();
     nodes.restart_all();

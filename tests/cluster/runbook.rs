@@ -7,14 +7,13 @@ use std::process::{Command, Output, Stdio};
 
 use protocol::messages::MetadataRequest;
 use rustix::process::Signal;
-
-use crate::broker_process::OTTLA;
-use crate::supervisor::{Node, Supervisor, request};
+use test_support::command::ottla_path;
+use test_support::supervisor::{Node, Supervisor, request};
 
 const METADATA: &str = "ottla-metadata";
 
 fn run(args: &[&str], input: &str) -> Output {
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
@@ -65,7 +64,7 @@ fn back_up(cluster: &mut Supervisor, id: i32) -> PathBuf {
 }
 
 async fn start_healthy(count: i32) -> Supervisor {
-    let mut cluster = Supervisor::new(count, Path::new(OTTLA), &[]);
+    let mut cluster = Supervisor::new(count, Path::new(ottla_path()), &[]);
     cluster.start_all();
     cluster.until_healthy().await;
     fill(cluster.node(1), "first");
@@ -248,7 +247,7 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
         |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
 
     // With the original's list, the copy is refused.
-    let mut drill = Supervisor::new(3, Path::new(OTTLA), &[]);
+    let mut drill = Supervisor::new(3, Path::new(ottla_path()), &[]);
     (1..=3).for_each(|id| copy(&backups[id as usize - 1], &drill.node(id).data_dir));
     let list: Vec<String> = original.nodes.values().map(Node::controller_address).collect();
     let own_settings = std::mem::replace(
@@ -299,7 +298,7 @@ async fn live_backup_with_checkpoints_ahead_of_log_is_recovered() {
 
 #[tokio::test]
 async fn the_only_controller_is_restored_from_a_brokers_metadata() {
-    let mut cluster = Supervisor::new(2, Path::new(OTTLA), &[]);
+    let mut cluster = Supervisor::new(2, Path::new(ottla_path()), &[]);
     let controller = cluster.node(1).controller_address();
     cluster.node(1).settings = vec![
         format!("controller.quorum.voters=1@{controller}"),

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::http_client::{get, send};
+use test_support::http_client::{get, send};
+
 use crate::test_cluster::TestCluster;
 
 /// The address of a broker's Schema Registry.

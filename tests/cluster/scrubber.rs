@@ -5,9 +5,9 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use protocol::ErrorCode;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::create_topic_with_configs;
 
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::create_topic_with_configs;
 use crate::log_checks::check_replicas;
 use crate::probes::{ACKS_ALL, ReplicaClient, eventually, metric};
 use crate::test_cluster::{TestCluster, create_topic};

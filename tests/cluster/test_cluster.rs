@@ -14,9 +14,9 @@ use protocol::messages::describe_quorum::{DescribeQuorumRequest, RequestedPartit
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use security::ClientSecurity;
 use tempfile::TempDir;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
 use tokio::time::Instant;
-
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 
 /// Number of clusters that this process has started.
 static CLUSTERS_STARTED: AtomicU32 = AtomicU32::new(0);
@@ -49,7 +49,7 @@ impl ClusterCredentials {
     fn generate(hosts: &[String]) -> ClusterCredentials {
         let dir = tempfile::tempdir().unwrap();
         let output =
-            Command::new(OTTLA).args(["cert", "server", "--dir"]).arg(dir.path()).args(hosts).output().unwrap();
+            Command::new(ottla_path()).args(["cert", "server", "--dir"]).arg(dir.path()).args(hosts).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         let ca_path = dir.path().join("ca.crt").display().to_string();
         let security = ClientSecurity::read(&|key| match key {
@@ -103,7 +103,7 @@ impl TestCluster {
 
     /// Allocates addresses without starting any broker.
     pub(crate) fn prepared(count: i32) -> TestCluster {
-        TestCluster::prepared_with(count, |_| Command::new(OTTLA))
+        TestCluster::prepared_with(count, |_| Command::new(ottla_path()))
     }
 
     /// Like `prepared`, with a custom command per broker.

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use fastrand::Rng;
+use test_support::command::ottla_path;
+use test_support::supervisor::Supervisor;
 
-use crate::broker_process::OTTLA;
 use crate::node_authentication::{SECRET, add_secret_under_load};
-use crate::supervisor::Supervisor;
 use crate::workload::{SETTINGS, Workload};
 
 /// How long the cluster works in each mix of releases.
@@ -61,7 +61,7 @@ async fn upgrade(order: Order) {
         eprintln!("upgrading node {id}; the controller is node {controller}");
         nodes.node(id).stop();
         workload.await_progress(&mut nodes).await;
-        nodes.node(id).program = PathBuf::from(OTTLA);
+        nodes.node(id).program = PathBuf::from(ottla_path());
         nodes.node(id).start();
         nodes.run_for(MIXED_VERSION_DURATION).await;
         workload.verify(&mut nodes).await;

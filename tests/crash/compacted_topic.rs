@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use client::{Cluster, FetchedRecord, OutgoingRecord, Producer};
 use protocol::records::Codec;
+use test_support::fault_injection::create_topic_with_configs;
+use test_support::partition_reader::{PartitionContents, read_partition};
 
 use crate::clients::{ClientContext, now_ms, random_codec};
-use crate::fault_injection::create_topic_with_configs;
-use crate::partition_reader::{PartitionContents, read_partition};
 use crate::record_value::noise;
 
 /// The topic, which has a single partition.

@@ -10,10 +10,9 @@ use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTo
 use protocol::messages::fetch::{FetchPartition, FetchTopic};
 use protocol::messages::{DeleteRecordsRequest, FetchRequest};
 use protocol::records::Codec;
-
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::{create_topic_with_configs, record, send_once};
-use crate::partition_reader::read_partition;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::{create_topic_with_configs, record, send_once};
+use test_support::partition_reader::read_partition;
 
 /// Large enough that only one batch fits in a segment.
 const BATCH_BYTES: usize = 600_000;

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use client::Cluster;
 use protocol::ErrorCode;
-
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
-use crate::http_client::get;
-use crate::partition_reader::read_partition;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
+use test_support::http_client::get;
+use test_support::partition_reader::read_partition;
 
 const INITIAL_RECORDS: i64 = 3;
 

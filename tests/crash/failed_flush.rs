@@ -7,10 +7,9 @@ use protocol::ErrorCode;
 use protocol::messages::create_topics::CreatableTopic;
 use protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest};
 use protocol::records::{BatchBuilder, Codec};
-
-use crate::broker_process::BrokerProcess;
-use crate::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
-use crate::partition_reader::read_partition;
+use test_support::broker_process::BrokerProcess;
+use test_support::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
+use test_support::partition_reader::read_partition;
 
 fn single_record_batch(value: &[u8]) -> Bytes {
     let mut batch = BatchBuilder::new(0);

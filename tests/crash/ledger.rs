@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::partition_reader::PartitionContents;
+use test_support::partition_reader::PartitionContents;
+
 use crate::record_value::{self, BatchId};
 
 /// A producer's retry behavior, which determines how many copies of a batch the log may hold.

@@ -9,21 +9,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../system/broker_process.rs"]
-mod broker_process;
 mod clients;
 mod compacted_topic;
 mod corruption;
 mod crash_damage;
 mod disk_errors;
 mod failed_flush;
-mod fault_injection;
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../system/http_client.rs"]
-mod http_client;
 mod ledger;
-mod partition_reader;
 mod record_value;
 mod schema_ids;
 mod seed_run;

@@ -14,10 +14,10 @@ use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::{HttpResponse, get, send};
 use test_support::seeds::env_number;
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::http_client::{HttpResponse, get, send};
 use crate::seed_run::assert_no_errors_logged;
 use crate::{FIRST_SEED, run_seeds_in_parallel};
 

@@ -7,14 +7,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Cluster, TopicPartition, fetch_committed};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
+use test_support::fault_injection::create_topic_with_configs;
+use test_support::partition_reader::read_partition;
 
-use crate::broker_process::{BrokerProcess, OTTLA};
 use crate::clients::{ClientContext, GROUP, LOAD_TOPIC, Member, PARTITIONS, Writer, delete_records};
 use crate::compacted_topic::{COMPACTED_TOPIC, KeyedWriter, check_compacted, create_compacted};
 use crate::crash_damage::Damage;
-use crate::fault_injection::create_topic_with_configs;
 use crate::ledger::{Ledger, RetryMode};
-use crate::partition_reader::read_partition;
 use crate::topic_lifecycle::TopicAdmin;
 
 /// Timeout for all clients to get their responses after a restart.
@@ -197,7 +198,7 @@ impl SeedRun {
 
     /// Starts a broker and kills it during recovery.
     fn kill_while_starting(&mut self, broker: &BrokerProcess) {
-        let mut command = Command::new(OTTLA);
+        let mut command = Command::new(ottla_path());
         command.args(["--set", &format!("log.dirs={}", broker.data_dir().display())]);
         for setting in &self.settings {
             command.args(["--set", setting]);

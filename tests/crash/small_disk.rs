@@ -11,10 +11,10 @@ use protocol::ErrorCode;
 use protocol::messages::DeleteTopicsRequest;
 use protocol::messages::delete_topics::DeleteTopicState;
 use tempfile::TempDir;
-
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::fault_injection::{create_topic_with_configs, send_once};
-use crate::partition_reader::read_partition;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+use test_support::fault_injection::{create_topic_with_configs, send_once};
+use test_support::partition_reader::read_partition;
 
 const DISK_BYTES: u64 = 24 << 20;
 const BATCH_BYTES: usize = 300_000;
@@ -58,7 +58,7 @@ impl SmallDisk {
 
     fn start(&self, settings: &[&str]) -> BrokerProcess {
         let mut command = Command::new("nsenter");
-        command.args(["--mount", "--target", &self.holder.id().to_string(), OTTLA]);
+        command.args(["--mount", "--target", &self.holder.id().to_string(), ottla_path()]);
         for setting in settings {
             command.args(["--set", setting]);
         }

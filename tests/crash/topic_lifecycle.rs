@@ -11,9 +11,9 @@ use protocol::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 use protocol::records::Codec;
+use test_support::partition_reader::read_partition;
 
 use crate::clients::{ClientContext, backoff, is_connection_error, now_ms};
-use crate::partition_reader::read_partition;
 
 const TOPIC_NAMES: [&str; 3] = ["made-a", "made-b", "made-c"];
 const TOPIC_RESOURCE: i8 = 2;

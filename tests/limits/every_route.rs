@@ -4,10 +4,10 @@
 use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use serde_json::{Value, json};
+use test_support::http_client::{exchange, send};
+use test_support::routes;
 
-use crate::http_client::{exchange, send};
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel, new_topic};
-use crate::routes;
 
 /// Routes that the manual names only by their method.
 const EXTRA_ROUTES: [&str; 4] =

@@ -15,9 +15,8 @@ use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetComm
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{CreateTopicsRequest, OffsetCommitRequest, ProduceRequest};
 use protocol::wire::Decoder;
-
-use crate::broker_process::BrokerProcess;
-use crate::http_client::send;
+use test_support::broker_process::BrokerProcess;
+use test_support::http_client::send;
 
 pub(crate) const MIB: usize = 1 << 20;
 const LIMIT_BYTES: u64 = 64 << 20;

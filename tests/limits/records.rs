@@ -7,8 +7,8 @@ use protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::records::{BatchBuilder, Codec, Header};
 use serde_json::{Value, json};
+use test_support::http_client::send;
 
-use crate::http_client::send;
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, MIB, all_ok, in_parallel};
 
 /// A batch of `count` records totaling 60 MiB, with timestamps from 1000. Each value refers to schema ID 1.
@@ -111,7 +111,7 @@ fn compaction_rewrites_a_large_batch_within_the_limit() {
     );
     assert!(all_ok(&client.produce("t", 0..1, &highly_compressed_batch(Codec::Zstd, 60))));
     // The first replaces key 0, and the others roll the segment.
-    let deadline = std::time::Instant::now() + crate::broker_process::DEADLINE;
+    let deadline = std::time::Instant::now() + test_support::broker_process::DEADLINE;
     for time in 2000.. {
         let mut batch = BatchBuilder::new(0);
         batch.append(time * 10, Some(&[if time == 2000 { 0 } else { 255 }]), Some(b"new"), &[]);

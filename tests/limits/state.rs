@@ -9,9 +9,9 @@ use protocol::messages::join_group::JoinGroupRequestProtocol;
 use protocol::messages::offset_fetch::OffsetFetchRequestGroup;
 use protocol::messages::*;
 use protocol::records::BatchBuilder;
+use test_support::broker_process::BrokerProcess;
+use test_support::http_client::{get, send};
 
-use crate::broker_process::BrokerProcess;
-use crate::http_client::{get, send};
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel};
 
 /// Adds state until the broker refuses with `code`. Returns how often it was accepted.

@@ -11,16 +11,16 @@ use std::sync::Arc;
 use protocol::Uuid;
 use protocol::records::{Batch, BatchBuilder, ControlType, Header, Record, batches};
 use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits};
+use test_support::command::ottla_path;
 
 use crate::KAFKA_TOPICS;
-use crate::broker_process::OTTLA;
 use crate::files::all_paths;
 use crate::kafka::ClientOutput;
 
 /// The broker refuses to start on a Kafka data directory and leaves it unchanged.
 pub(crate) fn assert_startup_rejects_kafka_directory(data: &Path) {
     let before = all_paths(data);
-    let output = Command::new(OTTLA)
+    let output = Command::new(ottla_path())
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "node.id=1"])
         .args(["--set", &format!("log.dirs={}", data.display())])
         .output()

@@ -5,9 +5,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[allow(dead_code, reason = "other tests use the rest of it")]
-#[path = "../system/broker_process.rs"]
-mod broker_process;
 mod files;
 mod from_kafka;
 mod kafka;
@@ -17,7 +14,8 @@ mod to_kafka;
 use std::path::Path;
 use std::time::Instant;
 
-use broker_process::BrokerProcess;
+use test_support::broker_process::BrokerProcess;
+
 use files::copy;
 use kafka::{ClientOutput, KafkaBroker, KafkaRelease, command};
 use mirror_maker::MirrorMaker;

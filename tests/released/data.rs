@@ -27,11 +27,12 @@ use protocol::messages::end_txn::EndTxnRequest;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::{Batch, BatchBuilder, Codec, patch};
 use protocol::wire::Records;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+use test_support::transactional_producer::read;
 
 use self::coordinator_state::{await_transaction_markers, describe_transaction, producers};
 use self::state_listing::{leader_connection, list_state};
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::transactional_producer::read;
 
 /// A topic written by an idempotent producer, and a group that has consumed part of it.
 const IDEMPOTENT_TOPIC: &str = "numbered";
@@ -72,7 +73,7 @@ fn releases() -> Vec<PathBuf> {
 async fn assert_sample_loads(sample: &Path) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     sample::unpack(sample, directory.path());
-    let mut broker = BrokerProcess::start_in_directory(with_lenient_settings(Command::new(OTTLA)), directory);
+    let mut broker = BrokerProcess::start_in_directory(with_lenient_settings(Command::new(ottla_path())), directory);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let stored = list_state(&cluster).await;
     let expected = fs::read_to_string(sample.with_extension("txt")).unwrap();

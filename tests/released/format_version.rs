@@ -5,7 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::broker_process::{BrokerProcess, OTTLA};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
 
 #[test]
 fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
@@ -17,7 +18,7 @@ fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     fs::write(&format, "version=3\n").unwrap();
 
     let before = files(&data);
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     for setting in ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.http.listener=127.0.0.1:0"] {
         command.args(["--set", setting]);
     }

@@ -13,18 +13,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-#[path = "../system/broker_process.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod broker_process;
 mod data;
 mod format_version;
-#[path = "../system/http_client.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod http_client;
 mod programs;
-#[path = "../cluster/supervisor.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod supervisor;
-#[path = "../system/transactional_producer.rs"]
-#[allow(dead_code, reason = "shared with other tests")]
-mod transactional_producer;

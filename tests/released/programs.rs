@@ -7,7 +7,6 @@
 mod broker;
 mod chart;
 mod image;
-mod routes;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};

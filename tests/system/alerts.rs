@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::broker_process::BrokerProcess;
+use test_support::broker_process::BrokerProcess;
+
 use crate::metric_coverage::expand_braces;
 use crate::metrics::{Samples, generate_activity, scrape};
 

@@ -9,8 +9,7 @@ use protocol::messages::alter_user_scram_credentials::{ScramCredentialDeletion, 
 use protocol::messages::create_acls::AclCreation;
 use protocol::messages::delete_acls::DeleteAclsFilter;
 use protocol::messages::*;
-
-use crate::broker_process::BrokerProcess;
+use test_support::broker_process::BrokerProcess;
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 

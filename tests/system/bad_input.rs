@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
 /// ApiVersions v0 without a client id, correlation id 7.
 const API_VERSIONS: &[u8] = b"\0\0\0\x0a\0\x12\0\0\0\0\0\x07\xff\xff";

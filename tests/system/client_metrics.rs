@@ -14,8 +14,8 @@ use protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use protocol::messages::push_telemetry::PushTelemetryRequest;
 use protocol::records::{Codec, compress};
 use protocol::{ErrorCode, Uuid};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::metrics::scrape;
 
 const CLIENT_METRICS: i8 = 16;

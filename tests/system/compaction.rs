@@ -13,8 +13,9 @@ use protocol::ErrorCode;
 use protocol::records::Codec;
 
 use tempfile::TempDir;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
 
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use crate::restart::create_topic;
 use crate::total_retention::{alter_config, consume_offsets};
 
@@ -114,7 +115,7 @@ async fn cleaner_io_throttle_applies_and_is_dynamic() {
 
 /// Starts a broker on an existing directory.
 fn start_on(directory: &Arc<TempDir>, settings: &[&str]) -> BrokerProcess {
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     for setting in SETTINGS.iter().chain(settings) {
         command.args(["--set", setting]);
     }

@@ -13,15 +13,16 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::records::Codec;
 use protocol::{ErrorCode, messages::MetadataRequest};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
 
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use crate::restart::{create_topic, read_values, record};
 use crate::transactions::delete_topics;
 
 const BROKER_RESOURCE: i8 = 4;
 
 fn failed_start_log(args: &[&str]) -> String {
-    let Output { status, stderr, .. } = Command::new(OTTLA).args(args).output().unwrap();
+    let Output { status, stderr, .. } = Command::new(ottla_path()).args(args).output().unwrap();
     let log = String::from_utf8_lossy(&stderr).into_owned();
     assert_eq!(status.code(), Some(1), "{args:?}: {log}");
     log

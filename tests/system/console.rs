@@ -3,11 +3,11 @@
 use client::Cluster;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
+use test_support::broker_process::BrokerProcess;
+use test_support::http_client::{HttpResponse, send};
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
 
-use crate::broker_process::BrokerProcess;
-use crate::http_client::{HttpResponse, send};
 use crate::restart::create_topic;
-use crate::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
 
 /// Longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;

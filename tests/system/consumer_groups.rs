@@ -10,8 +10,8 @@ use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::offset_commit::*;
 use protocol::messages::offset_fetch::*;
 use protocol::{ErrorCode, Uuid};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::restart::create_topic;
 
 const GROUP: &str = "workers";

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset};
 use protocol::records::Codec;
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
 
-use crate::broker_process::{BrokerProcess, OTTLA};
 use crate::restart::{create_topic, record};
 
 const FSYNC_DELAY: Duration = Duration::from_millis(700);
@@ -23,7 +24,7 @@ fn start_with_slow_fsync() -> Option<BrokerProcess> {
     let mut command = Command::new("strace");
     let inject = format!("inject=fdatasync:delay_enter={}", FSYNC_DELAY.as_micros());
     // With `-D`, the broker remains a direct child, so the test can kill it.
-    command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", &inject, OTTLA]);
+    command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", &inject, ottla_path()]);
     Some(BrokerProcess::start_in_directory(command, directory))
 }
 

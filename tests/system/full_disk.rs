@@ -11,8 +11,9 @@ use protocol::messages::delete_topics::DeleteTopicState;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Records;
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
 
-use crate::broker_process::{BrokerProcess, OTTLA};
 use crate::restart::{create_topic, read_values, record};
 
 const MIB: usize = 1 << 20;
@@ -25,7 +26,8 @@ pub(crate) fn start(settings: &str) -> BrokerProcess {
     let probe = Command::new("unshare").args(["--user", "--map-root-user", "--mount", "true"]).status();
     assert!(probe.is_ok_and(|status| status.success()), "this test needs unshare (util-linux) and user namespaces");
     let mut command = Command::new("unshare");
-    let script = format!("mount -t tmpfs -o size=8m tmpfs '{}' && exec '{OTTLA}' {settings} \"$@\"", data.display());
+    let script =
+        format!("mount -t tmpfs -o size=8m tmpfs '{}' && exec '{}' {settings} \"$@\"", data.display(), ottla_path());
     command.args(["--user", "--map-root-user", "--mount", "sh", "-c", &script, "sh"]);
     BrokerProcess::start_in_directory(command, Arc::clone(&directory))
 }

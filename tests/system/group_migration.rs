@@ -10,8 +10,8 @@ use protocol::messages::heartbeat::HeartbeatRequest;
 use protocol::messages::join_group::*;
 use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::sync_group::*;
+use test_support::broker_process::BrokerProcess;
 
-use crate::broker_process::BrokerProcess;
 use crate::restart::create_topic;
 
 const GROUP: &str = "movers";

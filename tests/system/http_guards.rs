@@ -5,9 +5,9 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use security::base64;
-
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::http_client::{HttpResponse, get, send, send_raw};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+use test_support::http_client::{HttpResponse, get, send, send_raw};
 
 fn registry_address(broker: &BrokerProcess) -> String {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
@@ -109,7 +109,7 @@ fn registry_rejects_dns_rebinding_hosts() {
 
 #[test]
 fn confluents_cors_and_mutability_variables_apply() {
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_ORIGIN", "https://ui.example");
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_METHODS", "GET,POST,PUT");
     command.env("SCHEMA_REGISTRY_MODE_MUTABILITY", "false");

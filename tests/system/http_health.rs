@@ -5,8 +5,9 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
-use crate::http_client::{exchange, get};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
+use test_support::http_client::{exchange, get};
 
 fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
@@ -90,7 +91,7 @@ fn busy_http_port_fails_startup_only_if_configured_explicitly() {
     let taken = taken.local_addr().unwrap();
     let directory = tempfile::tempdir().unwrap();
     let data = format!("log.dirs={}", directory.path().join("data").display());
-    let output = Command::new(OTTLA)
+    let output = Command::new(ottla_path())
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", &data])
         .env("OTTLA_HTTP_LISTENER", taken.to_string())
         .stdin(Stdio::null())
@@ -102,7 +103,7 @@ fn busy_http_port_fails_startup_only_if_configured_explicitly() {
 
     // The broker starts whether or not port 8080 is free, and logs which.
     let _default_port = TcpListener::bind("127.0.0.1:8080");
-    let mut command = Command::new(OTTLA);
+    let mut command = Command::new(ottla_path());
     command.args(["--set", &format!("listeners=PLAINTEXT://127.0.0.1:{}", free_port()), "--set", &data]);
     let mut broker = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap();
     let mut log = String::new();

@@ -7,8 +7,8 @@ use protocol::messages::MetadataRequest;
 use protocol::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, RequestedTopicPartitions};
 use protocol::messages::offset_commit::*;
 use protocol::messages::offset_delete::*;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::compaction::now_ms;
 use crate::metrics::{Samples, generate_activity, scrape};
 use crate::restart::create_topic;

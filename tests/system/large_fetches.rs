@@ -12,8 +12,8 @@ use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
+use test_support::broker_process::BrokerProcess;
 
-use crate::broker_process::BrokerProcess;
 use crate::metrics::scrape;
 use crate::restart::create_topic;
 

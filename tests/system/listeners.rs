@@ -4,8 +4,7 @@ use std::net::{TcpListener, TcpStream};
 
 use client::Connection;
 use protocol::messages::MetadataRequest;
-
-use crate::broker_process::BrokerProcess;
+use test_support::broker_process::BrokerProcess;
 
 /// This machine's loopback addresses, in the form that clients use.
 fn loopbacks() -> Vec<&'static str> {

@@ -11,8 +11,9 @@ use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfi
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::command::ottla_path;
 
-use crate::broker_process::{BrokerProcess, DEADLINE, OTTLA};
 use crate::metrics::scrape;
 
 const BROKER_LOGGER: i8 = 8;
@@ -75,7 +76,7 @@ async fn log_levels_change_at_runtime() {
 #[test]
 fn json_log_format_writes_valid_json_lines() {
     let directory = tempfile::tempdir().unwrap();
-    let mut broker = Command::new(OTTLA)
+    let mut broker = Command::new(ottla_path())
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "no.such.key=\"quoted\""])
         .args(["--set", &format!("log.dirs={}", directory.path().display())])
         .env("OTTLA_LOG_FORMAT", "json")

@@ -5,7 +5,6 @@
 mod alerts;
 mod authorization;
 mod bad_input;
-mod broker_process;
 mod classic_groups;
 mod client_metrics;
 mod compaction;
@@ -15,7 +14,6 @@ mod consumer_groups;
 mod durability;
 mod full_disk;
 mod group_migration;
-mod http_client;
 mod http_guards;
 mod http_health;
 mod kafka_metric_names;
@@ -34,5 +32,4 @@ mod schema_registry;
 mod security;
 
 mod total_retention;
-mod transactional_producer;
 mod transactions;

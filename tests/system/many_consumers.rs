@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use client::{Cluster, Connection};
 use protocol::messages::consumer_group_heartbeat::*;
 use protocol::{ErrorCode, Uuid};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::restart::create_topic;
 
 const MEMBERS: usize = 50;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use client::{Acks, Cluster, Consumer, GroupConfig, GroupConsumer, Producer, StartOffset, TopicPartition};
 use protocol::ErrorCode;
 use protocol::records::Codec;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::get;
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::http_client::get;
 use crate::restart::{create_topic, record};
-use crate::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 const MIB: u64 = 1 << 20;
 

@@ -16,8 +16,8 @@ use protocol::messages::metadata::MetadataRequest;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
+use test_support::broker_process::BrokerProcess;
 
-use crate::broker_process::BrokerProcess;
 use crate::metrics::scrape;
 use crate::restart::create_topic;
 

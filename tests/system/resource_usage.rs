@@ -3,8 +3,8 @@
 use std::net::TcpStream;
 
 use client::Cluster;
+use test_support::broker_process::BrokerProcess;
 
-use crate::broker_process::BrokerProcess;
 use crate::restart::create_topic;
 
 const MIB: u64 = 1 << 20;

@@ -13,8 +13,8 @@ use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, Cr
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::records::Codec;
-
-use crate::broker_process::{BrokerProcess, OTTLA};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
 
 pub(crate) fn record(value: &str) -> OutgoingRecord {
     OutgoingRecord { value: Some(value.to_string().into()), timestamp_ms: 1, ..Default::default() }
@@ -130,7 +130,7 @@ async fn deleted_topics_and_records_stay_deleted_after_crash() {
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     producer.send("doomed", 0, &[record("a")]).await.unwrap();
     let ottla = |args: &[&str]| {
-        let output = Command::new(OTTLA).args(args).args(["-b", &broker.address]).output().unwrap();
+        let output = Command::new(ottla_path()).args(args).args(["-b", &broker.address]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
     ottla(&["topic", "delete", "doomed"]);
@@ -155,7 +155,7 @@ async fn deleted_topics_and_records_stay_deleted_after_crash() {
 #[test]
 fn second_broker_cannot_use_locked_data_directory() {
     let broker = BrokerProcess::start(&[]);
-    let output = Command::new(OTTLA)
+    let output = Command::new(ottla_path())
         .args(["--set", "listeners=PLAINTEXT://127.0.0.1:0"])
         .args(["--set", &format!("log.dirs={}", broker.data_dir().display())])
         .output()
@@ -170,7 +170,7 @@ fn second_broker_cannot_use_locked_data_directory() {
 fn port_in_use_error_names_address_and_remedy() {
     let broker = BrokerProcess::start(&[]);
     let directory = tempfile::tempdir().unwrap();
-    let output = Command::new(OTTLA)
+    let output = Command::new(ottla_path())
         .args(["--set", &format!("listeners=PLAINTEXT://{}", broker.address)])
         .args(["--set", &format!("log.dirs={}", directory.path().join("data").display())])
         .output()

@@ -5,8 +5,8 @@ use std::time::Instant;
 use client::{Acks, Cluster, Producer, StartOffset, TopicPartition, list_offsets};
 use protocol::ErrorCode;
 use protocol::records::Codec;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::compaction::now_ms;
 use crate::restart::create_topic;
 use crate::total_retention::{alter_config, consume_offsets, fetch_error, write_large_records};

@@ -5,9 +5,8 @@ use protocol::ErrorCode;
 use protocol::messages::CreateAclsRequest;
 use protocol::messages::create_acls::AclCreation;
 use serde_json::json;
-
-use crate::broker_process::BrokerProcess;
-use crate::http_client::send;
+use test_support::broker_process::BrokerProcess;
+use test_support::http_client::send;
 
 fn registry_address(broker: &BrokerProcess) -> String {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);

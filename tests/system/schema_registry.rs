@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use crate::broker_process::{BrokerProcess, OTTLA};
-use crate::http_client::{get, send};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
+use test_support::http_client::{get, send};
 
 const SCHEMA: &str = r#"{"schema":"\"string\""}"#;
 
@@ -15,7 +16,7 @@ fn registry_address(broker: &BrokerProcess) -> String {
 
 /// Runs a Kafka-compatible tool and returns its output.
 fn run_tool(broker: &BrokerProcess, args: &[&str]) -> String {
-    let output = Command::new(OTTLA).args(args).args(["--bootstrap-server", &broker.address]).output().unwrap();
+    let output = Command::new(ottla_path()).args(args).args(["--bootstrap-server", &broker.address]).output().unwrap();
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
@@ -46,7 +47,7 @@ fn schemas_survive_crash_and_schemas_topic_is_protected() {
 /// Sends one record with the console producer and returns the tool's output.
 fn produce(broker: &BrokerProcess, topic: &str, value: &str) -> String {
     let args = ["kafka-console-producer", "--topic", topic, "--bootstrap-server", &broker.address];
-    let mut tool = Command::new(OTTLA);
+    let mut tool = Command::new(ottla_path());
     let mut tool = tool.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     tool.stdin.take().unwrap().write_all(value.as_bytes()).unwrap();
     let output = tool.wait_with_output().unwrap();

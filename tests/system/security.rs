@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::broker_process::{BrokerProcess, OTTLA};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::ottla_path;
 
 const SECRET: &str = "her-secret";
 
@@ -34,7 +35,7 @@ fn logged_client_properties_authenticate_successfully() {
             .lines()
             .find_map(|line| line.strip_prefix("bootstrap.servers="))
             .expect("bootstrap.servers is logged");
-        let mut command = Command::new(OTTLA);
+        let mut command = Command::new(ottla_path());
         command.args(["topic", "create", topic, "-b", address, "--command-config"]).arg(file.path()).output().unwrap()
     };
     for (clients, topic) in [("Java", "one"), ("librdkafka", "two")] {

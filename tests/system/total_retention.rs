@@ -14,8 +14,8 @@ use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use protocol::records::Codec;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
 
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::compaction::now_ms;
 use crate::full_disk;
 use crate::restart::create_topic;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use client::{Cluster, GroupConfig, GroupConsumer, Isolation, StartOffset};
 use protocol::ErrorCode;
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-
-use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::restart::create_topic;
-use crate::transactional_producer::{
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::transactional_producer::{
     BOTH_PROTOCOLS, RawTransactionalProducer, TransactionProtocol, await_committed_values, read, stable_offset,
 };
+
+use crate::restart::create_topic;
 
 /// Longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use rustix::process::Signal;
+use test_support::fault_injection::InjectedFault as Strace;
+use test_support::supervisor::Supervisor;
 
 use super::plan::{BackupState, Damage, Fault, FileGroup, Outage, Shutdown, Step, Victim};
 use super::{files, restore_drill};
-use crate::fault_injection::InjectedFault as Strace;
-use crate::supervisor::Supervisor;
 use crate::workload::Workload;
 
 /// Longer than any test: an fsync that is delayed by this hangs.

@@ -17,13 +17,13 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use protocol::ErrorCode;
+use test_support::command::ottla_path;
 use test_support::seeds::env_number;
+use test_support::supervisor::Supervisor;
 use tokio::task::JoinSet;
 
 use self::inject::FaultInjector;
 use self::plan::Step;
-use crate::broker_process::OTTLA;
-use crate::supervisor::Supervisor;
 use crate::workload::{self, IDLE_TOPIC, Workload, changes};
 
 const FIRST_SEED: u64 = 1;
@@ -52,7 +52,7 @@ async fn the_cluster_heals_from_disk_and_operator_faults() {
 
 async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
     let mut rng = Rng::with_seed(seed);
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &[&workload::SETTINGS[..], SCRUBBER].concat());
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[&workload::SETTINGS[..], SCRUBBER].concat());
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, rng.fork()).await;
     if seed.is_multiple_of(SNAPSHOT_SEEDS) {

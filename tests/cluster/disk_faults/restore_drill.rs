@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use test_support::supervisor::Supervisor;
+
 use super::files;
 use super::plan::VoterList;
-use crate::supervisor::Supervisor;
 use crate::workload::{BUSY_TOPIC, SETTINGS, changes, image};
 
 /// Longer than a session timeout, after which a clone could take the place of a node.

@@ -19,10 +19,10 @@ use protocol::messages::{
     CreateAclsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, FindCoordinatorRequest,
     IncrementalAlterConfigsRequest, OffsetCommitRequest,
 };
+use test_support::supervisor::request;
 use tokio::sync::Mutex;
 
 use super::BUSY_TOPIC;
-use crate::supervisor::request;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// With more topics and ACLs than this, the oldest is deleted.

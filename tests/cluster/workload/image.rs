@@ -6,9 +6,9 @@ use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::{
     DescribeAclsRequest, DescribeConfigsRequest, ListGroupsRequest, MetadataRequest, MetadataResponse,
 };
+use test_support::supervisor::{Supervisor, request};
 
 use super::changes::{Fact, Ledger, SETTING, TOPIC_RESOURCE};
-use crate::supervisor::{Supervisor, request};
 
 const ANY: i8 = 1;
 /// The source of a setting that was set on the topic.

@@ -14,14 +14,14 @@ use std::time::Duration;
 use client::{ClientError, Cluster, Consumer, TopicPartition};
 use fastrand::Rng;
 use protocol::ErrorCode;
+use test_support::partition_reader::read_partition;
+use test_support::supervisor::Supervisor;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
 use self::changes::Ledger;
 use crate::load::Load;
 use crate::log_checks::check_contents;
-use crate::partition_reader::read_partition;
-use crate::supervisor::Supervisor;
 use crate::test_cluster::create_topic;
 
 pub(crate) const BUSY_TOPIC: &str = "busy";
@@ -166,7 +166,7 @@ async fn check_records(
     for &offset in seeks {
         let mut consumer = Consumer::new(cluster);
         consumer.assign_at(BTreeMap::from([(topic_partition.clone(), offset as i64)]), None);
-        let value = consumer.next(crate::broker_process::DEADLINE).await?.and_then(|record| record.value);
+        let value = consumer.next(test_support::broker_process::DEADLINE).await?.and_then(|record| record.value);
         assert_eq!(value, Some(offset.to_string().into()), "{topic_partition}: a read from offset {offset}");
     }
     Ok(())

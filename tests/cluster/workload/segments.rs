@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use protocol::records::batches;
-
-use crate::supervisor::Supervisor;
+use test_support::supervisor::Supervisor;
 
 /// Checks that every node has the same bytes in each of `partitions`, and that every batch has a valid CRC.
 pub(super) fn check(nodes: &Supervisor, partitions: &BTreeSet<String>) -> Result<(), String> {

@@ -19,10 +19,10 @@ use protocol::messages::txn_offset_commit::{
 };
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
+use test_support::broker_process::DEADLINE;
 
 use super::context::{ClientContext, Phase, backoff};
 use super::history::{PartitionKey, RecordId};
-use crate::broker_process::DEADLINE;
 use crate::clients::{is_connection_error, now_ms};
 
 /// The transaction protocol version.

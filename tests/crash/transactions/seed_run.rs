@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::fault_injection::create_topic_with_configs;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::bank::{self, BANK_TOPIC, Balances, Statement};
@@ -17,9 +19,7 @@ use super::observers::{consume_committed, latest_offset, probe_last_stable_offse
 use super::pipeline::{self, INPUT_TOPIC, OUTPUT_PARTITIONS, OUTPUT_TOPIC};
 use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, TransactionProtocol};
 use super::stats::RunStats;
-use crate::broker_process::{BrokerProcess, DEADLINE};
 use crate::crash_damage::Damage;
-use crate::fault_injection::create_topic_with_configs;
 use crate::seed_run::{assert_no_errors_logged, free_port};
 
 const APPENDERS: u32 = 3;

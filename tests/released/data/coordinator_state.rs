@@ -12,9 +12,9 @@ use protocol::messages::describe_transactions::{DescribeTransactionsRequest, Tra
 use protocol::messages::list_config_resources::ListConfigResourcesRequest;
 use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::list_transactions::ListTransactionsRequest;
+use test_support::broker_process::DEADLINE;
 
 use super::state_listing::{leader_connection, text};
-use crate::broker_process::DEADLINE;
 
 const BROKER: i8 = 4;
 const BROKER_LOGGERS: i8 = 8;

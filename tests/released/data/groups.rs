@@ -8,9 +8,9 @@ use protocol::messages::consumer_group_heartbeat::*;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use protocol::messages::offset_commit::*;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use test_support::broker_process::DEADLINE;
 
 use super::{CLASSIC_GROUP, IDEMPOTENT_TOPIC};
-use crate::broker_process::DEADLINE;
 
 /// The maximum session timeout, so that the members have not expired when the sample is read.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30 * 60);

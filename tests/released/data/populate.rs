@@ -13,13 +13,13 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::records::legacy::{DownConversion, MessageFormat, down_convert};
 use protocol::records::{Batch, BatchBuilder, Codec, Header, TimestampType};
 use protocol::wire::Records;
+use test_support::broker_process::BrokerProcess;
+use test_support::supervisor::Supervisor;
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 use super::coordinator_state::await_transaction_markers;
 use super::state_listing::{leader_connection, record_line};
 use super::{IDEMPOTENT_TOPIC, OPEN_TRANSACTION_ID, TRANSACTIONAL_TOPIC, settings};
-use crate::broker_process::BrokerProcess;
-use crate::supervisor::Supervisor;
-use crate::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 /// Base timestamp of the records: 2100-01-01, to match the broker's shifted clock.
 const BASE_TIMESTAMP_MS: i64 = 4_102_444_800_000;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
+use test_support::broker_process::BrokerProcess;
 
 use super::state_listing::{self, list_state};
 use super::{IDEMPOTENT_TOPIC, KILLED, STOPPED, compare, populate, settings, three_nodes, with_lenient_settings};
-use crate::broker_process::BrokerProcess;
 
 /// The highest zstd level that is reasonably fast.
 const ZSTD_LEVEL: i32 = 19;

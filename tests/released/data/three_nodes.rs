@@ -9,14 +9,14 @@ use std::process::Command;
 use client::{Cluster, Connection, StartOffset, TopicPartition, list_offsets};
 use protocol::messages::{DescribeAclsRequest, DescribeUserScramCredentialsRequest};
 use security::ClientSecurity;
+use test_support::command::ottla_path;
+use test_support::http_client::{get, send};
+use test_support::supervisor::{Node, Supervisor};
 
 use super::state_listing::{self, leader_connection, list_state};
 use super::{
     IDEMPOTENT_TOPIC, LENIENT_SETTINGS, assert_clients_continue, compare, populate, releases, sample, settings,
 };
-use crate::broker_process::OTTLA;
-use crate::http_client::{get, send};
-use crate::supervisor::{Node, Supervisor};
 
 const STOPPED: &str = "three-nodes-stopped";
 const KILLED: &str = "three-nodes-killed";
@@ -58,7 +58,7 @@ async fn assert_all_samples_load(name: &str) {
 }
 
 async fn assert_sample_loads(sample: &Path) {
-    let mut nodes = Supervisor::new(3, Path::new(OTTLA), &SETTINGS);
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
     sample::unpack(sample, nodes.root());
     configure(&mut nodes);
     nodes.start_all();

@@ -9,10 +9,9 @@ use protocol::messages::alter_client_quotas::*;
 use protocol::messages::create_topics::CreatableTopic;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::records::Codec;
-
-use super::routes;
-use crate::broker_process::{BrokerProcess, DEADLINE};
-use crate::http_client::get;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::get;
+use test_support::routes;
 
 const TOPIC: &str = "used";
 const CLIENT_METRICS: i8 = 16;

@@ -8,11 +8,27 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 pub mod allocator;
+#[cfg(feature = "process")]
+pub mod broker_process;
+#[cfg(feature = "process")]
+pub mod command;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
+#[cfg(feature = "process")]
+pub mod fault_injection;
 pub mod fuzz;
 #[cfg(feature = "fuzz-protocol")]
 pub mod golden;
+#[cfg(feature = "process")]
+pub mod http_client;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
+#[cfg(feature = "process")]
+pub mod partition_reader;
+#[cfg(feature = "process")]
+pub mod routes;
 pub mod seeds;
+#[cfg(feature = "process")]
+pub mod supervisor;
+#[cfg(feature = "process")]
+pub mod transactional_producer;

@@ -9,19 +9,15 @@ use protocol::ErrorCode;
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A partition as a consumer sees it.
-pub(crate) struct PartitionContents {
-    pub(crate) start: i64,
-    pub(crate) end: i64,
-    pub(crate) records: Vec<FetchedRecord>,
+pub struct PartitionContents {
+    pub start: i64,
+    pub end: i64,
+    pub records: Vec<FetchedRecord>,
 }
 
 /// Reads a partition from its start to its current end. Retries if retention advances the start offset during the
 /// read.
-pub(crate) async fn read_partition(
-    cluster: &Cluster,
-    topic: &str,
-    partition: i32,
-) -> Result<PartitionContents, ClientError> {
+pub async fn read_partition(cluster: &Cluster, topic: &str, partition: i32) -> Result<PartitionContents, ClientError> {
     loop {
         match read_once(cluster, topic, partition).await {
             Err(error) if error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {}

@@ -14,18 +14,18 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// The binary under test.
-pub(crate) const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
+use crate::command::ottla_path;
+
 /// Timeout for any wait, on a machine that is busy with other tests. A wait that exceeds it may start its panic
 /// message with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not do
 /// that.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A running broker. It is killed when the test ends.
-pub(crate) struct BrokerProcess {
+pub struct BrokerProcess {
     process: Child,
     /// The address of the first listener.
-    pub(crate) address: String,
+    pub address: String,
     /// The log output so far.
     log: Arc<Mutex<String>>,
     /// The thread that reads the log until the process exits.
@@ -35,24 +35,24 @@ pub(crate) struct BrokerProcess {
     program: Vec<OsString>,
     settings: Vec<String>,
     /// Time from process start to the ready log line.
-    pub(crate) ready_after: Duration,
+    pub ready_after: Duration,
 }
 
 impl BrokerProcess {
     /// Starts a broker on an empty directory, with additional `key=value` settings.
-    pub(crate) fn start(settings: &[&str]) -> BrokerProcess {
-        BrokerProcess::start_with_command(Command::new(OTTLA), settings)
+    pub fn start(settings: &[&str]) -> BrokerProcess {
+        BrokerProcess::start_with_command(Command::new(ottla_path()), settings)
     }
 
     /// Like `start`, using `command`.
-    pub(crate) fn start_with_command(command: Command, settings: &[&str]) -> BrokerProcess {
+    pub fn start_with_command(command: Command, settings: &[&str]) -> BrokerProcess {
         let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
         let settings = settings.iter().map(|setting| setting.to_string()).collect();
         BrokerProcess::spawn(command, directory, settings)
     }
 
     /// Starts a broker in `directory` through `command`, to which the broker's arguments are appended.
-    pub(crate) fn start_in_directory(command: Command, directory: Arc<TempDir>) -> BrokerProcess {
+    pub fn start_in_directory(command: Command, directory: Arc<TempDir>) -> BrokerProcess {
         BrokerProcess::spawn(command, directory, Vec::new())
     }
 
@@ -90,7 +90,7 @@ impl BrokerProcess {
     }
 
     /// Restarts the broker with the same directory and settings.
-    pub(crate) fn restart(self) -> BrokerProcess {
+    pub fn restart(self) -> BrokerProcess {
         let (directory, settings, program) = (Arc::clone(&self.directory), self.settings.clone(), self.program.clone());
         drop(self);
         let (program, arguments) = program.split_first().expect("a program was started");
@@ -100,23 +100,22 @@ impl BrokerProcess {
     }
 
     /// Like `restart`, with additional settings.
-    #[allow(dead_code, reason = "tests of several brokers use it")]
-    pub(crate) fn restart_with(mut self, extra_settings: &[&str]) -> BrokerProcess {
+    pub fn restart_with(mut self, extra_settings: &[&str]) -> BrokerProcess {
         self.settings.extend(extra_settings.iter().map(|setting| setting.to_string()));
         self.restart()
     }
 
-    pub(crate) fn data_dir(&self) -> PathBuf {
+    pub fn data_dir(&self) -> PathBuf {
         self.directory.path().join("data")
     }
 
     /// Returns the log output so far.
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         self.log.lock().expect("the lock is not poisoned").clone()
     }
 
     /// Waits for a log line that contains all of `fragments`, and returns it.
-    pub(crate) fn await_line(&self, fragments: &[&str]) -> String {
+    pub fn await_line(&self, fragments: &[&str]) -> String {
         let started = Instant::now();
         loop {
             let log = self.log();
@@ -129,24 +128,24 @@ impl BrokerProcess {
     }
 
     /// The address of the health and metrics listener.
-    pub(crate) fn http_address(&self) -> String {
+    pub fn http_address(&self) -> String {
         let line = self.await_line(&["over HTTP", "address="]);
         let (_, address) = line.split_once("address=").expect("the line has an address");
         address.trim().to_string()
     }
 
     /// The process ID.
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
     /// Resident memory in bytes.
-    pub(crate) fn resident_bytes(&self) -> u64 {
+    pub fn resident_bytes(&self) -> u64 {
         self.status_bytes("VmRSS:")
     }
 
     /// Anonymous RSS in bytes. This excludes mapped files such as the executable, which is large in test builds.
-    pub(crate) fn anonymous_bytes(&self) -> u64 {
+    pub fn anonymous_bytes(&self) -> u64 {
         self.status_bytes("RssAnon:")
     }
 
@@ -158,7 +157,7 @@ impl BrokerProcess {
     }
 
     /// Sends SIGTERM and waits for the exit.
-    pub(crate) fn stop(&mut self) -> ExitStatus {
+    pub fn stop(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         let started = Instant::now();
         loop {
@@ -171,21 +170,19 @@ impl BrokerProcess {
     }
 
     /// Sends SIGKILL and waits until the log has been read completely.
-    pub(crate) fn crash(&mut self) {
+    pub fn crash(&mut self) {
         self.signal(Signal::KILL);
         self.process.wait().expect("try_wait succeeds");
         self.finish_log();
     }
 
     /// Sends SIGSTOP. The broker's connections stay open.
-    #[allow(dead_code, reason = "tests of several brokers use it")]
-    pub(crate) fn pause(&self) {
+    pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
     /// Sends SIGCONT.
-    #[allow(dead_code, reason = "tests of several brokers use it")]
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 

@@ -6,10 +6,10 @@ use std::net::TcpStream;
 use crate::broker_process::DEADLINE;
 
 /// An HTTP response.
-pub(crate) struct HttpResponse {
-    pub(crate) status: u16,
-    pub(crate) head: String,
-    pub(crate) body: String,
+pub struct HttpResponse {
+    pub status: u16,
+    pub head: String,
+    pub body: String,
 }
 
 impl HttpResponse {
@@ -38,7 +38,7 @@ fn unchunk(mut body: &str) -> String {
 }
 
 /// Sends bytes and reads until the other side closes.
-pub(crate) fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
+pub fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).expect("the server is listening");
     stream.set_read_timeout(Some(DEADLINE)).expect("the read timeout can be set");
     // The server may reject the request and close before all of it is written.
@@ -48,7 +48,7 @@ pub(crate) fn exchange(address: &str, request: &[u8]) -> Vec<u8> {
     response
 }
 
-pub(crate) fn get(address: &str, path: &str) -> HttpResponse {
+pub fn get(address: &str, path: &str) -> HttpResponse {
     HttpResponse::parse(&exchange(
         address,
         format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes(),
@@ -56,12 +56,12 @@ pub(crate) fn get(address: &str, path: &str) -> HttpResponse {
 }
 
 /// Sends a raw request.
-pub(crate) fn send_raw(address: &str, request: &str) -> HttpResponse {
+pub fn send_raw(address: &str, request: &str) -> HttpResponse {
     HttpResponse::parse(&exchange(address, request.as_bytes()))
 }
 
 /// Sends a request with a JSON body, like a same-origin page.
-pub(crate) fn send(address: &str, method: &str, path: &str, body: &str) -> HttpResponse {
+pub fn send(address: &str, method: &str, path: &str, body: &str) -> HttpResponse {
     let length = body.len();
     let head =
         format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Type: application/json");

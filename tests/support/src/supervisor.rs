@@ -28,7 +28,7 @@ const CONTROLLER_PORT: u16 = 25393;
 const HTTP_PORT: u16 = 25380;
 const REGISTRY_PORT: u16 = 25381;
 /// Timeout for a cluster to heal or a node to stop, on a machine that is busy with other tests.
-pub(crate) const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
+pub const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The shortest time between two starts of a node that keeps exiting.
@@ -37,15 +37,15 @@ const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 const LOG_TAIL_LINES: usize = 40;
 
 /// A node's configuration and process.
-pub(crate) struct Node {
-    pub(crate) id: i32,
-    pub(crate) host: String,
-    pub(crate) program: PathBuf,
+pub struct Node {
+    pub id: i32,
+    pub host: String,
+    pub program: PathBuf,
     /// `key=value` pairs; a later one overrides an earlier one.
-    pub(crate) settings: Vec<String>,
+    pub settings: Vec<String>,
     /// A library for `LD_PRELOAD`.
-    pub(crate) preload: Option<PathBuf>,
-    pub(crate) data_dir: PathBuf,
+    pub preload: Option<PathBuf>,
+    pub data_dir: PathBuf,
     log_path: PathBuf,
     /// `None` while the test keeps the node down.
     process: Option<Child>,
@@ -53,24 +53,24 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn client_address(&self) -> String {
+    pub fn client_address(&self) -> String {
         format!("{}:{CLIENT_PORT}", self.host)
     }
 
-    pub(crate) fn controller_address(&self) -> String {
+    pub fn controller_address(&self) -> String {
         format!("{}:{CONTROLLER_PORT}", self.host)
     }
 
-    pub(crate) fn http_address(&self) -> String {
+    pub fn http_address(&self) -> String {
         format!("{}:{HTTP_PORT}", self.host)
     }
 
-    pub(crate) fn registry_address(&self) -> String {
+    pub fn registry_address(&self) -> String {
         format!("{}:{REGISTRY_PORT}", self.host)
     }
 
     /// Starts the process and returns without waiting for it.
-    pub(crate) fn start(&mut self) {
+    pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.id);
         let own = [
             format!("node.id={}", self.id),
@@ -95,12 +95,12 @@ impl Node {
         self.started = Instant::now();
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.process.as_ref().expect("the node was started").id()
     }
 
     /// Sends a signal, unless the process has exited.
-    pub(crate) fn signal(&mut self, signal: Signal) {
+    pub fn signal(&mut self, signal: Signal) {
         if let Some(process) = &mut self.process
             && process.try_wait().unwrap().is_none()
         {
@@ -109,7 +109,7 @@ impl Node {
     }
 
     /// Waits until the process has exited. The node stays down until the next [`Node::start`].
-    pub(crate) fn wait(&mut self) -> ExitStatus {
+    pub fn wait(&mut self) -> ExitStatus {
         let started = Instant::now();
         loop {
             if let Some(status) = self.process.as_mut().expect("the node was started").try_wait().unwrap() {
@@ -123,30 +123,30 @@ impl Node {
     }
 
     /// Sends SIGTERM and asserts a clean exit.
-    pub(crate) fn stop(&mut self) {
+    pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         let status = self.wait();
         assert!(status.success(), "node {} stopped with {status}", self.id);
     }
 
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.signal(Signal::KILL);
         self.wait();
     }
 
     /// The log of all runs of this node.
-    pub(crate) fn log(&self) -> String {
+    pub fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log_path).unwrap_or_default()).into_owned()
     }
 
     /// Adds a line to the node's log, so that the log shows what the test did and when.
-    pub(crate) fn annotate_log(&self, event: &str) {
+    pub fn annotate_log(&self, event: &str) {
         let mut log = OpenOptions::new().create(true).append(true).open(&self.log_path).unwrap();
         log.write_all(format!("---- test: {event}\n").as_bytes()).unwrap();
     }
 
     /// The body of a successful GET, or why there is none.
-    pub(crate) fn http_get(&self, path: &str) -> Result<String, String> {
+    pub fn http_get(&self, path: &str) -> Result<String, String> {
         let exchange = || -> std::io::Result<String> {
             let mut stream = TcpStream::connect(self.http_address())?;
             stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
@@ -165,7 +165,7 @@ impl Node {
     }
 
     /// The metadata quorum, as this node reports it.
-    pub(crate) async fn quorum(&self) -> Result<PartitionData, String> {
+    pub async fn quorum(&self) -> Result<PartitionData, String> {
         let partitions = vec![RequestedPartitionData { partition_index: 0 }];
         let topics = vec![RequestedTopicData { topic_name: "__cluster_metadata".to_owned(), partitions }];
         let response = request(&self.client_address(), &DescribeQuorumRequest { topics }).await?;
@@ -196,7 +196,7 @@ impl Node {
 }
 
 /// Sends one request on a new connection, without retries.
-pub(crate) async fn request<R: Request>(address: &str, request: &R) -> Result<R::Response, String> {
+pub async fn request<R: Request>(address: &str, request: &R) -> Result<R::Response, String> {
     let exchange = async { Connection::connect(address, "test").await?.send(request).await };
     match timeout(REQUEST_TIMEOUT, exchange).await {
         Ok(result) => result.map_err(|error| format!("{address}: {}: {error}", R::NAME)),
@@ -205,16 +205,16 @@ pub(crate) async fn request<R: Request>(address: &str, request: &R) -> Result<R:
 }
 
 /// The nodes of one cluster, with ids from 1. Dropping it kills them, and fails the test if one of them panicked.
-pub(crate) struct Supervisor {
-    pub(crate) nodes: BTreeMap<i32, Node>,
+pub struct Supervisor {
+    pub nodes: BTreeMap<i32, Node>,
     /// How often a node exited on its own and was restarted.
-    pub(crate) restarts: u32,
+    pub restarts: u32,
     root: TempDir,
 }
 
 impl Supervisor {
     /// Prepares `count` nodes in a loopback subnet of their own, without starting them.
-    pub(crate) fn new(count: i32, program: &Path, settings: &[&str]) -> Supervisor {
+    pub fn new(count: i32, program: &Path, settings: &[&str]) -> Supervisor {
         static CREATED: AtomicU32 = AtomicU32::new(0);
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
@@ -222,7 +222,7 @@ impl Supervisor {
     }
 
     /// Like `new`, in `subnet` (the first three octets of an address).
-    pub(crate) fn in_subnet(subnet: &str, count: i32, program: &Path, settings: &[&str]) -> Supervisor {
+    pub fn in_subnet(subnet: &str, count: i32, program: &Path, settings: &[&str]) -> Supervisor {
         let root = tempfile::Builder::new().prefix("ottla-cluster-").tempdir().unwrap();
         let voters: Vec<String> = (1..=count).map(|id| format!("{id}@{subnet}.{id}:{CONTROLLER_PORT}")).collect();
         let voters = format!("controller.quorum.voters={}", voters.join(","));
@@ -242,38 +242,38 @@ impl Supervisor {
     }
 
     /// Holds the logs, and the data directories below `data`. Tests may put their own files beside them.
-    pub(crate) fn root(&self) -> &Path {
+    pub fn root(&self) -> &Path {
         self.root.path()
     }
 
-    pub(crate) fn node(&mut self, id: i32) -> &mut Node {
+    pub fn node(&mut self, id: i32) -> &mut Node {
         self.nodes.get_mut(&id).unwrap()
     }
 
-    pub(crate) fn client_addresses(&self) -> Vec<String> {
+    pub fn client_addresses(&self) -> Vec<String> {
         self.nodes.values().map(Node::client_address).collect()
     }
 
-    pub(crate) async fn client(&self) -> Cluster {
+    pub async fn client(&self) -> Cluster {
         Cluster::connect(&self.client_addresses().join(","), "test").await.unwrap()
     }
 
-    pub(crate) fn start_all(&mut self) {
+    pub fn start_all(&mut self) {
         self.nodes.values_mut().for_each(Node::start);
     }
 
-    pub(crate) fn stop_all(&mut self) {
+    pub fn stop_all(&mut self) {
         self.nodes.values_mut().for_each(Node::stop);
     }
 
     /// Kills all nodes before any of them can react to the loss of another.
-    pub(crate) fn kill_all(&mut self) {
+    pub fn kill_all(&mut self) {
         self.nodes.values_mut().for_each(|node| node.signal(Signal::STOP));
         self.nodes.values_mut().for_each(Node::kill);
     }
 
     /// Restarts the nodes that exited on their own. Fails the test if one of them panicked.
-    pub(crate) fn restart_exited(&mut self) {
+    pub fn restart_exited(&mut self) {
         for node in self.nodes.values_mut().filter(|node| node.started.elapsed() > RESTART_BACKOFF) {
             if node.process.as_mut().is_some_and(|process| process.try_wait().unwrap().is_some()) {
                 let status = node.wait();
@@ -286,7 +286,7 @@ impl Supervisor {
     }
 
     /// Lets `duration` pass while restarting nodes that exit.
-    pub(crate) async fn run_for(&mut self, duration: Duration) {
+    pub async fn run_for(&mut self, duration: Duration) {
         let started = Instant::now();
         while started.elapsed() < duration {
             sleep(POLL_INTERVAL.min(duration)).await;
@@ -295,11 +295,7 @@ impl Supervisor {
     }
 
     /// Polls `check` until it succeeds, while restarting nodes that exit. Fails the test with its last error otherwise.
-    pub(crate) async fn until<T>(
-        &mut self,
-        goal: &str,
-        mut check: impl AsyncFnMut(&Supervisor) -> Result<T, String>,
-    ) -> T {
+    pub async fn until<T>(&mut self, goal: &str, mut check: impl AsyncFnMut(&Supervisor) -> Result<T, String>) -> T {
         let started = Instant::now();
         loop {
             match check(self).await {
@@ -311,19 +307,19 @@ impl Supervisor {
     }
 
     /// Checks that every node is ready, a voter, and in the ISR of all its partitions.
-    pub(crate) async fn check_health(&self) -> Result<(), String> {
+    pub async fn check_health(&self) -> Result<(), String> {
         for node in self.nodes.values() {
             node.check_health(self.nodes.len()).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn until_healthy(&mut self) {
+    pub async fn until_healthy(&mut self) {
         self.until("the cluster becomes healthy", Supervisor::check_health).await;
     }
 
     /// The id of the active controller.
-    pub(crate) async fn controller(&mut self) -> i32 {
+    pub async fn controller(&mut self) -> i32 {
         self.until("there is a controller", async |cluster| Ok(cluster.nodes[&1].quorum().await?.leader_id)).await
     }
 }

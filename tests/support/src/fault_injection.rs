@@ -17,7 +17,7 @@ use crate::broker_process::BrokerProcess;
 const DETACH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A fault injected into a broker's system calls until this is dropped.
-pub(crate) struct InjectedFault {
+pub struct InjectedFault {
     strace: Child,
 }
 
@@ -25,12 +25,12 @@ impl InjectedFault {
     /// Starts injecting for `path`, or for all files. `injection` uses strace's `inject=` syntax, such as
     /// `fdatasync:error=EIO`. Returns `None` if strace is missing or not permitted to trace, which is not allowed in
     /// CI.
-    pub(crate) fn inject(broker: &BrokerProcess, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
+    pub fn inject(broker: &BrokerProcess, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
         InjectedFault::attach(broker.pid(), injection, path)
     }
 
     /// Like `inject`, for the process `pid`.
-    pub(crate) fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
+    pub fn attach(pid: u32, injection: &str, path: Option<&Path>) -> Option<InjectedFault> {
         let (calls, _) = injection.split_once(':').expect("the format is syscalls:fault");
         let mut command = Command::new("strace");
         command.args(["-f", "-o", "/dev/null", "-e", &format!("trace={calls}")]);
@@ -58,13 +58,12 @@ impl InjectedFault {
     }
 
     /// Kills strace after the broker was sent SIGKILL. Otherwise strace would hold up the exit for the injected delay.
-    #[allow(dead_code, reason = "tests of several brokers use it")]
-    pub(crate) fn remove_after_kill(mut self) {
+    pub fn remove_after_kill(mut self) {
         let _ = self.strace.kill();
     }
 
     /// Removes the fault.
-    pub(crate) fn remove(self) {}
+    pub fn remove(self) {}
 }
 
 impl Drop for InjectedFault {
@@ -84,12 +83,7 @@ impl Drop for InjectedFault {
 }
 
 /// Creates a topic with these configs.
-pub(crate) async fn create_topic_with_configs(
-    cluster: &Cluster,
-    name: &str,
-    partitions: i32,
-    configs: &[(&str, &str)],
-) {
+pub async fn create_topic_with_configs(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
         .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
@@ -106,12 +100,12 @@ pub(crate) async fn create_topic_with_configs(
 }
 
 /// A record with a value of `bytes` bytes.
-pub(crate) fn record(bytes: usize) -> OutgoingRecord {
+pub fn record(bytes: usize) -> OutgoingRecord {
     OutgoingRecord { value: Some(vec![b'x'; bytes].into()), timestamp_ms: 1, ..Default::default() }
 }
 
 /// Sends one record with acks=all, without retries.
-pub(crate) async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<ProduceAck, ClientError> {
+pub async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<ProduceAck, ClientError> {
     let mut batch = BatchBuilder::new(0).codec(Codec::None, None);
     batch.append(1, None, Some(value), &[]);
     Producer::new(cluster, Acks::All, Codec::None).send_batch(topic, 0, batch.build().freeze()).await

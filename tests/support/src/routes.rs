@@ -3,7 +3,8 @@
 use crate::broker_process::BrokerProcess;
 use crate::http_client::{HttpResponse, send};
 
-const MANUAL: &str = include_str!("../../../docs/console.md");
+/// Read at run time, so that editing the manual does not rebuild every test.
+const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /// `*` stands for any name, which need not exist.
 const REGISTRY_ROUTES: [&str; 33] = [
@@ -42,7 +43,8 @@ const REGISTRY_ROUTES: [&str; 33] = [
     "POST /compatibility/subjects/*/versions/1",
 ];
 
-pub(super) fn lines(broker: &BrokerProcess) -> Vec<String> {
+/// Returns a line such as `http GET /api/topics:` for each route.
+pub fn lines(broker: &BrokerProcess) -> Vec<String> {
     let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
     let registry = line.split_once("address=").unwrap().1.trim();
     let of_console = console_routes().into_iter().map(|route| ("http", broker.http_address(), route));
@@ -68,7 +70,8 @@ fn console_routes() -> Vec<String> {
         let parts: Vec<&str> = path.split('/').map(|part| if is_name(part) { "*" } else { part }).collect();
         Some(format!("{method} {}", parts.join("/")))
     };
-    let routes: Vec<String> = MANUAL.split('`').filter_map(route).collect();
+    let manual = std::fs::read_to_string(MANUAL_PATH).expect("the manual exists");
+    let routes: Vec<String> = manual.split('`').filter_map(route).collect();
     assert!(routes.len() > 5, "the manual has the format this test parses: {routes:?}");
     routes
 }

@@ -23,27 +23,27 @@ use crate::broker_process::DEADLINE;
 
 /// The transaction protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TransactionProtocol {
+pub enum TransactionProtocol {
     /// Before KIP-890: partitions are added explicitly, and the epoch does not change between transactions.
     V1,
     /// KIP-890: Produce adds partitions implicitly, and each EndTxn bumps the epoch.
     V2,
 }
 
-pub(crate) const BOTH_PROTOCOLS: [TransactionProtocol; 2] = [TransactionProtocol::V1, TransactionProtocol::V2];
+pub const BOTH_PROTOCOLS: [TransactionProtocol; 2] = [TransactionProtocol::V1, TransactionProtocol::V2];
 
-pub(crate) struct RawTransactionalProducer {
+pub struct RawTransactionalProducer {
     cluster: Cluster,
     protocol: TransactionProtocol,
-    pub(crate) id: String,
-    pub(crate) producer_id: i64,
-    pub(crate) epoch: i16,
+    pub id: String,
+    pub producer_id: i64,
+    pub epoch: i16,
     sequences: BTreeMap<(String, i32), i32>,
 }
 
 impl RawTransactionalProducer {
     /// Like `KafkaProducer.initTransactions`.
-    pub(crate) async fn init(
+    pub async fn init(
         cluster: &Cluster,
         id: &str,
         protocol: TransactionProtocol,
@@ -79,7 +79,7 @@ impl RawTransactionalProducer {
     }
 
     /// Moves this producer to a new connection, for use after a broker restart.
-    pub(crate) fn reconnected(self, cluster: &Cluster) -> RawTransactionalProducer {
+    pub fn reconnected(self, cluster: &Cluster) -> RawTransactionalProducer {
         RawTransactionalProducer { cluster: cluster.clone(), ..self }
     }
 
@@ -92,7 +92,7 @@ impl RawTransactionalProducer {
     }
 
     /// Writes `values` as one batch. With the old protocol, adds the partition first.
-    pub(crate) async fn send(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
+    pub async fn send(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
         if !self.is_v2() {
             let added = self.add_partition(topic, partition).await;
             if added.is_error() {
@@ -103,7 +103,7 @@ impl RawTransactionalProducer {
     }
 
     /// Sends AddPartitionsToTxn.
-    pub(crate) async fn add_partition(&self, topic: &str, partition: i32) -> ErrorCode {
+    pub async fn add_partition(&self, topic: &str, partition: i32) -> ErrorCode {
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.id.clone(),
             v3_and_below_producer_id: self.producer_id,
@@ -120,7 +120,7 @@ impl RawTransactionalProducer {
     }
 
     /// Sends Produce without adding the partition first.
-    pub(crate) async fn produce(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
+    pub async fn produce(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
         let sequence = self.sequences.entry((topic.to_string(), partition)).or_insert(0);
         let mut builder = BatchBuilder::new(0).producer(self.producer_id, self.epoch, *sequence).transactional();
         for value in values {
@@ -151,7 +151,7 @@ impl RawTransactionalProducer {
     }
 
     /// Sends EndTxn.
-    pub(crate) async fn end(&mut self, committed: bool) -> ErrorCode {
+    pub async fn end(&mut self, committed: bool) -> ErrorCode {
         let request = self.end_request(committed);
         let version = self.end_version();
         let connection = self.connection().await;
@@ -168,7 +168,7 @@ impl RawTransactionalProducer {
     }
 
     /// Builds the EndTxn request.
-    pub(crate) fn end_request(&self, committed: bool) -> EndTxnRequest {
+    pub fn end_request(&self, committed: bool) -> EndTxnRequest {
         EndTxnRequest {
             transactional_id: self.id.clone(),
             producer_id: self.producer_id,
@@ -177,12 +177,12 @@ impl RawTransactionalProducer {
         }
     }
 
-    pub(crate) fn end_version(&self) -> i16 {
+    pub fn end_version(&self) -> i16 {
         if self.is_v2() { 5 } else { 4 }
     }
 
     /// Like `KafkaProducer.sendOffsetsToTransaction`, for a group without members.
-    pub(crate) async fn send_offset(&self, group: &str, topic: &str, partition: i32, offset: i64) -> ErrorCode {
+    pub async fn send_offset(&self, group: &str, topic: &str, partition: i32, offset: i64) -> ErrorCode {
         let connection = self.connection().await;
         if !self.is_v2() {
             let add = AddOffsetsToTxnRequest {
@@ -233,7 +233,7 @@ async fn retry_while_concurrent(mut send: impl AsyncFnMut() -> ErrorCode) -> Err
 }
 
 /// Reads all values of a partition that are visible at the isolation level.
-pub(crate) async fn read(cluster: &Cluster, topic: &str, partition: i32, isolation: Isolation) -> Vec<String> {
+pub async fn read(cluster: &Cluster, topic: &str, partition: i32, isolation: Isolation) -> Vec<String> {
     let mut consumer = Consumer::new(cluster).isolation(isolation);
     let topic_partition = TopicPartition { topic: topic.into(), partition };
     consumer.assign(&[topic_partition], StartOffset::Earliest).await.unwrap();
@@ -247,7 +247,7 @@ pub(crate) async fn read(cluster: &Cluster, topic: &str, partition: i32, isolati
 }
 
 /// Waits until a `read_committed` consumer sees exactly `expected`.
-pub(crate) async fn await_committed_values(cluster: &Cluster, topic: &str, partition: i32, expected: &[&str]) {
+pub async fn await_committed_values(cluster: &Cluster, topic: &str, partition: i32, expected: &[&str]) {
     let started = Instant::now();
     loop {
         let found = read(cluster, topic, partition, Isolation::ReadCommitted).await;
@@ -259,7 +259,7 @@ pub(crate) async fn await_committed_values(cluster: &Cluster, topic: &str, parti
 }
 
 /// Fetches a group's committed offset with `require_stable`.
-pub(crate) async fn stable_offset(cluster: &Cluster, group: &str, topic: &str) -> Result<i64, ErrorCode> {
+pub async fn stable_offset(cluster: &Cluster, group: &str, topic: &str) -> Result<i64, ErrorCode> {
     let topics =
         vec![OffsetFetchRequestTopics { name: topic.into(), partition_indexes: vec![0], ..Default::default() }];
     let groups = vec![OffsetFetchRequestGroup { group_id: group.into(), topics: Some(topics), ..Default::default() }];
