@@ -27,7 +27,7 @@ fn main() {
     let filter = NameFilter::from_args();
     if filter.matches("requests") {
         let broker = BrokerProcess::start(&[]);
-        requests("Ottla", &registry_address(&broker), REGISTRATIONS);
+        requests("Ottla", &broker.registry_address(), REGISTRATIONS);
         if let Ok(karapace) = std::env::var("KARAPACE") {
             requests("Karapace", &karapace, REGISTRATIONS / 10);
         }
@@ -38,11 +38,6 @@ fn main() {
     if filter.matches("idle") {
         idle();
     }
-}
-
-fn registry_address(broker: &BrokerProcess) -> String {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").expect("the line has an address").1.trim().to_owned()
 }
 
 /// A persistent HTTP connection.
@@ -133,12 +128,12 @@ fn requests(name: &str, address: &str, registrations: usize) {
 /// Measures the first response after a restart, which requires loading the whole schemas topic.
 fn load() {
     let mut broker = BrokerProcess::start(&[]);
-    Connection::open(&registry_address(&broker)).send(&first_registration());
+    Connection::open(&broker.registry_address()).send(&first_registration());
     fill(&broker);
     broker.stop();
     let broker = broker.restart();
     let before = broker.resident_bytes();
-    let mut connection = Connection::open(&registry_address(&broker));
+    let mut connection = Connection::open(&broker.registry_address());
     let started = Instant::now();
     let last = STORED_SCHEMAS;
     connection.send(format!("GET /schemas/ids/{last} HTTP/1.1\r\nHost: bench\r\n\r\n").as_bytes());

@@ -1,11 +1,10 @@
 //! The command-line tools never present a partial or stale result as complete.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use test_support::command::ottla_path;
+use test_support::command::{ottla_path, run_to_completion};
 
 use crate::probes::until_readyz;
 use crate::test_cluster::{TestCluster, create_topic};
@@ -20,9 +19,7 @@ struct CommandOutput {
 fn run_with_stdin(nodes: &TestCluster, line: &str, input: &str) -> CommandOutput {
     let mut command = Command::new(ottla_path());
     command.args(line.split(' ')).args(["-b", &nodes.bootstrap]).env("OTTLA_REGISTRY_URL", "none");
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let output = child.wait_with_output().unwrap();
+    let output = run_to_completion(command, input);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     CommandOutput { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }

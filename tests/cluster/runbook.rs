@@ -1,23 +1,20 @@
 //! The procedures of docs/runbook.md that concern the metadata quorum, carried out with the commands that the page gives.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 
 use protocol::messages::MetadataRequest;
 use rustix::process::Signal;
-use test_support::command::ottla_path;
+use test_support::command::{ottla_path, run_to_completion};
 use test_support::supervisor::{Node, Supervisor, request};
 
 const METADATA: &str = "ottla-metadata";
 
 fn run(args: &[&str], input: &str) -> Output {
     let mut command = Command::new(ottla_path());
-    command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    child.wait_with_output().unwrap()
+    command.args(args);
+    run_to_completion(command, input)
 }
 
 fn ottla(args: &[&str], input: &str) -> String {

@@ -84,26 +84,21 @@ fn run_seed(seed: u64) -> usize {
         "offsets.topic.num.partitions=1",
     ];
     let mut broker = BrokerProcess::start(&settings);
-    let response = send(&registry_address(&broker), "PUT", "/config", r#"{"compatibility":"NONE"}"#);
+    let response = send(&broker.registry_address(), "PUT", "/config", r#"{"compatibility":"NONE"}"#);
     assert_eq!(response.status, 200, "{}", response.body);
     for _ in 0..KILLS_PER_SEED {
         world.run_until_killed(&mut broker);
         assert_no_errors_logged(&broker.log());
         broker = broker.restart();
-        world.check(&registry_address(&broker), seed);
+        world.check(&broker.registry_address(), seed);
     }
     world.ledger.into_inner().unwrap().schemas.len()
-}
-
-fn registry_address(broker: &BrokerProcess) -> String {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").unwrap().1.trim().to_owned()
 }
 
 impl SeedRun {
     fn run_until_killed(&mut self, broker: &mut BrokerProcess) {
         self.incarnation += 1;
-        let (address, is_stopped) = (registry_address(broker), AtomicBool::new(false));
+        let (address, is_stopped) = (broker.registry_address(), AtomicBool::new(false));
         let (response_sender, responses) = mpsc::sync_channel(0);
         let (count, after) = (self.random.usize(RESPONSES_BEFORE_KILL), Duration::from_micros(self.random.u64(..3000)));
         std::thread::scope(|scope| {

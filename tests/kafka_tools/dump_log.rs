@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::process::Broker;
+use test_support::tool_broker::Broker;
+
 use super::{ToolOutput, apache_tools, run_tool, script};
 
 /// Directory placeholders: `T` is a partition with two segments, `D` one with all kinds of records, `O` a

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster};
 use protocol::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, RequestedTopicPartitions};
+use test_support::command::ottla;
+use test_support::tool_broker::DEADLINE;
 
-use super::process::{DEADLINE, ottla};
 use super::{KillOnDrop, run_tool, script};
 
 /// Heartbeat interval of consumer-protocol members.

@@ -1,6 +1,7 @@
 //! Compares Kafka's and Ottla's message formatters for internal topics on the same broker.
 
-use super::process::Broker;
+use test_support::tool_broker::Broker;
+
 use super::{apache_tools, run_tool, script};
 
 const FORMATTERS: [&str; 3] =

@@ -11,23 +11,21 @@ mod dump_log;
 mod group_members;
 mod internal_topics;
 mod normalize;
-#[allow(dead_code, reason = "other tests restart their brokers; these do not")]
-#[path = "../process/mod.rs"]
-mod process;
 mod script;
 mod secured;
 mod storage_format;
 mod transactions;
 mod verifiable;
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use group_members::Members;
-use process::{Broker, ottla};
 use script::Step;
 use tempfile::TempDir;
+use test_support::command::{ottla, run_to_completion};
+use test_support::tool_broker::Broker;
 
 /// A tool's exit code and output.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,11 +43,8 @@ const STARTS_MAX: usize = 40;
 /// Runs one of Ottla's tools in a child process.
 fn run_tool(name: &str, arguments: &[String], input: &str) -> ToolOutput {
     let mut command = ottla();
-    command.arg(name).args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut process = command.spawn().unwrap();
-    // A tool that fails early does not read its input.
-    let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
-    let output = process.wait_with_output().unwrap();
+    command.arg(name).args(arguments);
+    let output = run_to_completion(command, input);
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
     ToolOutput { code: output.status.code().unwrap(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use super::process::ottla;
+use test_support::command::ottla;
+
 use super::{KillOnDrop, ToolOutput, run_tool, script};
 
 /// Standard padded base64, as some clients generate IDs.

@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use client::{Cluster, OutgoingRecord, TransactionalProducer};
 use protocol::records::Codec;
+use test_support::tool_broker::Broker;
 
-use super::process::Broker;
 use super::{ToolOutput, run_tool, script};
 
 /// Close to the broker's maximum transaction timeout, and longer than any test.

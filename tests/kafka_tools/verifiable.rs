@@ -2,8 +2,8 @@
 //! gets its own JVM.
 
 use serde_json::{Map, Value};
+use test_support::tool_broker::Broker;
 
-use super::process::Broker;
 use super::{ToolOutput, apache_tools, run_tool, script};
 
 /// The command lines, in execution order.

@@ -46,7 +46,7 @@ fn every_route_stays_within_the_limit_with_amplified_input() {
     client.send(&CreateTopicsRequest { topics, ..Default::default() }, 7);
     assert!(all_ok(&client.commit("t", "t", 0..2000, &"m".repeat(1000))));
     (0..200).for_each(|index| assert!(all_ok(&client.commit(&format!("group-{index}"), "t", 0..50, ""))));
-    let (http, registry) = (broker.process.http_address(), broker.registry_address());
+    let (http, registry) = (broker.process.http_address(), broker.process.registry_address());
     assert_eq!(send(&registry, "POST", "/subjects/t/versions", r#"{"schema":"\"int\""}"#).status, 200);
 
     let bodies = bodies();

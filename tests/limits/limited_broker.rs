@@ -68,11 +68,6 @@ impl LimitedBroker {
         assert_eq!(response.status, 200, "{path}: {}", response.body);
         response.body
     }
-
-    pub(crate) fn registry_address(&self) -> String {
-        let line = self.process.await_line(&["the Schema Registry over HTTP", "address="]);
-        line.split_once("address=").unwrap().1.trim().to_owned()
-    }
 }
 
 pub(crate) struct BlockingClient(pub(crate) TcpStream);

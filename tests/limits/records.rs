@@ -93,7 +93,8 @@ fn schema_validation_reads_a_large_batch_from_a_spill_file() {
     let batch = highly_compressed_batch(Codec::Zstd, 1);
     assert_eq!(broker.connect().produce("t", 0..1, &batch), [ErrorCode::INVALID_RECORD]);
     assert_eq!(
-        send(&broker.registry_address(), "POST", "/subjects/t-value/versions", r#"{"schema":"\"bytes\""}"#).status,
+        send(&broker.process.registry_address(), "POST", "/subjects/t-value/versions", r#"{"schema":"\"bytes\""}"#)
+            .status,
         200
     );
     in_parallel(4, || assert!(all_ok(&broker.connect().produce("t", 0..1, &batch))));
@@ -133,7 +134,7 @@ fn console_produces_with_a_schema_of_many_patterns() {
         |index| (format!("p{index}"), json!({ "type": "string", "pattern": format!("^[a-z]{{1,900}}{index}$") }));
     let schema = json!({ "type": "object", "properties": Value::Object((0..3000).map(property).collect()) });
     let body = json!({ "schemaType": "JSON", "schema": schema.to_string() }).to_string();
-    assert_eq!(send(&broker.registry_address(), "POST", "/subjects/t-value/versions", &body).status, 200);
+    assert_eq!(send(&broker.process.registry_address(), "POST", "/subjects/t-value/versions", &body).status, 200);
     let write = |fields: usize| {
         let value = Value::Object((0..fields).map(|index| (format!("p{index}"), json!(format!("a{index}")))).collect());
         let record = json!({ "value": value.to_string(), "value_schema": 1 }).to_string();
@@ -152,7 +153,7 @@ fn the_console_decodes_only_with_schemas_that_the_user_may_read() {
     client.create_topic("t", 1, &[]);
     let schema = json!({ "type": "record", "name": "r", "fields": [{ "name": "secret_field", "type": "int" }] });
     let body = json!({ "schema": schema.to_string() }).to_string();
-    assert_eq!(send(&broker.registry_address(), "POST", "/subjects/private-value/versions", &body).status, 200);
+    assert_eq!(send(&broker.process.registry_address(), "POST", "/subjects/private-value/versions", &body).status, 200);
     let mut batch = BatchBuilder::new(0);
     batch.append(1, None, Some(&[0, 0, 0, 0, 1, 2]), &[]);
     assert!(all_ok(&client.produce("t", 0..1, &batch.build().freeze())));

@@ -258,7 +258,7 @@ fn fetch_sessions_and_long_polls_are_limited_by_bytes() {
 #[test]
 fn schemas_are_limited_by_bytes() {
     let broker = LimitedBroker::start(&[]);
-    let address = broker.registry_address();
+    let address = broker.process.registry_address();
     let register = |round: usize| {
         let schema = format!(r#"{{"type":"record","name":"r{round}","doc":"{}","fields":[]}}"#, "d".repeat(500_000));
         let body = serde_json::json!({ "schema": schema }).to_string();
@@ -275,7 +275,7 @@ fn schemas_are_limited_by_bytes() {
 #[test]
 fn schemas_that_are_produced_directly_count_against_the_same_budget() {
     let broker = LimitedBroker::start(&[]);
-    let address = broker.registry_address();
+    let address = broker.process.registry_address();
     assert_eq!(send(&address, "POST", "/subjects/first/versions", r#"{"schema":"\"int\""}"#).status, 200);
     let record = |round: usize, has_value: bool| {
         let (subject, id) = (format!("s{round}"), round + 2);

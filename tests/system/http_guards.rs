@@ -9,11 +9,6 @@ use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::command::ottla_path;
 use test_support::http_client::{HttpResponse, get, send, send_raw};
 
-fn registry_address(broker: &BrokerProcess) -> String {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").unwrap().1.trim().to_owned()
-}
-
 /// Sends a request without a body. `line` is its method and path.
 fn request(address: &str, line: &str, headers: &[&str]) -> HttpResponse {
     send_raw(address, &format!("{line} HTTP/1.1\r\nConnection: close\r\n{}\r\n\r\n", headers.join("\r\n")))
@@ -60,7 +55,7 @@ fn live_tails_above_limit_are_rejected_without_blocking_other_requests() {
 #[test]
 fn stalled_uploads_stay_within_their_budget_and_block_no_small_request() {
     let broker = BrokerProcess::start(&["ottla.memory.limit=64MiB"]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let before = broker.anonymous_bytes();
     let head = "POST /subjects/s/versions HTTP/1.1\r\nContent-Length: 2000000\r\n\r\n";
     let body = vec![b' '; 1_000_000];
@@ -80,7 +75,7 @@ fn stalled_uploads_stay_within_their_budget_and_block_no_small_request() {
 #[test]
 fn pipelined_reads_of_a_large_schema_block_no_small_request() {
     let broker = BrokerProcess::start(&["ottla.memory.limit=64MiB"]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let schema = format!(r#"{{"type":"record","name":"r","doc":"{}","fields":[]}}"#, "d".repeat(900_000));
     let body = serde_json::json!({ "schema": schema }).to_string();
     assert_eq!(send(&address, "POST", "/subjects/large/versions", &body).status, 200);
@@ -96,7 +91,7 @@ fn pipelined_reads_of_a_large_schema_block_no_small_request() {
 #[test]
 fn registry_rejects_dns_rebinding_hosts() {
     let broker = BrokerProcess::start(&["ottla.http.hosts=*.example.org"]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let status = |headers: &[&str]| request(&address, "GET /subjects", headers).status;
     for host in ["localhost:8081", "schema-registry:8081", "r.kafka.svc.cluster.local", "registry.example.org"] {
         assert_eq!(status(&[&format!("Host: {host}"), "User-Agent: Mozilla/5.0"]), 200, "{host}");
@@ -117,7 +112,7 @@ fn confluents_cors_and_mutability_variables_apply() {
         command,
         &["ottla.http.login=pages", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=a:b"],
     );
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let (origin, allowed) = ("Origin: https://ui.example", "Access-Control-Allow-Origin: https://ui.example");
     let preflight = |method: &str| {
         let method = format!("Access-Control-Request-Method: {method}");
@@ -157,7 +152,7 @@ fn http_rejects_credentials_that_kafka_listeners_reject() {
         "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
          org.apache.kafka.common.security.plain.PlainLoginModule required user_local=\"secret\";",
     ]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let basic = |user: &str| format!("Authorization: Basic {}", base64::encode(format!("{user}:secret").as_bytes()));
     let bearer = |subject: &str| {
         let claims = base64::encode_url(format!(r#"{{"sub":"{subject}","iat":0,"exp":9999999999}}"#).as_bytes());

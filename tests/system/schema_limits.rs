@@ -8,15 +8,10 @@ use serde_json::json;
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client::send;
 
-fn registry_address(broker: &BrokerProcess) -> String {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").unwrap().1.trim().to_owned()
-}
-
 #[test]
 fn deeply_nested_and_empty_schemas_are_rejected() {
     let broker = BrokerProcess::start(&["offsets.topic.num.partitions=1"]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let post =
         |path, text: &str| send(&address, "POST", path, &json!({"schemaType": "PROTOBUF", "schema": text}).to_string());
     let groups = format!("message A{{{}{}}}", "optional group G=1{".repeat(5000), "}".repeat(5000));
@@ -40,7 +35,7 @@ async fn permissions_on_topics_do_not_allow_choosing_ids() {
         "allow.everyone.if.no.acl.found=true",
         "offsets.topic.num.partitions=1",
     ]);
-    let address = registry_address(&broker);
+    let address = broker.registry_address();
     let status = |method, path, body: serde_json::Value| send(&address, method, path, &body.to_string()).status;
     assert_eq!(status("PUT", "/mode/a-value", json!({"mode": "IMPORT"})), 200);
     assert_eq!(status("POST", "/subjects/a-value/versions", json!({"schema": "\"int\"", "id": i32::MAX})), 200);

@@ -1,18 +1,12 @@
 //! The built-in Schema Registry: durability, and protection against accidental data loss.
 
-use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
+use test_support::command::{ottla_path, run_to_completion};
 use test_support::http_client::{get, send};
 
 const SCHEMA: &str = r#"{"schema":"\"string\""}"#;
-
-fn registry_address(broker: &BrokerProcess) -> String {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    line.split_once("address=").unwrap().1.trim().to_owned()
-}
 
 /// Runs a Kafka-compatible tool and returns its output.
 fn run_tool(broker: &BrokerProcess, args: &[&str]) -> String {
@@ -23,15 +17,15 @@ fn run_tool(broker: &BrokerProcess, args: &[&str]) -> String {
 #[test]
 fn schemas_survive_crash_and_schemas_topic_is_protected() {
     let broker = BrokerProcess::start(&["offsets.topic.num.partitions=1"]);
-    assert_eq!(get(&registry_address(&broker), "/subjects").body, "[]");
+    assert_eq!(get(&broker.registry_address(), "/subjects").body, "[]");
     assert!(!run_tool(&broker, &["kafka-topics", "--list"]).contains("_schemas"), "reads do not create the topic");
-    let first = send(&registry_address(&broker), "POST", "/subjects/a-value/versions", SCHEMA);
+    let first = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", SCHEMA);
     assert!(first.status == 200 && first.body.contains("\"id\":1"), "{}", first.body);
 
     let broker = broker.restart();
-    let known = send(&registry_address(&broker), "POST", "/subjects/a-value/versions", SCHEMA);
+    let known = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", SCHEMA);
     assert_eq!(known.body, first.body);
-    let next = send(&registry_address(&broker), "POST", "/subjects/a-value/versions", r#"{"schema":"\"bytes\""}"#);
+    let next = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", r#"{"schema":"\"bytes\""}"#);
     assert!(next.body.contains("\"id\":2"), "{}", next.body);
 
     let deleted = run_tool(&broker, &["kafka-topics", "--delete", "--topic", "_schemas"]);
@@ -41,16 +35,15 @@ fn schemas_survive_crash_and_schemas_topic_is_protected() {
         let altered = run_tool(&broker, &[&alter[..], &change].concat());
         assert!(altered.contains("must retain schemas indefinitely"), "{altered}");
     }
-    assert_eq!(get(&registry_address(&broker), "/subjects/a-value/versions").body, "[1,2]");
+    assert_eq!(get(&broker.registry_address(), "/subjects/a-value/versions").body, "[1,2]");
 }
 
 /// Sends one record with the console producer and returns the tool's output.
 fn produce(broker: &BrokerProcess, topic: &str, value: &str) -> String {
     let args = ["kafka-console-producer", "--topic", topic, "--bootstrap-server", &broker.address];
     let mut tool = Command::new(ottla_path());
-    let mut tool = tool.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    tool.stdin.take().unwrap().write_all(value.as_bytes()).unwrap();
-    let output = tool.wait_with_output().unwrap();
+    tool.args(args);
+    let output = run_to_completion(tool, value);
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
@@ -65,7 +58,7 @@ fn topic_schema_validation_rejects_unregistered_ids() {
     broker.await_line(&["schema validation rejected records for orders", "use a Schema Registry serializer"]);
     let unknown = produce(&broker, "orders", "\0\0\0\0\u{1}\u{2}a\n");
     assert!(unknown.contains("the schema id of the value is not registered for orders"), "{unknown}");
-    assert_eq!(send(&registry_address(&broker), "POST", "/subjects/orders-value/versions", SCHEMA).status, 200);
+    assert_eq!(send(&broker.registry_address(), "POST", "/subjects/orders-value/versions", SCHEMA).status, 200);
     let known = produce(&broker, "orders", "\0\0\0\0\u{1}\u{2}a\n");
     assert!(!known.contains("schema"), "{known}");
     let offsets = run_tool(&broker, &["kafka-get-offsets", "--topic", "orders"]);

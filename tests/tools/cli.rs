@@ -1,52 +1,15 @@
 //! Runs every tool against a broker in a child process.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use serde_json::{Value, json};
-
-use crate::process::{Broker, DEADLINE, interrupt, ottla};
+use test_support::command::{interrupt, ottla, run_to_completion};
+use test_support::tool_broker::{Broker, DEADLINE};
 
 /// Idle timeout that signals the end of input. The broker responds to a fetch within half of it.
 const IDLE_TIMEOUT_MS: &str = "1500";
-
-impl Broker {
-    pub(crate) fn tool(&self, args: &[&str]) -> Command {
-        let mut command = ottla();
-        command.args(args).env("OTTLA_BOOTSTRAP_SERVER", &self.address).env("OTTLA_REGISTRY_URL", &self.registry);
-        command
-    }
-
-    /// Runs a tool, asserts success and returns its stdout.
-    pub(crate) fn run(&self, args: &[&str]) -> String {
-        self.run_with_stdin(args, "")
-    }
-
-    pub(crate) fn run_with_stdin(&self, args: &[&str], input: &str) -> String {
-        let output = run_to_completion(self.tool(args), input);
-        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", text(&output.stderr));
-        text(&output.stdout)
-    }
-
-    /// Runs a tool, asserts exit code 1 and returns its stderr.
-    pub(crate) fn run_failing(&self, args: &[&str], input: &str) -> String {
-        let output = run_to_completion(self.tool(args), input);
-        assert_eq!(output.status.code(), Some(1), "{args:?}: {}", text(&output.stdout));
-        text(&output.stderr)
-    }
-
-    pub(crate) fn run_json(&self, args: &[&str]) -> Value {
-        serde_json::from_str(&self.run(args)).unwrap()
-    }
-}
-
-pub(crate) fn run_to_completion(mut command: Command, input: &str) -> Output {
-    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // A tool that fails early does not read its input.
-    let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
-    process.wait_with_output().unwrap()
-}
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
@@ -307,14 +270,14 @@ fn unreachable_broker_is_named_and_bad_usage_exits_with_2() {
 
 #[test]
 fn broker_stops_on_sigint_and_keeps_topics_and_offsets() {
-    let mut broker = Broker::start(&["broker"]);
+    let broker = Broker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--config", "max.message.bytes=5000"]);
     broker.run_with_stdin(&["produce", "t"], "kept\n");
     broker.run(&["consume", "t", "--group", "g", "--from-beginning", "-n", "1"]);
     let describe = ["topic", "describe", "t", "-o", "json"];
     let mut topic = broker.run_json(&describe);
     let group = broker.run(&["group", "describe", "g"]);
-    broker.restart();
+    let broker = broker.restart();
     // A restart bumps the leader epoch.
     topic[0]["partitions"][0]["leader_epoch"] = json!(1);
     assert_eq!(broker.run_json(&describe), topic);

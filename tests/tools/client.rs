@@ -11,8 +11,7 @@ use protocol::messages::create_partitions::{CreatePartitionsRequest, CreateParti
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::records::Codec;
-
-use crate::process::{Broker, DEADLINE};
+use test_support::tool_broker::{Broker, DEADLINE};
 
 const SHORT_WAIT: Duration = Duration::from_millis(50);
 
@@ -46,7 +45,7 @@ fn pairs(expected: &[(i64, &str)]) -> Vec<(i64, String)> {
 
 #[tokio::test]
 async fn producer_and_consumer_survive_broker_restart() {
-    let mut broker = Broker::start(&[]);
+    let broker = Broker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let mut producer = Producer::idempotent(&cluster, Codec::Zstd).await.unwrap();
     let mut consumer = Consumer::new(&cluster);
@@ -54,7 +53,7 @@ async fn producer_and_consumer_survive_broker_restart() {
     producer.send("t", 0, &[record(1, "a"), record(1, "b")]).await.unwrap();
     assert_eq!(read(&mut consumer, 2).await, pairs(&[(0, "a"), (1, "b")]));
 
-    broker.restart();
+    let _broker = broker.restart();
     let written = producer.send("t", 0, &[record(2, "c")]).await.unwrap();
     assert_eq!(written.base_offset, 2, "the sequence continues after the restart");
     assert_eq!(read(&mut consumer, 1).await, pairs(&[(2, "c")]));

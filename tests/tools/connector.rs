@@ -5,7 +5,8 @@ use std::net::TcpListener;
 use std::sync::mpsc;
 use std::thread;
 
-use crate::process::{DEADLINE, ottla};
+use test_support::command::ottla;
+use test_support::tool_broker::DEADLINE;
 
 const STATUS: &str = r#"{"name":"a/b","connector":{"state":"RUNNING","worker_id":"w:8083"},"type":"sink",
     "tasks":[{"id":0,"state":"FAILED","worker_id":"w:8083","trace":"ConnectException: no such bucket"}]}"#;

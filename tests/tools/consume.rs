@@ -1,14 +1,11 @@
 //! Bounded reads, units in arguments, and discovery of the Schema Registry.
 
-use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
-use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
-
-use crate::cli::run_to_completion;
-use crate::process::{Broker, ottla};
+use test_support::broker_process::BrokerProcess;
+use test_support::command::{ottla, run_to_completion};
+use test_support::tool_broker::Broker;
 
 fn split_args(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -68,37 +65,14 @@ fn free_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// A broker with its own value of `ottla.registry.listener`, which `Broker` overrides.
-struct RegistryBroker {
-    process: Child,
-    address: String,
-    _directory: TempDir,
-}
-
-impl RegistryBroker {
-    fn start(registry_listener: &str) -> RegistryBroker {
-        let directory = tempfile::tempdir().unwrap();
-        let mut command = ottla();
-        command.args(["--set", "listeners=PLAINTEXT://127.0.0.1:0", "--set", "ottla.http.listener=none"]);
-        command.args(["--set", &format!("ottla.registry.listener={registry_listener}")]);
-        command.args(["--set", &format!("log.dirs={}", directory.path().display())]);
-        let mut process = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok);
-        let address = log.find_map(|line| Some(line.split_once("listeners=[")?.1.split_once(']')?.0.to_owned()));
-        std::thread::spawn(move || log.count());
-        RegistryBroker { process, address: address.unwrap(), _directory: directory }
-    }
-}
-
-impl Drop for RegistryBroker {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+/// Starts a broker with its own value of `ottla.registry.listener`, which `Broker` overrides.
+fn start_with_registry(registry_listener: &str) -> BrokerProcess {
+    let registry = format!("ottla.registry.listener={registry_listener}");
+    BrokerProcess::start_with_command(ottla(), &["ottla.http.listener=none", &registry])
 }
 
 /// Runs a command that is given the broker's address and nothing about the registry.
-fn run_with_discovery(broker: &RegistryBroker, line: &str, input: &str) -> (Option<i32>, String, String) {
+fn run_with_discovery(broker: &BrokerProcess, line: &str, input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
     command.env_remove("OTTLA_REGISTRY_URL").args(split_args(line)).args(["-b", &broker.address]);
     let output = run_to_completion(command, input);
@@ -111,7 +85,7 @@ fn registry_is_discovered_from_each_broker() {
     let files = tempfile::tempdir().unwrap();
     // Both schemas get id 1.
     let brokers = ["price", "age"].map(|field| {
-        let broker = RegistryBroker::start(&free_address());
+        let broker = start_with_registry(&free_address());
         let file = files.path().join(format!("{field}.avsc"));
         let schema = json!({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]});
         std::fs::write(&file, schema.to_string()).unwrap();
@@ -136,7 +110,7 @@ fn the_registry_of_another_cluster_is_not_used() {
 
     // As behind a port mapping, the registry's port leads to another cluster on the host that the client sees.
     let port = other.registry.rsplit_once(':').unwrap().1;
-    let broker = RegistryBroker::start("none");
+    let broker = start_with_registry("none");
     let mapped = crate::doctor::mock::with_registry_listener(&format!("0.0.0.0:{port}"));
     let mut command = ottla();
     command.env_remove("OTTLA_REGISTRY_URL").args(["schema", "list", "-b", &mapped]);

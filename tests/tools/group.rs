@@ -5,8 +5,8 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use serde_json::{Value, json};
-
-use crate::process::{Broker, interrupt};
+use test_support::command::interrupt;
+use test_support::tool_broker::Broker;
 
 /// Creates a topic with partitions of four and two records, and a group at offset 2 of the first partition.
 fn start_with_lagging_group() -> Broker {

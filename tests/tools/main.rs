@@ -8,8 +8,6 @@ mod consume;
 mod doctor;
 mod group;
 mod perf;
-#[path = "../process/mod.rs"]
-mod process;
 mod schema;
 mod secured;
 mod startup;

@@ -4,8 +4,8 @@ use std::process::{Output, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
-
-use crate::process::{Broker, DEADLINE, interrupt, ottla};
+use test_support::command::{interrupt, ottla};
+use test_support::tool_broker::{Broker, DEADLINE};
 
 fn perf(broker: &Broker, args: &str) -> Output {
     let mut command = ottla();

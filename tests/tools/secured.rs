@@ -8,8 +8,8 @@ use std::sync::mpsc;
 use std::thread;
 
 use serde_json::Value;
-
-use crate::process::{Broker, ottla};
+use test_support::command::ottla;
+use test_support::tool_broker::Broker;
 
 /// A broker with SASL over TLS, and a directory with certificates and the properties of two users.
 struct Fixture {

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::Instant;
 
-use crate::process::{DEADLINE, interrupt, ottla};
+use test_support::command::{interrupt, ottla};
+use test_support::tool_broker::DEADLINE;
 
 /// A broker whose output goes to files.
 struct RunningBroker<'d> {

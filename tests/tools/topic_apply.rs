@@ -1,12 +1,11 @@
 //! `ottla topic apply` creates topics from files and is idempotent.
 
 use std::fs;
-use std::io::Write;
-use std::process::{Output, Stdio};
+use std::process::Output;
 
 use serde_json::{Value, json};
-
-use crate::process::{Broker, ottla};
+use test_support::command::{ottla, run_to_completion};
+use test_support::tool_broker::Broker;
 
 const TOPICS: &str = "\
 apiVersion: kafka.strimzi.io/v1beta2
@@ -41,10 +40,7 @@ metadata: {name: kafka-metrics}
 fn tool(broker: &Broker, args: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
     command.args(args).env("OTTLA_BOOTSTRAP_SERVER", &broker.address);
-    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // A tool that fails early does not read its input.
-    let _ = process.stdin.take().unwrap().write_all(input.as_bytes());
-    let Output { status, stdout, stderr } = process.wait_with_output().unwrap();
+    let Output { status, stdout, stderr } = run_to_completion(command, input);
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 

@@ -1,12 +1,11 @@
 //! Input files as users and their programs write them, and names that are unsafe for shells and terminals.
 
 use std::fs;
-use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use tempfile::TempDir;
-
-use crate::process::{Broker, ottla};
+use test_support::command::{ottla, run_to_completion};
+use test_support::tool_broker::Broker;
 
 struct Fixture {
     broker: Broker,
@@ -41,10 +40,7 @@ impl Fixture {
         if args[0].starts_with("kafka-") {
             command.args(["--bootstrap-server", &self.broker.address]);
         }
-        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        // A tool that fails early does not read its input.
-        let _ = process.stdin.take().unwrap().write_all(input);
-        let output = process.wait_with_output().unwrap();
+        let output = run_to_completion(command, input);
         let text = |bytes| String::from_utf8(bytes).unwrap();
         CommandOutput { succeeded: output.status.success(), stdout: text(output.stdout), stderr: text(output.stderr) }
     }

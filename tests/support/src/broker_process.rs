@@ -129,7 +129,16 @@ impl BrokerProcess {
 
     /// The address of the health and metrics listener.
     pub fn http_address(&self) -> String {
-        let line = self.await_line(&["over HTTP", "address="]);
+        self.logged_address("over HTTP")
+    }
+
+    /// The address of the Schema Registry.
+    pub fn registry_address(&self) -> String {
+        self.logged_address("the Schema Registry over HTTP")
+    }
+
+    fn logged_address(&self, service: &str) -> String {
+        let line = self.await_line(&[service, "address="]);
         let (_, address) = line.split_once("address=").expect("the line has an address");
         address.trim().to_string()
     }
@@ -158,7 +167,12 @@ impl BrokerProcess {
 
     /// Sends SIGTERM and waits for the exit.
     pub fn stop(&mut self) -> ExitStatus {
-        self.signal(Signal::TERM);
+        self.stop_with(Signal::TERM)
+    }
+
+    /// Sends `signal` and waits for the exit.
+    pub(crate) fn stop_with(&mut self, signal: Signal) -> ExitStatus {
+        self.signal(signal);
         let started = Instant::now();
         loop {
             if let Some(status) = self.process.try_wait().expect("try_wait succeeds") {

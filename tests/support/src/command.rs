@@ -1,7 +1,9 @@
 //! Locates the binary under test and runs it as a command-line tool.
 
 use std::env;
+use std::io::Write;
 use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 
 /// The path of the binary under test. Cargo builds it only for the root package's tests and benchmarks.
@@ -16,4 +18,29 @@ fn find_in_target_directory() -> String {
     let binary = test.parent().and_then(Path::parent).expect("the test is in a target directory").join("ottla");
     assert!(binary.is_file(), "{} was not built", binary.display());
     binary.into_os_string().into_string().expect("the path is UTF-8")
+}
+
+/// A command for the binary that ignores the developer's client settings.
+pub fn ottla() -> Command {
+    let mut command = Command::new(ottla_path());
+    for name in ["OTTLA_BOOTSTRAP_SERVER", "OTTLA_CLIENT_CONFIG", "SCHEMA_REGISTRY_URL"] {
+        command.env_remove(name);
+    }
+    // Never contact a registry that the test did not start.
+    command.env("OTTLA_REGISTRY_URL", "none").stdin(Stdio::null());
+    command
+}
+
+/// Runs a command with `input` on stdin and captures its output.
+pub fn run_to_completion(mut command: Command, input: impl AsRef<[u8]>) -> Output {
+    let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // A tool that fails early does not read its input.
+    let _ = process.stdin.take().unwrap().write_all(input.as_ref());
+    process.wait_with_output().unwrap()
+}
+
+/// Sends SIGINT.
+pub fn interrupt(process: &Child) {
+    let status = Command::new("kill").args(["-INT", &process.id().to_string()]).status().unwrap();
+    assert!(status.success());
 }

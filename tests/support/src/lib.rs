@@ -31,4 +31,6 @@ pub mod seeds;
 #[cfg(feature = "process")]
 pub mod supervisor;
 #[cfg(feature = "process")]
+pub mod tool_broker;
+#[cfg(feature = "process")]
 pub mod transactional_producer;

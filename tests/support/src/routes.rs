@@ -45,10 +45,9 @@ const REGISTRY_ROUTES: [&str; 33] = [
 
 /// Returns a line such as `http GET /api/topics:` for each route.
 pub fn lines(broker: &BrokerProcess) -> Vec<String> {
-    let line = broker.await_line(&["the Schema Registry over HTTP", "address="]);
-    let registry = line.split_once("address=").unwrap().1.trim();
+    let registry = broker.registry_address();
     let of_console = console_routes().into_iter().map(|route| ("http", broker.http_address(), route));
-    let of_registry = REGISTRY_ROUTES.iter().map(|route| ("registry", registry.to_owned(), (*route).to_owned()));
+    let of_registry = REGISTRY_ROUTES.iter().map(|route| ("registry", registry.clone(), (*route).to_owned()));
     let assert_exists = |(service, address, route): (&str, String, String)| {
         let response = call_route(&address, &route);
         // A missing resource has a different error code and message than a missing route.

@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
+use test_support::command::ottla;
+use test_support::tool_broker::{Broker, DEADLINE};
 
 use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
-use crate::process::{Broker, DEADLINE, ottla};
 
 /// Long enough for a busy machine, short enough to wait for.
 const TIMEOUT_MS: &str = "2000";
