@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::{Acks, Cluster, Producer};
 use lines::NameFilter;
-use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use protocol::records::{BatchBuilder, Codec};
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::create_topic;
 
 const PRODUCERS: usize = 16;
 /// In-flight requests per producer: the `max.in.flight.requests.per.connection` of most clients.
@@ -88,15 +88,7 @@ fn batch(bytes: usize) -> Bytes {
 async fn round(broker: &BrokerProcess, workload: &Workload, batch: &Bytes, acks: Acks) -> f64 {
     const TOPIC: &str = "measured";
     let admin = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
-    let topic = CreatableTopic {
-        name: TOPIC.into(),
-        num_partitions: workload.partitions,
-        replication_factor: 1,
-        ..Default::default()
-    };
-    let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = admin.any().await.expect("a broker connection").send(&create).await.expect("a response");
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
+    create_topic(&admin, TOPIC, workload.partitions, &[]).await;
     let started = Instant::now();
     let mut tasks = Vec::new();
     for producer in 0..PRODUCERS {

@@ -7,12 +7,12 @@ mod lines;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use client::{Acks, Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer};
+use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer};
 use lines::{NameFilter, ms, report};
-use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client;
+use test_support::topics::{create_topic, current_record_of_size};
 
 const MIB: f64 = (1 << 20) as f64;
 const ROUNDS: usize = 11;
@@ -50,20 +50,6 @@ fn main() {
     });
 }
 
-fn record(bytes: usize) -> OutgoingRecord {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("the clock is after 1970");
-    let value = Some(vec![b'x'; bytes].into());
-    OutgoingRecord { value, timestamp_ms: now.as_millis() as i64, ..Default::default() }
-}
-
-async fn create_topic(cluster: &Cluster, name: &str, partitions: i32) {
-    let topic =
-        CreatableTopic { name: name.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
-}
-
 /// Measures the time from process start to the first acks=all acknowledgement, including topic auto-creation.
 async fn start() {
     let mut first_produce = Vec::new();
@@ -74,7 +60,7 @@ async fn start() {
         let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
         cluster.topic_or_create(TOPIC).await.expect("the topic is auto-created");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-        producer.send(TOPIC, 0, &[record(100)]).await.expect("the record is acknowledged");
+        producer.send(TOPIC, 0, &[current_record_of_size(100)]).await.expect("the record is acknowledged");
         first_produce.push(ms(started.elapsed()));
         broker.stop();
         let broker = broker.restart();
@@ -98,10 +84,10 @@ async fn idle() {
 async fn partitions() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
-    create_topic(&cluster, TOPIC, 1).await;
+    create_topic(&cluster, TOPIC, 1, &[]).await;
     let before = broker.resident_bytes();
     for topic in 0..1000 {
-        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 1).await;
+        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 1, &[]).await;
     }
     let growth = (broker.resident_bytes() as f64 - before as f64) / MIB;
     report("RSS of 1,000 empty partitions, each a topic", vec![growth], "MiB", "8");
@@ -115,13 +101,13 @@ async fn scrape() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     for topic in 0..10 {
-        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 100).await;
+        create_topic(&cluster, &format!("{TOPIC}-{topic}"), 100, &[]).await;
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for topic in 0..10 {
         for partition in 0..100 {
             producer
-                .send(&format!("{TOPIC}-{topic}"), partition, &[record(100)])
+                .send(&format!("{TOPIC}-{topic}"), partition, &[current_record_of_size(100)])
                 .await
                 .expect("the record is acknowledged");
         }
@@ -145,7 +131,7 @@ async fn connections() {
     const COUNT: usize = 1000;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
-    create_topic(&cluster, TOPIC, 1).await;
+    create_topic(&cluster, TOPIC, 1, &[]).await;
     let before = broker.resident_bytes();
     let connections: Vec<TcpStream> =
         (0..COUNT).map(|_| TcpStream::connect(&broker.address).expect("the broker accepts")).collect();
@@ -166,7 +152,7 @@ async fn topics() {
     let mut times = Vec::new();
     for round in 0..101 {
         let started = Instant::now();
-        create_topic(&cluster, &format!("{TOPIC}-{round}"), 3).await;
+        create_topic(&cluster, &format!("{TOPIC}-{round}"), 3, &[]).await;
         times.push(ms(started.elapsed()));
     }
     report("topic creation, 3 partitions", times, "ms", "20");
@@ -176,7 +162,7 @@ async fn topics() {
 async fn groups() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
-    create_topic(&cluster, TOPIC, 3).await;
+    create_topic(&cluster, TOPIC, 3, &[]).await;
     let mut times = Vec::new();
     for round in 0..ROUNDS {
         let (sender, mut stable) = tokio::sync::mpsc::unbounded_channel();
@@ -226,14 +212,14 @@ async fn load() {
     const BATCH: usize = 64;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
-    create_topic(&cluster, TOPIC, 4).await;
+    create_topic(&cluster, TOPIC, 4, &[]).await;
     let started = Instant::now();
     let mut tasks = Vec::new();
     for partition in 0..4 {
         let cluster = cluster.clone();
         tasks.push(tokio::spawn(async move {
             let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
-            let records = vec![record(1024); BATCH];
+            let records = vec![current_record_of_size(1024); BATCH];
             let mut sent = 0_u64;
             while started.elapsed().as_secs() < SECONDS {
                 producer.send(TOPIC, partition, &records).await.expect("the record is acknowledged");

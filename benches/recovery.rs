@@ -10,12 +10,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use client::{Acks, Cluster, OutgoingRecord, Producer};
+use client::{Acks, Cluster, Producer};
 use lines::{NameFilter, ms};
-use protocol::messages::CreateTopicsRequest;
-use protocol::messages::create_topics::CreatableTopic;
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::{create_topic, current_record_of_size};
 
 const MIB: f64 = (1 << 20) as f64;
 const TOPIC: &str = "measured";
@@ -62,7 +61,10 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ta
                 true => Producer::idempotent(&cluster, Codec::None).await.expect("a producer id"),
                 false => Producer::new(&cluster, Acks::All, Codec::None),
             };
-            producer.send(TOPIC, partitions - 1, &[record(100)]).await.expect("the record is acknowledged");
+            producer
+                .send(TOPIC, partitions - 1, &[current_record_of_size(100)])
+                .await
+                .expect("the record is acknowledged");
             acknowledged.push(ms(started.elapsed()));
             resident.push(status_mib(&broker, "VmHWM:"));
             anonymous.push(status_mib(&broker, "RssAnon:"));
@@ -104,20 +106,10 @@ fn status_mib(broker: &BrokerProcess, key: &str) -> f64 {
     value.trim().trim_end_matches(" kB").parse::<f64>().expect("a number") * 1024.0 / MIB
 }
 
-fn record(bytes: usize) -> OutgoingRecord {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("the clock is after 1970");
-    let value = Some(vec![b'x'; bytes].into());
-    OutgoingRecord { value, timestamp_ms: now.as_millis() as i64, ..Default::default() }
-}
-
 async fn fill(address: &str, partitions: i32, batches: usize, records: usize) {
     let cluster = Cluster::connect(address, "bench").await.expect("the broker is listening");
-    let topic =
-        CreatableTopic { name: TOPIC.into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
-    let batch = vec![record(RECORD_BYTES); records];
+    create_topic(&cluster, TOPIC, partitions, &[]).await;
+    let batch = vec![current_record_of_size(RECORD_BYTES); records];
     let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
     for _ in 0..batches {
         for partition in 0..partitions {

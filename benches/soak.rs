@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer};
-use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::create_topic;
 
 const PARTITIONS: i32 = 4;
 const KEYS: u64 = 50_000;
@@ -41,9 +41,14 @@ async fn soak(duration: Duration) {
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=1000", "log.retention.check.interval.ms=1000"]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     let segments = ("segment.bytes", "4194304");
-    create_topic(&cluster, COMPACTED, &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), segments])
-        .await;
-    create_topic(&cluster, DELETED, &[("retention.bytes", "33554432"), segments]).await;
+    create_topic(
+        &cluster,
+        COMPACTED,
+        PARTITIONS,
+        &[("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.1"), segments],
+    )
+    .await;
+    create_topic(&cluster, DELETED, PARTITIONS, &[("retention.bytes", "33554432"), segments]).await;
     let progress = Arc::new(Progress::default());
     let mut tasks = Vec::new();
     for partition in 0..PARTITIONS {
@@ -90,21 +95,6 @@ fn report(name: &str, values: Vec<f64>) {
     let (first, last) = (median(&values[..third]), median(&values[values.len() - third..]));
     let (min, max) = values.iter().fold((f64::MAX, 0_f64), |(min, max), v| (min.min(*v), max.max(*v)));
     println!("{name}: first third {first:.1} MB, last third {last:.1} MB, min {min:.1}, max {max:.1}; bar ± 5 MB");
-}
-
-async fn create_topic(cluster: &Cluster, name: &str, configs: &[(&str, &str)]) {
-    let config =
-        |(name, value): &(&str, &str)| CreatableTopicConfig { name: (*name).into(), value: Some((*value).into()) };
-    let topic = CreatableTopic {
-        name: name.into(),
-        num_partitions: PARTITIONS,
-        replication_factor: 1,
-        configs: configs.iter().map(config).collect(),
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.expect("a broker connection").send(&request).await.expect("a response");
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
 }
 
 async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Progress>) {

@@ -15,7 +15,8 @@ use protocol::messages::metadata::MetadataRequestTopic;
 use protocol::messages::{ApiVersionsRequest, DeleteTopicsRequest, FetchRequest, HeartbeatRequest, MetadataRequest};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::{InjectedFault, create_topic_with_configs, record};
+use test_support::fault_injection::InjectedFault;
+use test_support::topics::{create_topic, record_of_size};
 use tokio::task::JoinSet;
 
 const STALL: Duration = Duration::from_secs(2);
@@ -97,8 +98,8 @@ fn start_disk_load(address: &str, tasks: &mut JoinSet<()>) {
             let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
             loop {
                 // Every second batch rolls a segment, which flushes the previous one.
-                let _ = producer.send("rolling", index % ROLLING_PARTITIONS, &[record(600_000)]).await;
-                let _ = producer.send("fresh", index, &[record(10)]).await;
+                let _ = producer.send("rolling", index % ROLLING_PARTITIONS, &[record_of_size(600_000)]).await;
+                let _ = producer.send("fresh", index, &[record_of_size(10)]).await;
             }
         });
     }
@@ -152,16 +153,16 @@ async fn start_with_cold_data() -> BrokerProcess {
     let mut broker = BrokerProcess::start(&["log.segment.bytes=1048576", "offsets.topic.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     for (name, partitions) in [("calm", 2), ("rolling", ROLLING_PARTITIONS), ("fresh", EMPTY_PARTITIONS)] {
-        create_topic_with_configs(&cluster, name, partitions, &[]).await;
+        create_topic(&cluster, name, partitions, &[]).await;
     }
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for partition in 0..2 {
-        producer.send("calm", partition, &[record(1000)]).await.unwrap();
+        producer.send("calm", partition, &[record_of_size(1000)]).await.unwrap();
     }
     for index in 0..TOPICS_TO_DELETE {
         let name = format!("doomed-{index}");
-        create_topic_with_configs(&cluster, &name, 1, &[]).await;
-        producer.send(&name, 0, &[record(1000)]).await.unwrap();
+        create_topic(&cluster, &name, 1, &[]).await;
+        producer.send(&name, 0, &[record_of_size(1000)]).await.unwrap();
     }
     broker.stop();
     broker.restart()
@@ -211,7 +212,7 @@ async fn stalled_fsync_does_not_delay_reads_or_memory_only_requests() {
     let mut disk_load = JoinSet::new();
     start_disk_load(&broker.address, &mut disk_load);
     let (mut producer, started) = (Producer::new(&cluster, Acks::All, Codec::None), Instant::now());
-    producer.send("calm", 0, &[record(1000)]).await.unwrap();
+    producer.send("calm", 0, &[record_of_size(1000)]).await.unwrap();
     assert!(started.elapsed() >= STALL, "the fsync was not stalled: {:?}", started.elapsed());
     let stalled = probe(MEASURE_DURATION).await;
     fault.remove();

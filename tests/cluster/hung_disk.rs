@@ -2,7 +2,8 @@
 
 use protocol::ErrorCode;
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::{InjectedFault, create_topic_with_configs};
+use test_support::fault_injection::InjectedFault;
+use test_support::topics;
 
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
 use crate::log_checks::{check_acknowledged, check_replicas};
@@ -128,7 +129,7 @@ async fn slow_disk_is_not_reported_as_stalled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_with_a_hung_disk_is_not_ready_and_serves_reads() {
     let broker = BrokerProcess::start(&["ottla.disk.stall.timeout.ms=1000"]);
-    create_topic_with_configs(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
+    topics::create_topic(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
     let (writer, reader) =
         (ReplicaClient::connect(&broker, TOPIC, 0).await, ReplicaClient::connect(&broker, TOPIC, 0).await);
     assert_eq!(writer.produce(ACKS_ALL, b"before").await, ErrorCode::NONE);

@@ -10,9 +10,9 @@ use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
 use protocol::records::Codec;
 use test_support::broker_process::DEADLINE;
-use test_support::fault_injection::record;
 use test_support::http_client::get;
 use test_support::partition_reader::read_partition;
+use test_support::topics::{record_of_size, send_once};
 use tokio::time::{Instant, sleep};
 
 use crate::log_checks::check_replicas;
@@ -46,7 +46,7 @@ async fn produce(nodes: &TestCluster, count: usize) -> usize {
     let cluster = nodes.client().await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for _ in 0..count {
-        producer.send(TOPIC, 0, &[record(RECORD_BYTES)]).await.unwrap();
+        producer.send(TOPIC, 0, &[record_of_size(RECORD_BYTES)]).await.unwrap();
     }
     count_records(nodes).await
 }
@@ -205,7 +205,7 @@ async fn a_sole_replica_without_its_directory_waits_for_the_operator() {
     fs::remove_dir_all(partition_dir(&nodes, 1)).unwrap();
     nodes.restart_all();
     nodes.up[&1].await_line(&["ERROR", "the directory is missing", "kept-0.accept-loss"]);
-    assert!(test_support::fault_injection::send_once(&nodes.client().await, TOPIC, b"refused").await.is_err());
+    assert!(send_once(&nodes.client().await, TOPIC, b"refused").await.is_err());
     nodes.stop(1);
     fs::write(nodes.data_dirs()[&1].join("kept-0.accept-loss"), "").unwrap();
     nodes.restart_all();

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use protocol::ErrorCode;
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::create_topic_with_configs;
+use test_support::topics;
 
 use crate::log_checks::check_replicas;
 use crate::probes::{ACKS_ALL, ReplicaClient, eventually, metric};
@@ -39,7 +39,7 @@ async fn fill(leader: &ReplicaClient) {
 async fn the_only_replica_reports_corruption_and_serves_the_rest() {
     // The tail cache would serve its intact copy of the batch.
     let broker = BrokerProcess::start(&[FREQUENT_PASSES, "ottla.tail.cache.bytes=0"]);
-    create_topic_with_configs(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
+    topics::create_topic(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
     let replica = ReplicaClient::connect(&broker, TOPIC, 0).await;
     fill(&replica).await;
     let passes = metric(&broker, "ottla_scrub_passes_total");

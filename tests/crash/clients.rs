@@ -10,6 +10,7 @@ use client::{Acks, ClientError, Cluster, GroupConfig, GroupConsumer, OutgoingRec
 use protocol::messages::DeleteRecordsRequest;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::records::{BatchBuilder, Codec};
+use test_support::topics::now_ms;
 
 use crate::ledger::{Ledger, RetryMode};
 use crate::record_value::value;
@@ -116,11 +117,6 @@ pub(crate) fn is_connection_error(error: &ClientError) -> bool {
 /// Backoff before retrying while the broker is down.
 pub(crate) async fn backoff() {
     tokio::time::sleep(Duration::from_millis(5)).await;
-}
-
-pub(crate) fn now_ms() -> i64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-    i64::try_from(now.as_millis()).unwrap()
 }
 
 /// A group member that commits what it consumes and keeps running across broker crashes.

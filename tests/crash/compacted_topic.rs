@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use client::{Cluster, FetchedRecord, OutgoingRecord, Producer};
 use protocol::records::Codec;
-use test_support::fault_injection::create_topic_with_configs;
 use test_support::partition_reader::{PartitionContents, read_partition};
+use test_support::topics::{create_topic, now_ms};
 
-use crate::clients::{ClientContext, now_ms, random_codec};
+use crate::clients::{ClientContext, random_codec};
 use crate::record_value::noise;
 
 /// The topic, which has a single partition.
@@ -32,7 +32,7 @@ pub(crate) async fn create_compacted(cluster: &Cluster, tombstones_expire: bool)
         ("min.cleanable.dirty.ratio", "0.01"),
         ("delete.retention.ms", delete_retention_ms),
     ];
-    create_topic_with_configs(cluster, COMPACTED_TOPIC, 1, &configs).await;
+    create_topic(cluster, COMPACTED_TOPIC, 1, &configs).await;
 }
 
 /// The producer's state for one key.

@@ -11,8 +11,8 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic};
 use protocol::messages::{DeleteRecordsRequest, FetchRequest};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::{create_topic_with_configs, record, send_once};
 use test_support::partition_reader::read_partition;
+use test_support::topics::{create_topic, record_of_size, send_once};
 
 /// Large enough that only one batch fits in a segment.
 const BATCH_BYTES: usize = 600_000;
@@ -25,9 +25,9 @@ async fn start_with_records() -> BrokerProcess {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     for topic in ["struck", "spared"] {
-        create_topic_with_configs(&cluster, topic, 1, &[]).await;
+        create_topic(&cluster, topic, 1, &[]).await;
         for _ in 0..BATCHES {
-            producer.send(topic, 0, &[record(BATCH_BYTES)]).await.unwrap();
+            producer.send(topic, 0, &[record_of_size(BATCH_BYTES)]).await.unwrap();
         }
     }
     broker

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use client::Cluster;
 use protocol::ErrorCode;
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
+use test_support::fault_injection::InjectedFault;
 use test_support::http_client::get;
 use test_support::partition_reader::read_partition;
+use test_support::topics::{create_topic, send_once};
 
 const INITIAL_RECORDS: i64 = 3;
 
@@ -17,7 +18,7 @@ async fn start_with_records() -> (BrokerProcess, Cluster, PathBuf) {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     for topic in ["sick", "well"] {
-        create_topic_with_configs(&cluster, topic, 1, &[]).await;
+        create_topic(&cluster, topic, 1, &[]).await;
         for index in 0..INITIAL_RECORDS {
             send_once(&cluster, topic, format!("before {index}").as_bytes()).await.unwrap();
         }

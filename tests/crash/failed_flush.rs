@@ -8,8 +8,9 @@ use protocol::messages::create_topics::CreatableTopic;
 use protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest};
 use protocol::records::{BatchBuilder, Codec};
 use test_support::broker_process::BrokerProcess;
-use test_support::fault_injection::{InjectedFault, create_topic_with_configs, send_once};
+use test_support::fault_injection::InjectedFault;
 use test_support::partition_reader::read_partition;
+use test_support::topics::{create_topic, send_once};
 
 fn single_record_batch(value: &[u8]) -> Bytes {
     let mut batch = BatchBuilder::new(0);
@@ -27,8 +28,8 @@ async fn log_dir_error(cluster: &Cluster) -> ErrorCode {
 async fn failed_flush_rejects_writes_in_whole_log_directory() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create_topic_with_configs(&cluster, "hit", 1, &[]).await;
-    create_topic_with_configs(&cluster, "beside", 3, &[]).await;
+    create_topic(&cluster, "hit", 1, &[]).await;
+    create_topic(&cluster, "beside", 3, &[]).await;
     for topic in ["hit", "beside"] {
         send_once(&cluster, topic, b"before").await.unwrap();
     }
@@ -75,7 +76,7 @@ async fn failed_flush_rejects_writes_in_whole_log_directory() {
 async fn failed_metadata_log_flush_stops_the_broker() {
     let mut broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create_topic_with_configs(&cluster, "before", 1, &[]).await;
+    create_topic(&cluster, "before", 1, &[]).await;
     send_once(&cluster, "before", b"value").await.unwrap();
     let dir = broker.data_dir().join("ottla-metadata");
     let names = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
@@ -97,5 +98,5 @@ async fn failed_metadata_log_flush_stops_the_broker() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let found = read_partition(&cluster, "before", 0).await.unwrap();
     assert_eq!(found.records[0].value.as_deref(), Some(&b"value"[..]));
-    create_topic_with_configs(&cluster, "after", 1, &[]).await;
+    create_topic(&cluster, "after", 1, &[]).await;
 }

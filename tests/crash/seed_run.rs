@@ -9,8 +9,8 @@ use std::time::Duration;
 use client::{Cluster, TopicPartition, fetch_committed};
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
-use test_support::fault_injection::create_topic_with_configs;
 use test_support::partition_reader::read_partition;
+use test_support::topics::create_topic;
 
 use crate::clients::{ClientContext, GROUP, LOAD_TOPIC, Member, PARTITIONS, Writer, delete_records};
 use crate::compacted_topic::{COMPACTED_TOPIC, KeyedWriter, check_compacted, create_compacted};
@@ -263,7 +263,7 @@ async fn create_load_topic(cluster: &Cluster, retention_bytes: Option<usize>, sh
     let retention_bytes = retention_bytes.map_or("-1".into(), |bytes| bytes.to_string());
     let segment_ms = if short_segments { "150" } else { "604800000" };
     let configs = [("retention.bytes", retention_bytes.as_str()), ("segment.ms", segment_ms)];
-    create_topic_with_configs(cluster, LOAD_TOPIC, PARTITIONS, &configs).await;
+    create_topic(cluster, LOAD_TOPIC, PARTITIONS, &configs).await;
 }
 
 /// Returns a free port below the ephemeral range, so that the broker can keep it across restarts.

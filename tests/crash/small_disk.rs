@@ -13,8 +13,8 @@ use protocol::messages::delete_topics::DeleteTopicState;
 use tempfile::TempDir;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::command::ottla_path;
-use test_support::fault_injection::{create_topic_with_configs, send_once};
 use test_support::partition_reader::read_partition;
+use test_support::topics::{create_topic, send_once};
 
 const DISK_BYTES: u64 = 24 << 20;
 const BATCH_BYTES: usize = 300_000;
@@ -109,8 +109,8 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
     let Some(disk) = SmallDisk::mount(mount) else { return };
     let mut broker = disk.start(&["log.segment.bytes=1048576", reserve]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    create_topic_with_configs(&cluster, "kept", 1, &[]).await;
-    create_topic_with_configs(&cluster, "full", 1, &[]).await;
+    create_topic(&cluster, "kept", 1, &[]).await;
+    create_topic(&cluster, "full", 1, &[]).await;
     send_once(&cluster, "kept", b"before").await.unwrap();
     let acknowledged = fill(&cluster).await;
     assert!(acknowledged > 10, "{acknowledged} batches");

@@ -12,8 +12,9 @@ use protocol::messages::{
 };
 use protocol::records::Codec;
 use test_support::partition_reader::read_partition;
+use test_support::topics::now_ms;
 
-use crate::clients::{ClientContext, backoff, is_connection_error, now_ms};
+use crate::clients::{ClientContext, backoff, is_connection_error};
 
 const TOPIC_NAMES: [&str; 3] = ["made-a", "made-b", "made-c"];
 const TOPIC_RESOURCE: i8 = 2;

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset};
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::{create_topic, record};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-
-use crate::restart::{create_topic, record};
 
 fn config(commit_interval: Option<Duration>) -> GroupConfig {
     GroupConfig {

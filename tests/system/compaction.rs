@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use client::{
     Acks, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, OutgoingRecord, Producer, StartOffset,
@@ -15,8 +15,8 @@ use protocol::records::Codec;
 use tempfile::TempDir;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::command::ottla_path;
+use test_support::topics::{create_topic, now_ms};
 
-use crate::restart::create_topic;
 use crate::total_retention::{alter_config, consume_offsets};
 
 const KEYS: i64 = 10;
@@ -30,10 +30,6 @@ const SETTINGS: [&str; 4] = [
     "log.roll.ms=100",
     "offsets.topic.num.partitions=1",
 ];
-
-pub(crate) fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
-}
 
 fn topic_partition() -> TopicPartition {
     TopicPartition { topic: TOPIC.into(), partition: 0 }

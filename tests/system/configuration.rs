@@ -15,8 +15,8 @@ use protocol::records::Codec;
 use protocol::{ErrorCode, messages::MetadataRequest};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::command::ottla_path;
+use test_support::topics::{create_topic, read_values, record};
 
-use crate::restart::{create_topic, read_values, record};
 use crate::transactions::delete_topics;
 
 const BROKER_RESOURCE: i8 = 4;

@@ -5,9 +5,8 @@ use protocol::ErrorCode;
 use serde_json::{Value, json};
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client::{HttpResponse, send};
+use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
-
-use crate::restart::create_topic;
 
 /// Longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;

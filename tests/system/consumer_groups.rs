@@ -11,8 +11,7 @@ use protocol::messages::offset_commit::*;
 use protocol::messages::offset_fetch::*;
 use protocol::{ErrorCode, Uuid};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-
-use crate::restart::create_topic;
+use test_support::topics::create_topic;
 
 const GROUP: &str = "workers";
 const FIRST_EPOCH_VERSION: i16 = 9;

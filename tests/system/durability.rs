@@ -8,8 +8,7 @@ use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
-
-use crate::restart::{create_topic, record};
+use test_support::topics::{create_topic, record};
 
 const FSYNC_DELAY: Duration = Duration::from_millis(700);
 

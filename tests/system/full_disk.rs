@@ -13,8 +13,7 @@ use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Records;
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
-
-use crate::restart::{create_topic, read_values, record};
+use test_support::topics::{create_topic, read_values, record};
 
 const MIB: usize = 1 << 20;
 

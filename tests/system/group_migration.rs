@@ -11,8 +11,7 @@ use protocol::messages::join_group::*;
 use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::sync_group::*;
 use test_support::broker_process::BrokerProcess;
-
-use crate::restart::create_topic;
+use test_support::topics::create_topic;
 
 const GROUP: &str = "movers";
 /// The last JoinGroup version that does not require rejoining with the assigned member ID.

@@ -8,10 +8,9 @@ use protocol::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest
 use protocol::messages::offset_commit::*;
 use protocol::messages::offset_delete::*;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::{create_topic, now_ms};
 
-use crate::compaction::now_ms;
 use crate::metrics::{Samples, generate_activity, scrape};
-use crate::restart::create_topic;
 
 const GROUPS: &str = "kafka_server_group_coordinator_metrics";
 const MANAGER: &str = "kafka_coordinator_group_groupmetadatamanager";

@@ -13,9 +13,9 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::create_topic;
 
 use crate::metrics::scrape;
-use crate::restart::create_topic;
 
 const MIB: usize = 1 << 20;
 const READERS: usize = 24;

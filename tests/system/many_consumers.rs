@@ -9,10 +9,9 @@ use client::{Cluster, Connection};
 use protocol::messages::consumer_group_heartbeat::*;
 use protocol::{ErrorCode, Uuid};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::create_topic;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
-
-use crate::restart::create_topic;
 
 const MEMBERS: usize = 50;
 const PARTITIONS: i32 = 500;

@@ -19,13 +19,12 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol}
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
+use test_support::topics::{create_topic, now_ms, record};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
-use crate::compaction::now_ms;
 use crate::full_disk;
 use crate::kafka_metric_names::commit_expire_and_delete_offsets;
 use crate::metrics::generate_activity;
-use crate::restart::{create_topic, record};
 
 /// Metrics whose events cannot be triggered here, with the test that covers each.
 const COVERED_BY_OTHER_TESTS: &[(&str, &str)] = &[

@@ -10,9 +10,8 @@ use protocol::ErrorCode;
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
+use test_support::topics::{create_topic, record};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
-
-use crate::restart::{create_topic, record};
 
 const MIB: u64 = 1 << 20;
 

@@ -17,9 +17,9 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, ProduceR
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::create_topic;
 
 use crate::metrics::scrape;
-use crate::restart::create_topic;
 
 /// The default quota windows: ten complete ones and the current one.
 const FULL_WINDOWS_MS: f64 = 10_000.0;

@@ -4,8 +4,7 @@ use std::net::TcpStream;
 
 use client::Cluster;
 use test_support::broker_process::BrokerProcess;
-
-use crate::restart::create_topic;
+use test_support::topics::create_topic;
 
 const MIB: u64 = 1 << 20;
 

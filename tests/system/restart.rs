@@ -4,54 +4,14 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-use client::{
-    Acks, Cluster, Consumer, GroupConfig, GroupConsumer, OutgoingRecord, Producer, StartOffset, TopicPartition,
-    fetch_committed,
-};
+use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset, TopicPartition, fetch_committed};
 use protocol::messages::DeleteRecordsRequest;
-use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
-
-pub(crate) fn record(value: &str) -> OutgoingRecord {
-    OutgoingRecord { value: Some(value.to_string().into()), timestamp_ms: 1, ..Default::default() }
-}
-
-pub(crate) async fn create_topic(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-    let configs = configs
-        .iter()
-        .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
-    let topic = CreatableTopic {
-        name: name.into(),
-        num_partitions: partitions,
-        replication_factor: 1,
-        configs: configs.collect(),
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
-}
-
-/// Reads all values in the partition.
-pub(crate) async fn read_values(cluster: &Cluster, topic: &str, partition: i32) -> Vec<String> {
-    let mut consumer = Consumer::new(cluster);
-    let partition = TopicPartition { topic: topic.into(), partition };
-    consumer.assign(&[partition], StartOffset::Earliest).await.unwrap();
-    let (mut values, mut expected) = (Vec::new(), None);
-    while let Some(record) = consumer.next(Duration::from_secs(10)).await.unwrap() {
-        assert_eq!(record.offset, expected.unwrap_or(record.offset), "records are missing");
-        expected = Some(record.offset + 1);
-        values.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap());
-        if consumer.is_caught_up() {
-            break;
-        }
-    }
-    values
-}
+use test_support::topics::{create_topic, read_values, record};
 
 async fn fill(cluster: &Cluster) {
     create_topic(

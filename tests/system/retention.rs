@@ -6,9 +6,8 @@ use client::{Acks, Cluster, Producer, StartOffset, TopicPartition, list_offsets}
 use protocol::ErrorCode;
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::{create_topic, now_ms};
 
-use crate::compaction::now_ms;
-use crate::restart::create_topic;
 use crate::total_retention::{alter_config, consume_offsets, fetch_error, write_large_records};
 
 const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "1048576");

@@ -15,10 +15,9 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::{create_topic, now_ms};
 
-use crate::compaction::now_ms;
 use crate::full_disk;
-use crate::restart::create_topic;
 
 const MIB: u64 = 1 << 20;
 const LIMIT_KEY: &str = "ottla.log.retention.total.bytes";

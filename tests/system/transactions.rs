@@ -6,11 +6,10 @@ use client::{Cluster, GroupConfig, GroupConsumer, Isolation, StartOffset};
 use protocol::ErrorCode;
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::topics::create_topic;
 use test_support::transactional_producer::{
     BOTH_PROTOCOLS, RawTransactionalProducer, TransactionProtocol, await_committed_values, read, stable_offset,
 };
-
-use crate::restart::create_topic;
 
 /// Longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;

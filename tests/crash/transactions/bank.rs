@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
+use test_support::transactional_producer::TransactionProtocol;
 
 use super::context::{ClientContext, poll_with_retries};
 use super::history::{PartitionKey, RecordId};
 use super::observers::latest_offset;
-use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason, TransactionProtocol};
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason};
 
 pub(crate) const BANK_TOPIC: &str = "bank";
 pub(crate) const PARTITIONS: i32 = 2;

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
+use test_support::transactional_producer::TransactionProtocol;
 
 use super::context::{ClientContext, backoff};
 use super::history::PartitionKey;
-use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason, TransactionProtocol};
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason};
 
 pub(crate) const LISTS_TOPIC: &str = "lists";
 pub(crate) const PARTITIONS: i32 = 3;

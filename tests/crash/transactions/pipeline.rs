@@ -9,12 +9,13 @@ use client::{Consumer, Isolation, OutgoingRecord, TopicPartition};
 use protocol::ErrorCode;
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use protocol::records::Codec;
+use test_support::topics::now_ms;
+use test_support::transactional_producer::TransactionProtocol;
 
 use super::context::{ClientContext, backoff, poll_with_retries};
 use super::history::PartitionKey;
 use super::observers::latest_offset;
-use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason, TransactionProtocol};
-use crate::clients::now_ms;
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason};
 
 pub(crate) const INPUT_TOPIC: &str = "input";
 pub(crate) const OUTPUT_TOPIC: &str = "output";

@@ -20,19 +20,12 @@ use protocol::messages::txn_offset_commit::{
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
 use test_support::broker_process::DEADLINE;
+use test_support::topics::now_ms;
+use test_support::transactional_producer::TransactionProtocol;
 
 use super::context::{ClientContext, Phase, backoff};
 use super::history::{PartitionKey, RecordId};
-use crate::clients::{is_connection_error, now_ms};
-
-/// The transaction protocol version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TransactionProtocol {
-    /// Before KIP-890: partitions are added explicitly, and the epoch does not change between transactions.
-    V1,
-    /// KIP-890: Produce adds partitions implicitly, and each EndTxn bumps the epoch.
-    V2,
-}
+use crate::clients::is_connection_error;
 
 /// A producer's configuration.
 #[derive(Clone, Debug)]

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::fault_injection::create_topic_with_configs;
+use test_support::topics::create_topic;
+use test_support::transactional_producer::TransactionProtocol;
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::bank::{self, BANK_TOPIC, Balances, Statement};
@@ -17,7 +18,7 @@ use super::history::{PartitionKey, RecordId};
 use super::list_append::{self, LISTS_TOPIC};
 use super::observers::{consume_committed, latest_offset, probe_last_stable_offsets};
 use super::pipeline::{self, INPUT_TOPIC, OUTPUT_PARTITIONS, OUTPUT_TOPIC};
-use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, TransactionProtocol};
+use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig};
 use super::stats::RunStats;
 use crate::crash_damage::Damage;
 use crate::seed_run::{assert_no_errors_logged, free_port};
@@ -71,7 +72,7 @@ impl SeedRun {
             (INPUT_TOPIC, 1),
             (OUTPUT_TOPIC, OUTPUT_PARTITIONS),
         ] {
-            create_topic_with_configs(&context.cluster, topic, partitions, &[]).await;
+            create_topic(&context.cluster, topic, partitions, &[]).await;
         }
         let (mut clients, input_finished) = (JoinSet::new(), Arc::<AtomicBool>::default());
         for appender in 0..APPENDERS {

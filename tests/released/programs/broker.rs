@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, OutgoingRecord, Producer, StartOffset, TransactionalProducer};
-use protocol::messages::CreateTopicsRequest;
 use protocol::messages::alter_client_quotas::*;
-use protocol::messages::create_topics::CreatableTopic;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
 use test_support::routes;
+use test_support::topics::create_topic;
 
 const TOPIC: &str = "used";
 const CLIENT_METRICS: i8 = 16;
@@ -72,9 +71,7 @@ fn labels_of(sample: &str) -> String {
 /// Exercises the broker, because some series appear only after the event that they measure.
 async fn generate_activity(cluster: &Cluster) {
     let connection = cluster.any().await.unwrap();
-    let topic = CreatableTopic { name: TOPIC.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    assert!(!connection.send(&request).await.unwrap().topics[0].error_code.is_error());
+    create_topic(cluster, TOPIC, 1, &[]).await;
     let limit = |key: &str| OpData { key: key.into(), value: 1e12, remove: false };
     let keys = ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
     let entity = vec![RequestedEntityData { entity_type: "client-id".into(), entity_name: None }];
@@ -94,9 +91,7 @@ async fn generate_activity(cluster: &Cluster) {
     member.next(DEADLINE).await.unwrap().expect("a record");
     member.commit().await.unwrap();
     // Create another partition now that the mutation quota applies.
-    let topic = CreatableTopic { name: "more".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    assert!(!connection.send(&request).await.unwrap().topics[0].error_code.is_error());
+    create_topic(cluster, "more", 1, &[]).await;
 }
 
 async fn client_metrics(cluster: &Cluster) -> Vec<String> {

@@ -5,10 +5,6 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use client::{Acks, ClientError, Cluster, OutgoingRecord, ProduceAck, Producer};
-use protocol::messages::CreateTopicsRequest;
-use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
-use protocol::records::{BatchBuilder, Codec};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::broker_process::BrokerProcess;
@@ -80,33 +76,4 @@ impl Drop for InjectedFault {
         let _ = self.strace.kill();
         let _ = self.strace.wait();
     }
-}
-
-/// Creates a topic with these configs.
-pub async fn create_topic_with_configs(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-    let configs = configs
-        .iter()
-        .map(|(name, value)| CreatableTopicConfig { name: name.to_string(), value: Some(value.to_string()) });
-    let topic = CreatableTopic {
-        name: name.into(),
-        num_partitions: partitions,
-        replication_factor: 1,
-        configs: configs.collect(),
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = cluster.any().await.unwrap().send(&request).await.unwrap();
-    assert!(response.topics.iter().all(|topic| !topic.error_code.is_error()), "{response:?}");
-}
-
-/// A record with a value of `bytes` bytes.
-pub fn record(bytes: usize) -> OutgoingRecord {
-    OutgoingRecord { value: Some(vec![b'x'; bytes].into()), timestamp_ms: 1, ..Default::default() }
-}
-
-/// Sends one record with acks=all, without retries.
-pub async fn send_once(cluster: &Cluster, topic: &str, value: &[u8]) -> Result<ProduceAck, ClientError> {
-    let mut batch = BatchBuilder::new(0).codec(Codec::None, None);
-    batch.append(1, None, Some(value), &[]);
-    Producer::new(cluster, Acks::All, Codec::None).send_batch(topic, 0, batch.build().freeze()).await
 }

@@ -33,4 +33,6 @@ pub mod supervisor;
 #[cfg(feature = "process")]
 pub mod tool_broker;
 #[cfg(feature = "process")]
+pub mod topics;
+#[cfg(feature = "process")]
 pub mod transactional_producer;
