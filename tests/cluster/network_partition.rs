@@ -10,7 +10,7 @@ use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
-/// Set when the process runs inside the test's network namespace.
+/// Set inside the test's network namespace, to a file that the inner process creates when the test starts.
 const IN_NAMESPACE_VAR: &str = "OTTLA_TEST_NETWORK";
 const SUBNET: &str = "10.77.0";
 
@@ -36,13 +36,18 @@ done";
 
 /// Re-runs the test in temporary namespaces. Returns true in the inner process.
 fn enter_namespace(test: &str) -> bool {
-    if std::env::var_os(IN_NAMESPACE_VAR).is_some() {
+    if let Some(marker) = std::env::var_os(IN_NAMESPACE_VAR) {
+        std::fs::write(marker, "").unwrap();
         run(Command::new("sh").args(["-c", NETWORK_SETUP_SCRIPT]));
         return true;
     }
+    let directory = tempfile::tempdir().unwrap();
+    let marker = directory.path().join("started");
     let mut rerun = Command::new("unshare");
     rerun.args(["--user", "--map-root-user", "--net", "--mount"]).arg(std::env::current_exe().unwrap());
-    run(rerun.args([test, "--exact", "--nocapture"]).env(IN_NAMESPACE_VAR, "1"));
+    run(rerun.args([test, "--exact", "--nocapture"]).env(IN_NAMESPACE_VAR, &marker));
+    // The test harness also succeeds if the name matches nothing.
+    assert!(marker.exists(), "no test is named {test}");
     false
 }
 
