@@ -38,8 +38,12 @@ const BATCH_SIZE_TOLERANCE: f64 = 2.0;
 const WARM_UP: usize = 100;
 const REQUESTS: usize = 500;
 const ROUNDS: usize = 3;
-/// Record count and value size of each batch. The last two have the same size on the wire.
-const BATCHES: [(usize, usize); 3] = [(1, 20), (1, 28_000), (1_000, 20)];
+/// The last two have the same size on the wire.
+const BATCHES: [BatchShape; 3] = [
+    BatchShape { records: 1, value_bytes: 20 },
+    BatchShape { records: 1, value_bytes: 28_000 },
+    BatchShape { records: 1_000, value_bytes: 20 },
+];
 /// Maximum broker memory per idle TLS connection.
 const IDLE_TLS_MAX_BYTES: i64 = 40_000;
 const IDLE_CONNECTIONS: i64 = 100;
@@ -48,6 +52,12 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Process);
+
+#[derive(Clone, Copy)]
+struct BatchShape {
+    records: usize,
+    value_bytes: usize,
+}
 
 /// A single test, so that no other test allocates concurrently.
 #[test]
@@ -97,11 +107,11 @@ fn allocations_per_request_are_bounded_regardless_of_record_count() {
 }
 
 /// Builds the produce requests of a measurement, each with one batch and acks=1.
-fn produce(version: i16, topic_id: Uuid, (records, value_bytes): (usize, usize)) -> Vec<Bytes> {
+fn produce(version: i16, topic_id: Uuid, batch: BatchShape) -> Vec<Bytes> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
     let mut builder = BatchBuilder::new(0);
-    for _ in 0..records {
-        builder.append(now, None, Some(&vec![b'x'; value_bytes]), &[]);
+    for _ in 0..batch.records {
+        builder.append(now, None, Some(&vec![b'x'; batch.value_bytes]), &[]);
     }
     let partition = PartitionProduceData { index: 0, records: Some(Records::from(builder.build().freeze())) };
     let topic = TopicProduceData { name: TOPIC.to_owned(), topic_id, partition_data: vec![partition] };
@@ -221,14 +231,14 @@ impl Client {
     }
 
     /// Returns the allocations per fetch of one batch at the end of the log.
-    fn allocations_per_fetch(&mut self, version: i16, id: Uuid, batch: (usize, usize)) -> f64 {
+    fn allocations_per_fetch(&mut self, version: i16, id: Uuid, batch: BatchShape) -> f64 {
         // Fetch first, because the tail cache skips logs that have no reader.
         self.round_trip(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
         let size = self.round_trip(&produce(13, id, batch)[0]);
         let appended = self.read::<ProduceRequest>(size, 13);
         let offset = appended.responses[0].partition_responses[0].base_offset;
         let size = self.round_trip(&fetch(version, id, 0, offset, 0..1)[0]);
-        assert!(size > batch.0 * batch.1, "the response contains the batch");
+        assert!(size > batch.records * batch.value_bytes, "the response contains the batch");
         let opened = self.read::<FetchRequest>(size, version);
         assert!(opened.session_id > 0);
         let epochs = 1..(1 + WARM_UP + ROUNDS * REQUESTS) as i32;

@@ -104,8 +104,8 @@ async fn cleaner_io_throttle_applies_and_is_dynamic() {
     assert_eq!(read(&cluster).await as i64, ROUNDS * KEYS);
     assert!(!broker.log().contains("compacted"), "{}", broker.log());
 
-    let fast = ("log.cleaner.io.max.bytes.per.second", "1.0E9");
-    assert_eq!(alter_config(&cluster, 4, "", fast).await, ErrorCode::NONE);
+    let key = "log.cleaner.io.max.bytes.per.second";
+    assert_eq!(alter_config(&cluster, 4, "", key, "1.0E9").await, ErrorCode::NONE);
     broker.await_line(&["INFO", "compacted", TOPIC]);
 }
 

@@ -44,7 +44,7 @@ async fn retention_deletes_segments_by_age_and_size_and_consumers_reset() {
     }
     write_large_records(&cluster, "aged", 3, old_ms).await;
     write_large_records(&cluster, "aged", 4, now_ms() - HOUR_MS).await;
-    assert_eq!(alter_config(&cluster, 2, "aged", ("retention.ms", "7200000")).await, ErrorCode::NONE);
+    assert_eq!(alter_config(&cluster, 2, "aged", "retention.ms", "7200000").await, ErrorCode::NONE);
 
     await_log_start_offset(&broker, &cluster, "aged", 2).await;
     // Each record is 0.5 MB. Deleting the first segment leaves more than the retention size, but deleting the second

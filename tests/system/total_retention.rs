@@ -81,7 +81,8 @@ pub(crate) async fn alter_config(
     cluster: &Cluster,
     resource_type: i8,
     name: &str,
-    (key, value): (&str, &str),
+    key: &str,
+    value: &str,
 ) -> ErrorCode {
     let config = AlterableConfig { name: key.into(), config_operation: 0, value: Some(value.into()) };
     let resource = AlterConfigsResource { resource_type, resource_name: name.into(), configs: vec![config] };
@@ -152,13 +153,13 @@ async fn dynamic_total_size_limit_applies_immediately_but_keeps_active_segment()
     create_topic(&cluster, "log", 1, &[SMALL_SEGMENTS]).await;
     write_large_records(&cluster, "log", 9, now_ms() - 60_000).await;
     assert_eq!(log_start_offset(&cluster, "log").await, 0);
-    assert_eq!(alter_config(&cluster, 4, "1", (LIMIT_KEY, "0%")).await, ErrorCode::INVALID_REQUEST);
-    assert_eq!(alter_config(&cluster, 4, "1", (LIMIT_KEY, "3MiB")).await, ErrorCode::NONE);
+    assert_eq!(alter_config(&cluster, 4, "1", LIMIT_KEY, "0%").await, ErrorCode::INVALID_REQUEST);
+    assert_eq!(alter_config(&cluster, 4, "1", LIMIT_KEY, "3MiB").await, ErrorCode::NONE);
     await_total(&broker, &cluster, 3 * MIB).await;
     assert_eq!(log_start_offset(&cluster, "log").await, 4);
     assert_eq!(limit_warnings(&broker), 0, "{}", broker.log());
 
-    assert_eq!(alter_config(&cluster, 4, "1", (LIMIT_KEY, "1000")).await, ErrorCode::NONE);
+    assert_eq!(alter_config(&cluster, 4, "1", LIMIT_KEY, "1000").await, ErrorCode::NONE);
     broker.await_line(&["WARN", LIMIT_KEY, "segment.bytes", "raise the limit"]);
     assert_eq!(log_start_offset(&cluster, "log").await, 8, "the active segment is kept");
     assert_eq!(consume_offsets(&cluster, "log", 0, 9).await, [8]);

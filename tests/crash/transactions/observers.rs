@@ -49,11 +49,8 @@ pub(crate) async fn probe_last_stable_offsets(
 }
 
 /// Returns the end offset for the isolation level, or `None` while the partition has no leader.
-pub(crate) async fn latest_offset(
-    context: &ClientContext,
-    (topic, partition_index): PartitionKey,
-    isolation: Isolation,
-) -> Option<i64> {
+pub(crate) async fn latest_offset(context: &ClientContext, key: PartitionKey, isolation: Isolation) -> Option<i64> {
+    let (topic, partition_index) = key;
     let partition = ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() };
     let request = ListOffsetsRequest {
         replica_id: -1,

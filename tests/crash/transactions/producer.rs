@@ -130,7 +130,7 @@ impl Producer {
                 .flat_map(|topic| topic.partition_responses.iter().map(move |found| (topic.name.as_str(), found)))
             {
                 match found.error_code {
-                    ErrorCode::NONE => self.record_ack(&mut pending, (name, found.index), found.base_offset),
+                    ErrorCode::NONE => self.record_ack(&mut pending, name, found.index, found.base_offset),
                     code if is_retriable(code) => {}
                     code => return Err(StopReason::Rejected(ProduceRequest::NAME, code)),
                 }
@@ -152,7 +152,7 @@ impl Producer {
         Batch { key, values, bytes: Bytes::from(builder.build()) }
     }
 
-    fn record_ack(&mut self, pending: &mut Vec<Batch>, (topic, partition): (&str, i32), base_offset: i64) {
+    fn record_ack(&mut self, pending: &mut Vec<Batch>, topic: &str, partition: i32, base_offset: i64) {
         let Some(at) = pending.iter().position(|batch| batch.key == (topic, partition)) else {
             panic!("a response for {topic}-{partition}, which was not requested");
         };

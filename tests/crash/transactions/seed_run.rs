@@ -223,7 +223,8 @@ async fn await_stable_end(context: &ClientContext, key: PartitionKey) -> (i64, i
 }
 
 /// Reads all records visible at the isolation level.
-async fn read(context: &ClientContext, (topic, index): PartitionKey, isolation: Isolation) -> Vec<(i64, String)> {
+async fn read(context: &ClientContext, key: PartitionKey, isolation: Isolation) -> Vec<(i64, String)> {
+    let (topic, index) = key;
     let mut consumer = Consumer::new(&context.cluster).isolation(isolation);
     consumer.assign(&[TopicPartition::new(topic, index)], StartOffset::Earliest).await.unwrap();
     let mut found = Vec::new();

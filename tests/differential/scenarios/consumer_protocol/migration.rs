@@ -27,6 +27,10 @@ fn commit_in_generations(pair: &mut BrokerPair, group: &str, member: &str) {
     }
 }
 
+fn classic_heartbeat(group: &str, member_id: String, generation_id: i32) -> HeartbeatRequest {
+    HeartbeatRequest { group_id: group.into(), generation_id, member_id, group_instance_id: None }
+}
+
 /// A classic group gains a consumer-protocol member and then becomes classic again.
 pub(super) fn run(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.moves";
@@ -50,12 +54,8 @@ pub(super) fn run(pair: &mut BrokerPair) {
             ..Default::default()
         }
     };
-    let heartbeat = |side: &BrokerClient, generation_id: i32| HeartbeatRequest {
-        group_id: GROUP.into(),
-        generation_id,
-        member_id: side.name(CLASSIC_MEMBER),
-        group_instance_id: None,
-    };
+    let heartbeat =
+        |side: &BrokerClient, generation_id| classic_heartbeat(GROUP, side.name(CLASSIC_MEMBER), generation_id);
     let both = pair.compare_latest("moves: join", |side| join(side, ""));
     classic_groups::store_member_id(pair, CLASSIC_MEMBER, &both);
     pair.compare_latest("moves: join with the id", |side| join(side, CLASSIC_MEMBER));
@@ -65,12 +65,7 @@ pub(super) fn run(pair: &mut BrokerPair) {
     list(pair, "moves: listed when upgraded");
     pair.compare_latest("moves: classic heartbeat", |side| heartbeat(side, 1));
     pair.compare_latest("moves: classic heartbeat of another generation", |side| heartbeat(side, 7));
-    pair.compare_latest("moves: classic heartbeat for the other", |_| HeartbeatRequest {
-        group_id: GROUP.into(),
-        generation_id: 2,
-        member_id: "new".into(),
-        group_instance_id: None,
-    });
+    pair.compare_latest("moves: classic heartbeat for the other", |_| classic_heartbeat(GROUP, "new".into(), 2));
     pair.compare_latest("moves: classic sync too early", |side| sync(side, 1, false));
     pair.compare_latest("moves: classic join again", |side| join(side, CLASSIC_MEMBER));
     pair.compare_latest("moves: classic sync of another protocol", |side| SyncGroupRequest {
